@@ -9,6 +9,10 @@
 //! waits for the reply, together with all that come meanwhile, and they go out as one call. So a lone task never waits, and
 //! the batches grow with the load. Releases do the same, on a lane of their own.
 //!
+//! Two independent lanes would split the tasks into four groups: one under way and one waiting on each. So a call for several leases
+//! holds the other lane back too, and releases go first. Then the groups merge into two. The store works for one while the program works
+//! for the other, and each commit serves twice as many leases.
+//!
 //! The engine knows nothing of this. Each of its calls keeps its own id, the instant at which the engine sent it, and its own
 //! reply. That instant is earlier than the one at which the batch goes out, so no deadline becomes longer.
 //!
@@ -90,8 +94,8 @@ impl Batches {
     pub fn next_call(&mut self, now: Instant) -> Option<Call> {
         self.ready
             .pop_front()
-            .or_else(|| self.releases.next_call(now))
-            .or_else(|| self.acquires.next_call(now))
+            .or_else(|| self.releases.next_call(now, &self.acquires))
+            .or_else(|| self.acquires.next_call(now, &self.releases))
     }
 
     /// The reply to a call, as one reply for each of its parts. Hand all of them to the engine before you take its outputs.
@@ -105,7 +109,10 @@ impl Batches {
     /// When [`next_call`](Self::next_call) returns a call, if no reply comes before.
     #[must_use]
     pub fn next_wakeup(&self) -> Option<Instant> {
-        [&self.acquires, &self.releases].into_iter().filter_map(Lane::next_wakeup).min()
+        [self.acquires.next_wakeup(&self.releases), self.releases.next_wakeup(&self.acquires)]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }
 
@@ -128,6 +135,7 @@ struct Waiting {
 struct UnderWay {
     parts: Vec<Part>,
     sent_at: Instant,
+    is_batch: bool,
 }
 
 /// One of the engine's calls in a joint one.
@@ -148,15 +156,17 @@ impl Lane {
         self.waiting.push_back(Waiting { call, since: now });
     }
 
-    fn next_wakeup(&self) -> Option<Instant> {
+    fn next_wakeup(&self, other: &Self) -> Option<Instant> {
         let since = self.waiting.front()?.since;
-        Some(
-            self.under_way.last().map_or(since, |newest| newest.sent_at.saturating_add(self.hold).max(since)),
-        )
+        let own =
+            self.under_way.last().map_or(since, |newest| newest.sent_at.saturating_add(self.hold).max(since));
+        // A stream of batches on the other lane holds a call back no longer than one of them.
+        let batch = other.under_way.last().filter(|newest| newest.is_batch);
+        Some(batch.map_or(own, |batch| own.max(batch.sent_at.min(since).saturating_add(other.hold))))
     }
 
-    fn next_call(&mut self, now: Instant) -> Option<Call> {
-        self.next_wakeup().filter(|&at| at <= now)?;
+    fn next_call(&mut self, now: Instant, other: &Self) -> Option<Call> {
+        self.next_wakeup(other).filter(|&at| at <= now)?;
         let (session, mut leases) = (self.waiting.front()?.call.request.session(), 0);
         let mut fits = |waiting: &&Waiting| {
             leases += waiting.call.request.leases();
@@ -169,8 +179,8 @@ impl Lane {
         let parts: Vec<Part> = calls.iter().map(part).collect();
         let until = calls.iter().map(|waiting| waiting.since.saturating_add(waiting.call.patience)).max()?;
         let id = parts.first()?.id;
-        self.under_way.push(UnderWay { parts, sent_at: now });
         let request = Request::joint(calls.into_iter().map(|waiting| waiting.call.request))?;
+        self.under_way.push(UnderWay { parts, sent_at: now, is_batch: request.leases() > 1 });
         Some(Call { id, request, patience: until.saturating_since(now) })
     }
 

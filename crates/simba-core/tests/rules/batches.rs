@@ -172,3 +172,39 @@ fn releases_go_out_together_too() {
     rig.advance(5_000);
     assert_eq!(rig.take(), [Event::KeepAlive(Some(6))]);
 }
+
+/// The release of a lease that was just won.
+fn release(rig: &mut Rig, name: &str) -> Call {
+    let election = rig.start(name);
+    rig.win(1);
+    rig.stop(election);
+    let (id, request, patience) = rig.calls.pop().expect("a release");
+    Call { id, request, patience }
+}
+
+#[test]
+fn a_batch_holds_back_the_other_kind_and_a_single_call_does_not() {
+    let release: Call = release(&mut Rig::live(), "x");
+    let (mut batches, _) = one_under_way(&mut Rig::live(), &["a"]);
+    batches.add(at(1), release.clone());
+    assert_eq!(batches.next_call(at(1)), Some(release.clone()));
+
+    let (mut batches, joint) = two_under_way();
+    batches.add(at(2), release.clone());
+    assert_eq!((batches.next_call(at(2)), batches.next_wakeup()), (None, Some(at(11))));
+    batches.answer(at(3), joint, Ok(judged((1, 3), &[1, 1])));
+    assert_eq!(batches.next_call(at(3)).map(|call| call.request), Some(release.request));
+}
+
+#[test]
+fn a_stream_of_releases_starves_no_acquire() {
+    let (mut rig, mut batches) = (Rig::live(), Batches::default());
+    let releases: Vec<Call> = (0..22).map(|number| release(&mut rig, &format!("x{number}"))).collect();
+    batches.add(at(0), acquires(&mut rig, &["a"]).remove(0));
+    for (pair, now) in releases.chunks(2).zip(0..) {
+        pair.iter().for_each(|call| batches.add(at(now), call.clone()));
+        let joint: Call = batches.next_call(at(now)).expect("the releases go first");
+        assert_eq!(batches.next_call(at(now)).is_some(), now == 10, "the acquire, after {now} ms");
+        batches.answer(at(now + 1), joint.id, Err(failed()));
+    }
+}
