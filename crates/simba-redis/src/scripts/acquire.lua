@@ -40,40 +40,45 @@ local function join(name)
 end
 
 -- What the store knows of the last term of each name, and which of the session's own terms still last.
-local names, fields, lasts = {}, {}, {}
-for i = 5 + ARGV[4], #ARGV do
-  names[#names + 1] = ARGV[i]
+local names, owners, tokens, fields, lasts = {}, {}, {}, {}, {}
+local skipped = 4 + ARGV[4]
+for i = 1, #ARGV - skipped do
+  names[i] = ARGV[skipped + i]
 end
 local known = read(terms, names)
-for i, name in ipairs(names) do
-  if known[i] and string.sub(known[i], 1, 32) == id then
-    fields[#fields + 1] = '=' .. name .. ' ' .. string.sub(known[i], 34)
+for i = 1, #names do
+  if known[i] then
+    owners[i], tokens[i] = string.sub(known[i], 1, 32), string.sub(known[i], 34)
+    if owners[i] == id then
+      fields[#fields + 1] = '=' .. names[i] .. ' ' .. tokens[i]
+    end
   end
 end
-for i, since in ipairs(read(mine, fields)) do
-  lasts[fields[i]] = since
+local held_since = read(mine, fields)
+for i = 1, #fields do
+  if held_since[i] then
+    lasts[string.match(fields[i], '^=(%S+)')] = true
+  end
 end
 local queued = with_queues(names)
 
 -- The time as text, how many leases the session ever won, and what is written at the end.
 local since, won = time[1] .. string.sub('00000' .. time[2], -6), string.sub(life, 33)
 local new_terms, new_leases, again, floor = {}, {}, {}, nil
-for i, name in ipairs(names) do
-  local term, last, held = known[i], '', again[name]
-  if not term then
+for i = 1, #names do
+  local name = names[i]
+  local owner, last, held = owners[i], tokens[i], again[name] and 'O' .. again[name]
+  if not owner then
     -- The name may be one that was forgotten.
     floor = floor or redis.call('HGET', terms, '=forgotten') or ''
     last = floor
   end
   if held then
     -- The same name was given twice.
-  elseif term then
-    local owner = string.sub(term, 1, 32)
-    last = string.sub(term, 34)
-    local lease = '=' .. name .. ' ' .. last
-    if owner == id then
-      held = lasts[lease] and 'O' .. last
-    elseif redis.call('HEXISTS', P .. 's:' .. owner, lease) == 1 then
+  elseif owner == id then
+    held = lasts[name] and 'O' .. last
+  elseif owner then
+    if redis.call('HEXISTS', P .. 's:' .. owner, '=' .. name .. ' ' .. last) == 1 then
       held = holder(owner) and 'H' .. answer[owner] .. ':' .. last
     end
   elseif redis.call('ZADD', P .. 'n', 0, name) == 0 then
@@ -81,7 +86,7 @@ for i, name in ipairs(names) do
     redis.call('HSETNX', terms, '', now)
     redis.call('HINCRBY', terms, '', 1)
   end
-  if not held and queued[name] then
+  if not held and queued[i] then
     -- A free lease may be kept for a session that was called from the queue.
     local queue = P .. 'q:' .. name
     local place = redis.call('HMGET', queue, 'turn', id)
@@ -100,17 +105,15 @@ for i, name in ipairs(names) do
       token = since
     end
     won = won + 1
-    new_terms[#new_terms + 1] = name
-    new_terms[#new_terms + 1] = id .. ' ' .. token
-    new_leases[#new_leases + 1] = '=' .. name .. ' ' .. token
-    new_leases[#new_leases + 1] = since
-    again[name] = 'O' .. token
+    local at = #new_terms + 1
+    new_terms[at], new_leases[at] = name, '=' .. name .. ' ' .. token
+    new_terms[at + 1], new_leases[at + 1] = id .. ' ' .. token, since
+    again[name] = token
     held = 'W' .. token
-  end
-  if held and string.byte(held) == 72 and ARGV[3] ~= '' and not once[name] then
+  elseif held and string.byte(held) == 72 and ARGV[3] ~= '' and not once[name] then
     join(name)
   end
-  outcomes[#outcomes + 1] = held or 'X'
+  outcomes[i + 1] = held or 'X'
 end
 if #new_terms > 0 then
   write(terms, new_terms)

@@ -27,6 +27,8 @@
 --
 -- Calls of the server, lists in the reply, and numbers that become text make a script slow. That is why `life` is one text.
 local P = KEYS[1]
+-- Lua finds a local name faster than a global one.
+local redis, string, ARGV = redis, string, ARGV
 local time = redis.call('TIME')
 -- Lua holds microseconds exactly until the year 2255.
 local now = time[1] * 1000000 + time[2]
@@ -39,6 +41,9 @@ local PART = 2000
 
 -- Returns the values of all `fields` of a hash; false for each that it has not.
 local function read(key, fields)
+  if fields[1] and #fields <= PART then
+    return redis.call('HMGET', key, unpack(fields))
+  end
   local values = {}
   for from = 1, #fields, PART do
     for _, value in ipairs(redis.call('HMGET', key, unpack(fields, from, math.min(from + PART - 1, #fields)))) do
@@ -55,13 +60,12 @@ local function write(key, fields)
   end
 end
 
--- Returns the set of those names that have a queue. Without a queue, nobody need look for one name after the other.
+-- Returns for each name whether it has a queue. Usually none has one, and a batch need not look for each.
 local function with_queues(names)
-  local set = {}
-  for i, has in ipairs(read(P .. 'waits', names)) do
-    set[names[i]] = has
+  if names[2] and redis.call('HLEN', P .. 'waits') == 0 then
+    return {}
   end
-  return set
+  return read(P .. 'waits', names)
 end
 
 -- Calls the first living session in the queue of a free lease, and tells the next one. Returns whether there is one. The server knows
@@ -100,9 +104,9 @@ end
 -- still use leases.
 local function publish(names)
   local free, queued = {}, with_queues(names)
-  for _, name in ipairs(names) do
-    if not (queued[name] and call_next(name)) then
-      free[#free + 1] = name
+  for i = 1, #names do
+    if not (queued[i] and call_next(names[i])) then
+      free[#free + 1] = names[i]
     end
   end
   if #free > 0 then
