@@ -3,9 +3,10 @@
 use crate::{
     Acquired, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken, Forced,
     ForgetQuery, Forgotten, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName,
-    Opened, Owner, PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
+    Opened, Owner, PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile,
+    Version,
 };
-use alloc::boxed::Box;
+use alloc::{boxed::Box, sync::Arc};
 use core::{fmt, future::Future, pin::Pin, time::Duration};
 
 /// A store for leases. The [crate's page](crate) lists the clauses C1 to C17 that every implementation must keep.
@@ -86,6 +87,11 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     ) -> impl Future<Output = Result<(), Failure>> + Send {
         let _unused = (session, names, limit);
         core::future::ready(Ok(()))
+    }
+
+    /// The turnstile for crowded locks. A store that keeps queues needs none.
+    fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
+        None
     }
 
     /// Frees each of `grants` that `session` still owns with that token, in one round trip.
@@ -314,6 +320,9 @@ pub trait DynBackend: fmt::Debug + Send + Sync + 'static {
     fn keeps_queues(&self) -> bool {
         false
     }
+    fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
+        None
+    }
     fn acquire_or_queue<'a>(
         &'a self,
         session: SessionId,
@@ -432,6 +441,9 @@ impl<B: Backend> DynBackend for B {
     }
     fn keeps_queues(&self) -> bool {
         Backend::keeps_queues(self)
+    }
+    fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
+        Backend::turnstile(self)
     }
     fn acquire_or_queue<'a>(
         &'a self,

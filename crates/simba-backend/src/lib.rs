@@ -78,6 +78,7 @@ mod reply;
 mod schema;
 mod session;
 mod token;
+mod turnstile;
 mod url;
 
 pub use backend::{Backend, BoxFuture, DynBackend};
@@ -98,4 +99,5 @@ pub use reply::{
 pub use schema::{Schema, SchemaState};
 pub use session::{Owner, SessionId, SessionIdError};
 pub use token::{FencingToken, TokenError};
+pub use turnstile::{Admission, Turnstile};
 pub use url::{HiddenCharacter, hidden_in, is_quote, trim_url};

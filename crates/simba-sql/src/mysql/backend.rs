@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc, time::Duration};
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken,
     Forced, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner,
-    PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
+    PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
 };
 use simba_store::{
     Line, Stays, TlsFiles, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
@@ -16,6 +16,7 @@ use super::{
     config::MysqlConfig,
     connection::{ConnectionSlot, MissingTables, ResultSets, literal},
     doctor, identity, replies, schema,
+    turnstile::NamedLocks,
 };
 use crate::{names::StoredNames, parts, server::Parsed};
 
@@ -32,6 +33,7 @@ struct Inner {
     leases: ConnectionSlot,
     /// For calls that leases must not wait for.
     admin: ConnectionSlot,
+    turnstile: Arc<dyn Turnstile>,
 }
 
 impl fmt::Debug for MysqlBackend {
@@ -58,7 +60,8 @@ impl MysqlBackend {
         let line = Arc::new(Line::default());
         let [sessions, leases, admin] = [Stays::Long, Stays::Briefly, Stays::Briefly]
             .map(|stays| ConnectionSlot::new(&config, &line, stays));
-        Ok(Self(Arc::new(Inner { config, line, names, sessions, leases, admin })))
+        let turnstile: Arc<dyn Turnstile> = Arc::new(NamedLocks::new(&config, &line));
+        Ok(Self(Arc::new(Inner { config, line, names, sessions, leases, admin, turnstile })))
     }
 
     /// The configuration.
@@ -142,6 +145,10 @@ impl Backend for MysqlBackend {
         limit: Duration,
     ) -> Result<Acquired, Failure> {
         parts::acquire(names, limit, |part, limit| self.acquire_part(session, part, limit)).await
+    }
+
+    fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
+        Some(Arc::clone(&self.0.turnstile))
     }
 
     async fn release(

@@ -16,7 +16,8 @@
 //! * **Tokens** are in rows that are never deleted.
 //! * **The procedures** count the version of a session. A change at the prompt reaches the owner only if it calls `simba_force_release` or
 //!   deletes the session. Triggers would notice all changes, but need rights that managed servers do not grant.
-//! * **Releases** are not announced: waiting clients find them by polling.
+//! * **Releases** are not announced: waiting clients find them by polling. Clients of a crowded lock wait at a
+//!   [turnstile](simba_backend::Turnstile) instead, which takes up to two more connections.
 //!
 //! # Connections
 //! A store opens up to three connections, each on its first use: for sessions, for leases, and for administration. The last two close when
@@ -44,6 +45,7 @@ mod identity;
 mod open;
 mod replies;
 pub mod schema;
+mod turnstile;
 mod url;
 
 pub use backend::MysqlBackend;

@@ -93,6 +93,12 @@ pub(crate) fn released(results: &ResultSets) -> Parsed<(Released, i64)> {
     Ok((Released { step: steps(results)? }, column(only(results)?, 2)?))
 }
 
+/// Whether another client was in the turnstile, and whether this one is now.
+pub(crate) fn admission(results: &ResultSets) -> Parsed<(bool, bool)> {
+    let row = only(results)?;
+    Ok((column(row, 0)?, column(row, 1)?))
+}
+
 /// A single token.
 pub(crate) fn present_token(results: &ResultSets) -> Parsed<FencingToken> {
     token(column(only(results)?, 0)?)

@@ -7,6 +7,7 @@ mod logins;
 mod one_and_many;
 mod race;
 mod rights;
+mod turnstile;
 
 use std::{
     any::Any,
@@ -145,6 +146,10 @@ on! { on_mariadb, MariaDb,
         many_make_the_tables_at_once
         tables_are_made_although_nobody_waits_any_more
         the_doctor_says_what_weakens_the_promises;
+    turnstile:
+        the_turnstile_admits_clients_in_the_order_in_which_they_came
+        a_client_that_is_paused_or_gone_does_not_block_the_turnstile
+        a_client_waits_at_two_turnstiles_at_most;
 }
 
 mod thorough {
@@ -192,5 +197,8 @@ mod thorough {
             many_make_the_tables_at_once
             tables_are_made_although_nobody_waits_any_more
             the_doctor_says_what_weakens_the_promises;
+        turnstile:
+            the_turnstile_admits_clients_in_the_order_in_which_they_came
+            a_client_that_is_paused_or_gone_does_not_block_the_turnstile;
     }
 }

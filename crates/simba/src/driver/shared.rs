@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
+    crowds::Crowds,
     events::{Event, Publisher},
     identity::KnownStore,
     input::{Input, LedgerCall, LedgerReply},
@@ -51,6 +52,7 @@ pub(crate) struct Shared {
     pub(crate) at_close: Mutex<Option<Box<dyn Send>>>,
     /// The tasks that wait for locks.
     pub(crate) queues: Arc<Queues>,
+    pub(crate) crowds: Option<Crowds>,
     pub(crate) tally: Tally,
     pub(crate) renewals: Renewals,
     pub(crate) ended: EndedTerms,

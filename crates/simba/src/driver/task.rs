@@ -17,6 +17,7 @@ use tokio::{
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
+    crowds::Crowds,
     events::{Event, Publisher},
     guesses::Guesses,
     identity::KnownStore,
@@ -102,6 +103,7 @@ impl Driver {
             drain: watch::Sender::new(None),
             at_close: Mutex::default(),
             queues: Arc::default(),
+            crowds: Crowds::on(&backend),
             tally: Tally::default(),
             renewals: Renewals::default(),
             ended: EndedTerms::default(),
@@ -204,6 +206,10 @@ impl Driver {
     }
 
     async fn wait(&mut self) {
+        if !self.queue.is_empty() {
+            // The calls of this turn start only when the driver pauses. The store would be idle while inputs keep coming.
+            tokio::task::yield_now().await;
+        }
         let engine = lock(&self.shared.engine).next_wakeup();
         let sleeper = self.sleepers.first_key_value().map(|(at, _)| *at);
         let others = [sleeper, self.guesses.next_wakeup(), self.batches.next_wakeup()];

@@ -1,17 +1,20 @@
 //! Waiting for a lock: first in the queue of this client's tasks, then at the store.
 
-use simba_backend::LeaseName;
+use simba_backend::{Admission, LeaseName};
 use simba_core::Instant;
 use std::{
     future::{Future, IntoFuture, pending, poll_fn},
     pin::{Pin, pin},
+    sync::Arc,
     task::Poll,
     time::Duration,
 };
+use tokio_util::sync::DropGuard;
 
 use super::{
     error::{InTheWay, LockError},
     term::LockTerm,
+    turnstile::Visit,
 };
 use crate::{
     client::Simba,
@@ -109,10 +112,10 @@ impl Lock {
         if !place.try_turn() {
             return Ok(None);
         }
-        attempt.contend(place, Attempts::Once)?;
+        attempt.contend(Arc::new(place), None, Attempts::Once)?;
         match attempt.next().await? {
             Step::Won(term) => Ok(Some(*term)),
-            Step::Refused => Ok(None),
+            Step::Refused | Step::Overtaken => Ok(None),
             Step::Failed | Step::OutOfTime => Err(attempt.late()),
         }
     }
@@ -202,30 +205,13 @@ impl IntoFuture for Acquire {
             let shared = self.lock.client.shared();
             // Nobody waits under a note.
             let wait = (!self.lock.is_note).then(|| shared.tally.wait(&shared.clock, attempt.begun));
-            let end = |outcome| wait.into_iter().for_each(|wait| wait.end(outcome));
-            let mut place = QueuePlace::join(&shared.queues, &self.lock.name);
-            tokio::select! {
-                biased;
-                () = place.turn() => {}
-                () = &mut attempt.timeout => {
-                    end(Outcome::TimedOut);
-                    return Err(attempt.timed_out(InTheWay::ThisClient));
-                }
+            let result = attempt.acquire().await;
+            match (wait, &result) {
+                (Some(wait), Ok(_)) => wait.end(Outcome::Succeeded),
+                (Some(wait), Err(LockError::TimedOut { .. })) => wait.end(Outcome::TimedOut),
+                _ => {}
             }
-            attempt.contend(place, Attempts::Told)?;
-            loop {
-                match attempt.next().await? {
-                    Step::Won(term) => {
-                        end(Outcome::Succeeded);
-                        return Ok(*term);
-                    }
-                    Step::Refused | Step::Failed => {}
-                    Step::OutOfTime => {
-                        end(Outcome::TimedOut);
-                        return Err(attempt.late());
-                    }
-                }
-            }
+            result
         })
     }
 }
@@ -234,6 +220,8 @@ impl IntoFuture for Acquire {
 enum Step {
     Won(Box<LockTerm>),
     Refused,
+    /// Refused again, and another term has begun meanwhile.
+    Overtaken,
     Failed,
     OutOfTime,
 }
@@ -242,6 +230,9 @@ enum Step {
 struct Attempt<'a> {
     lock: &'a Lock,
     begun: Instant,
+    /// The task does not return to the turnstile before this instant.
+    polls_until: Instant,
+    limit: Option<Duration>,
     /// Never resolves without a limit.
     timeout: Pin<Box<dyn Future<Output = ()> + Send>>,
     /// Set when it is this task's turn. Dropping it stops the election.
@@ -257,14 +248,80 @@ impl<'a> Attempt<'a> {
             Some(limit) => Box::pin(shared.sleep(limit)),
             None => Box::pin(pending()),
         };
-        Ok(Self { lock, begun: shared.clock.now(), timeout, mailbox: None, last: None })
+        let begun: Instant = shared.clock.now();
+        Ok(Self { lock, begun, polls_until: begun, limit, timeout, mailbox: None, last: None })
     }
 
-    /// Competes for the lease. The place in the queue is kept until the election is over.
-    fn contend(&mut self, place: QueuePlace, attempts: Attempts) -> Result<(), Error> {
+    /// Waits for the earlier tasks of this client, then at the turnstile if the lock is crowded, then for the lease.
+    async fn acquire(&mut self) -> Result<LockTerm, LockError> {
+        let mut place = QueuePlace::join(&self.lock.client.shared().queues, &self.lock.name);
+        self.in_time(place.turn()).await.ok_or_else(|| self.timed_out(InTheWay::ThisClient))?;
+        let place: Arc<QueuePlace> = Arc::new(place);
+        self.visit_turnstile(&place).await?;
+        if self.mailbox.is_none() {
+            self.contend(Arc::clone(&place), None, Attempts::Told)?;
+        }
+        loop {
+            match self.next().await? {
+                Step::Won(term) => return Ok(*term),
+                Step::Overtaken => {
+                    self.met_a_crowd();
+                    self.visit_turnstile(&place).await?;
+                }
+                Step::Refused | Step::Failed => {}
+                Step::OutOfTime => return Err(self.late()),
+            }
+        }
+    }
+
+    /// Returns `None` if the time is over first.
+    async fn in_time<T>(&mut self, future: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            value = future => Some(value),
+            () = &mut self.timeout => None,
+        }
+    }
+
+    fn met_a_crowd(&self) {
+        let shared = self.lock.client.shared();
+        if let Some(crowds) = shared.crowds.as_ref().filter(|_| !self.lock.is_note) {
+            crowds.met(shared.clock.now(), &self.lock.name);
+        }
+    }
+
+    /// If the lock is crowded: stops competing, waits at the turnstile, and competes from there.
+    async fn visit_turnstile(&mut self, place: &Arc<QueuePlace>) -> Result<(), LockError> {
+        let shared = self.lock.client.shared();
+        let now: Instant = shared.clock.now();
+        if now < self.polls_until {
+            return Ok(());
+        }
+        let left = self.limit.map(|limit| limit.saturating_sub(now.saturating_since(self.begun)));
+        let Some(visit) = Visit::plan(shared, &self.lock.name, left) else { return Ok(()) };
+        let stopped = self.mailbox.take().map(|mailbox| mailbox.contender().over.clone());
+        // In a box, because every acquire would carry its size.
+        let entered = Box::pin(async move {
+            if let Some(stopped) = stopped {
+                stopped.cancelled().await;
+            }
+            visit.enter().await
+        });
+        let inside: DropGuard = self.in_time(entered).await.ok_or_else(|| self.late())?;
+        self.polls_until = shared.clock.now().saturating_add(Admission::LASTS);
+        Ok(self.contend(Arc::clone(place), Some(inside), Attempts::Told)?)
+    }
+
+    /// Competes for the lease. The places in the queue and in the turnstile are kept until the election is over.
+    fn contend(
+        &mut self,
+        place: Arc<QueuePlace>,
+        turnstile: Option<DropGuard>,
+        attempts: Attempts,
+    ) -> Result<(), Error> {
         let finishes = if self.lock.is_note { Finishes::Note } else { Finishes::Term };
         let mailbox = Mailbox::start(&self.lock.client, self.lock.name.clone(), attempts, finishes)?;
-        mailbox.contender().keep_until_end(place);
+        mailbox.contender().keep_until_end(place, turnstile);
         self.mailbox = Some(mailbox);
         Ok(())
     }
@@ -286,9 +343,14 @@ impl<'a> Attempt<'a> {
                     return Ok(Step::Won(Box::new(held)));
                 }
                 Some(Message::NotElected(attempt)) => {
-                    let step = match &attempt {
-                        FailedAttempt::Refused(_) => Step::Refused,
-                        FailedAttempt::Failed(_) => Step::Failed,
+                    let step = match (&self.last, &attempt) {
+                        (Some(FailedAttempt::Refused(before)), FailedAttempt::Refused(held))
+                            if before.token != held.token =>
+                        {
+                            Step::Overtaken
+                        }
+                        (_, FailedAttempt::Refused(_)) => Step::Refused,
+                        (_, FailedAttempt::Failed(_)) => Step::Failed,
                     };
                     self.last = Some(attempt);
                     return Ok(step);

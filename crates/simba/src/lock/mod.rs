@@ -15,6 +15,7 @@ mod acquire;
 mod error;
 mod many;
 mod term;
+mod turnstile;
 
 pub use acquire::{Acquire, Lock};
 pub use error::{InTheWay, LockError};

@@ -44,6 +44,8 @@ mod redis;
 mod schedule;
 mod stage;
 mod suite;
+#[cfg(feature = "mysql")]
+mod turnstile;
 mod witness;
 
 #[cfg(feature = "sqlite")]

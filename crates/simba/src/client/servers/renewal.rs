@@ -9,7 +9,7 @@ use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken,
     Forced, ForgetQuery, Forgotten, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive,
     LeaseName, Opened, Owner, PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId,
-    Version,
+    Turnstile, Version,
 };
 use simba_core::Instant;
 use std::{
@@ -190,6 +190,10 @@ impl<S: ServerStore> Backend for RenewableStore<S> {
         limit: Duration,
     ) -> Result<Acquired, Failure> {
         self.call(limit, |store, limit| async move { store.acquire(session, names, limit).await }).await
+    }
+
+    fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
+        self.current().store.turnstile()
     }
 
     fn keeps_queues(&self) -> bool {

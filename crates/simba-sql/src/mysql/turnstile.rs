@@ -1,0 +1,101 @@
+//! The turnstile of a lease is a named lock of the server, which wakes only the connection that has waited longest.
+//!
+//! | the client inside | what admits the next one |
+//! |---|---|
+//! | leaves | `release_lock` |
+//! | is killed, or drops its admission | the end of its connection |
+//! | is paused or cut off | the server, which closes the connection after a quiet second |
+
+use std::{
+    collections::HashMap,
+    fmt,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use simba_backend::{Admission, BoxFuture, Failure, LeaseName, Turnstile};
+use simba_store::{Line, Stays, unreadable};
+
+use super::{
+    config::MysqlConfig,
+    connection::{ConnectionSlot, MissingTables},
+    replies,
+};
+use crate::names::StoredNames;
+
+/// The most names at a time. Each costs a connection.
+const MOST_NAMES: usize = 2;
+
+/// The limit of a call, besides its wait.
+const CALL: Duration = Duration::from_secs(1);
+
+/// The connection for one name. It is here only while it has no named lock.
+type Seat = Arc<tokio::sync::Mutex<Option<ConnectionSlot>>>;
+
+pub(super) struct NamedLocks {
+    config: Arc<MysqlConfig>,
+    line: Arc<Line>,
+    names: StoredNames,
+    seats: Mutex<HashMap<LeaseName, Seat>>,
+}
+
+impl NamedLocks {
+    pub(super) fn new(config: &Arc<MysqlConfig>, line: &Arc<Line>) -> Self {
+        let names = StoredNames(config.namespace.clone());
+        Self { config: Arc::clone(config), line: Arc::clone(line), names, seats: Mutex::default() }
+    }
+
+    /// Returns `None` if other names use all connections.
+    fn seat(&self, name: &LeaseName) -> Option<Seat> {
+        let mut seats = self.seats.lock().unwrap_or_else(PoisonError::into_inner);
+        if seats.len() == MOST_NAMES && !seats.contains_key(name) {
+            let (_, unused) = seats.extract_if(|_, seat| Arc::strong_count(seat) == 1).next()?;
+            seats.insert(name.clone(), unused);
+        }
+        Some(Arc::clone(seats.entry(name.clone()).or_default()))
+    }
+
+    /// The name of the lock, as an expression. All databases of a server share these names, which have 64 characters at most.
+    fn lock_of(&self, name: &LeaseName) -> String {
+        format!("concat('simba_', sha2(concat(database(), ' {}'), 224))", self.names.key(name))
+    }
+
+    async fn admit(&self, name: &LeaseName, wait: Duration) -> Result<Option<Admission>, Failure> {
+        // MySQL waits whole seconds.
+        let seconds @ 1.. = wait.as_secs() else { return Ok(None) };
+        let Some(seat) = self.seat(name) else { return Ok(None) };
+        let Ok(mut seat) = tokio::time::timeout(CALL, seat.lock_owned()).await else { return Ok(None) };
+        let slot =
+            seat.take().unwrap_or_else(|| ConnectionSlot::new(&self.config, &self.line, Stays::Briefly));
+        let lock = self.lock_of(name);
+        let enter = format!(
+            "set wait_timeout = 1; select is_used_lock({lock}) is not null, get_lock({lock}, {seconds}) <=> 1"
+        );
+        let results = slot.run(enter, MissingTables::Ignore, wait.saturating_add(CALL)).await?;
+        let (has_waited, is_admitted) =
+            replies::admission(&results).map_err(|what| unreadable(self.config.shown(), what))?;
+        let leave: BoxFuture<'static, ()> = Box::pin(async move {
+            let leave = format!("do release_lock({lock}); set wait_timeout = default");
+            // A call that fails closes its connection, which frees the lock too.
+            drop(slot.run(leave, MissingTables::Ignore, CALL).await);
+            *seat = Some(slot);
+        });
+        Ok(is_admitted.then_some(Admission { has_waited, leave }))
+    }
+}
+
+impl Turnstile for NamedLocks {
+    fn enter<'a>(
+        &'a self,
+        name: &'a LeaseName,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<Option<Admission>, Failure>> {
+        Box::pin(self.admit(name, wait))
+    }
+}
+
+impl fmt::Debug for NamedLocks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "NamedLocks({})", self.config.shown())
+    }
+}

@@ -1,0 +1,71 @@
+//! The turnstile: who is admitted when, and what becomes of a client that never leaves.
+
+use std::{sync::Arc, thread, time::Duration};
+
+use simba_backend::{Admission, Turnstile};
+use simba_services::Brand;
+use simba_tck::rig::{name, now, wait};
+
+use crate::{Database, connect, store};
+use simba_sql::mysql::mysql_async::prelude::Queryable;
+
+const PLENTY: Duration = Duration::from_secs(30);
+/// The server's lock for the lease `job`. Processes of all versions must agree on it.
+const JOB: &str = "concat('simba_', sha2(concat(database(), ' job'), 224))";
+
+fn client(url: &str) -> Arc<dyn Turnstile> {
+    store(url).turnstile().expect("a turnstile")
+}
+
+fn enter(client: &dyn Turnstile, lease: &str) -> Admission {
+    wait(client.enter(&name(lease), PLENTY)).expect("a reply").expect("admitted")
+}
+
+pub(crate) fn the_turnstile_admits_clients_in_the_order_in_which_they_came<B: Brand>() {
+    let database = Database::<B>::new();
+    let (url, mut person) = (database.url(), connect(&database.url()));
+    wait(person.query_drop(format!("do get_lock({JOB}, 0)"))).expect("the lock");
+    let impatient = wait(client(&url).enter(&name("job"), Duration::from_secs(1)));
+    assert!(matches!(impatient, Ok(None)), "{impatient:?}");
+    let waiting =
+        "select count(*) from information_schema.processlist where db = database() and state = 'User lock'";
+    let come = |place: usize| {
+        let (client, begun) = (client(&url), now());
+        let admitted = thread::spawn(move || {
+            let (admission, at) = (enter(&*client, "job"), now());
+            assert!(admission.has_waited);
+            wait(admission.leave);
+            (at, client)
+        });
+        while database.sql(waiting).trim() != place.to_string() {
+            assert!(begun.elapsed() < PLENTY, "client {place} does not wait");
+        }
+        admitted
+    };
+    let clients = [1, 2, 3, 4].map(come);
+    drop(person);
+    let clients = clients.map(|client| client.join().expect("admitted"));
+    assert!(clients.is_sorted_by_key(|(at, _)| *at));
+    assert_eq!(database.sql(&format!("select is_free_lock({JOB})")).trim(), "1", "the last one has left");
+}
+
+/// It takes the second after which the server closes a quiet connection.
+pub(crate) fn a_client_that_is_paused_or_gone_does_not_block_the_turnstile<B: Brand>() {
+    let database = Database::<B>::new();
+    let [paused, gone, last] = [(); 3].map(|()| client(&database.url()));
+    let late: Admission = enter(&*paused, "job");
+    drop(enter(&*gone, "job"));
+    wait(enter(&*last, "job").leave);
+    wait(late.leave);
+    assert!(!enter(&*paused, "job").has_waited, "it can come again");
+}
+
+pub(crate) fn a_client_waits_at_two_turnstiles_at_most<B: Brand>() {
+    let database = Database::<B>::new();
+    let client = client(&database.url());
+    let [first, second] = ["a", "b"].map(|lease| enter(&*client, lease));
+    assert!(!first.has_waited && !second.has_waited, "each name has its own");
+    assert!(matches!(wait(client.enter(&name("c"), PLENTY)), Ok(None)));
+    wait(first.leave);
+    enter(&*client, "c");
+}

@@ -1,0 +1,84 @@
+//! Waiting at the turnstile of a crowded lock.
+//!
+//! # The problem
+//! MySQL and MariaDB announce no releases. If all clients of a crowd poll, they keep the server busy, and the last owner often wins again.
+//!
+//! # The idea
+//! A task that sees the lock go to another client stops polling, and waits at the store's [`Turnstile`]. It asks for the lease when it is
+//! admitted, and leaves after its release. So a release wakes one client, and causes one attempt. A lock without a crowd costs nothing.
+//!
+//! # Limits
+//! A turnstile may be stuck while the lock is free. So a task waits there for a part of its time, and then polls for a while.
+
+use simba_backend::{Admission, Hint, LeaseName, Turnstile};
+use std::{sync::Arc, time::Duration};
+use tokio::sync::oneshot;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::driver::{Input, Shared};
+
+/// The longest wait at a turnstile.
+const LONGEST: Duration = Duration::from_secs(10);
+
+/// How often the admitted client asks while the owner is one that has not come through the turnstile.
+const POLL: Duration = Duration::from_millis(10);
+
+/// A wait at a turnstile that has not begun.
+pub(super) struct Visit {
+    shared: Arc<Shared>,
+    turnstile: Arc<dyn Turnstile>,
+    name: LeaseName,
+    wait: Duration,
+}
+
+impl Visit {
+    /// Returns a visit if the lock is crowded. `left` is the time that the task still waits.
+    pub(super) fn plan(shared: &Arc<Shared>, name: &LeaseName, left: Option<Duration>) -> Option<Self> {
+        let turnstile = shared.crowds.as_ref()?.turnstile_for(shared.clock.now(), name)?;
+        let wait = left.map_or(LONGEST, |left| LONGEST.min(left / 2));
+        // A drained client would stand in the way.
+        shared.drained().is_none().then(|| Self {
+            shared: Arc::clone(shared),
+            turnstile,
+            name: name.clone(),
+            wait,
+        })
+    }
+
+    /// Waits until this client should ask for the lease. Dropping the guard, or this future, leaves the turnstile.
+    pub(super) async fn enter(self) -> DropGuard {
+        let shared = Arc::clone(&self.shared);
+        let over = shared.closed.child_token();
+        let guard = over.clone().drop_guard();
+        let (waiting, waited) = oneshot::channel::<()>();
+        // The store's connections belong to the engine's runtime.
+        shared.send(Input::Accompany(Box::pin(self.run(waiting, over))));
+        drop(waited.await);
+        guard
+    }
+
+    async fn run(self, waiting: oneshot::Sender<()>, over: CancellationToken) {
+        let Some(Some(admission)) = over.run_until_cancelled(self.admission()).await else { return };
+        drop(waiting);
+        over.run_until_cancelled(tokio::time::timeout(Admission::LASTS, self.poll())).await;
+        admission.leave.await;
+    }
+
+    async fn admission(&self) -> Option<Admission> {
+        let entered = self.turnstile.enter(&self.name, self.wait).await;
+        let (crowds, now) = (self.shared.crowds.as_ref()?, self.shared.clock.now());
+        let admission = entered.inspect_err(|_| crowds.avoid_turnstile(now)).ok()??;
+        if admission.has_waited {
+            crowds.met(now, &self.name);
+        }
+        Some(admission)
+    }
+
+    /// The engine ignores these hints once the client holds the lease.
+    async fn poll(&self) {
+        loop {
+            tokio::time::sleep(POLL).await;
+            self.shared.send(Input::Hint(Hint::Freed(self.name.clone())));
+        }
+    }
+}
