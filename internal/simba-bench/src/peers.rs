@@ -7,9 +7,8 @@ use std::sync::Arc;
 use simba::{
     mysql::mysql_async::{Conn, Opts, prelude::Queryable},
     postgres::tokio_postgres::{self, NoTls},
-    zookeeper::zookeeper_client::{Acls, Client, CreateMode},
 };
-use simba_services::{Etcd, ZooKeeper};
+use simba_services::Etcd;
 use tokio::{runtime::Runtime, sync::Mutex};
 use tonic::{
     client::Grpc,
@@ -18,7 +17,7 @@ use tonic::{
 };
 use tonic_prost::ProstCodec;
 
-use crate::{short::pairs, table::Result};
+use crate::{load::pairs, table::Result};
 
 /// The connections of a usual pool.
 const CONNECTIONS: usize = 16;
@@ -69,23 +68,6 @@ pub(crate) fn named_locks(runtime: &Runtime, url: &str) -> Result<Peer> {
     }))
 }
 
-/// As the usual recipes lock, without their queue: one node, which ends with the session.
-pub(crate) fn ephemeral_nodes(runtime: &Runtime, server: &ZooKeeper) -> Result<Peer> {
-    let client = runtime.block_on(Client::connect(&server.addr().to_string()))?;
-    Ok(Box::new(move |runtime, tasks| {
-        let client = client.clone();
-        runtime.block_on(pairs(tasks, move |task| {
-            let client = client.clone();
-            async move {
-                let options = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
-                let path = format!("/plain-{task}");
-                client.create(&path, b"owner", &options).await.expect("the node");
-                client.delete(&path, None).await.expect("a release");
-            }
-        }))
-    }))
-}
-
 #[derive(Clone, PartialEq, prost::Message)]
 struct Grant {
     #[prost(int64, tag = "1")]
@@ -123,8 +105,7 @@ struct Unlocked {}
 
 /// The server's own Lock API.
 pub(crate) fn lock_api(runtime: &Runtime, server: &Etcd) -> Result<Peer> {
-    let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", server.port()))?;
-    let grpc = Grpc::new(runtime.block_on(endpoint.connect())?);
+    let grpc = connect(runtime, server)?;
     let granted = call::<_, Granted>(&grpc, "/etcdserverpb.Lease/LeaseGrant", Grant { seconds: 600 });
     let lease = runtime.block_on(granted).lease;
     Ok(Box::new(move |runtime, tasks| {
@@ -138,6 +119,11 @@ pub(crate) fn lock_api(runtime: &Runtime, server: &Etcd) -> Result<Peer> {
             }
         }))
     }))
+}
+
+pub(crate) fn connect(runtime: &Runtime, server: &Etcd) -> Result<Grpc<Channel>> {
+    let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", server.port()))?;
+    Ok(Grpc::new(runtime.block_on(endpoint.connect())?))
 }
 
 pub(crate) async fn call<Q, A>(grpc: &Grpc<Channel>, path: &'static str, request: Q) -> A

@@ -3,11 +3,11 @@
 use simba::zookeeper::zookeeper_client::{Acls, Client, CreateMode};
 use simba_services::{Etcd, ZooKeeper};
 use tokio::runtime::Runtime;
-use tonic::{client::Grpc, transport::Endpoint};
 
 use crate::{
     Wanted,
-    peers::call,
+    floors::{Done, Put},
+    peers::{call, connect},
     store::Bench,
     table::{Result, Row},
 };
@@ -44,24 +44,10 @@ fn zookeeper(rows: &mut Vec<Row>, runtime: &Runtime) -> Result<()> {
     bench.rest(rows, MOST)
 }
 
-/// The two fields of a put that matter here.
-#[derive(Clone, PartialEq, prost::Message)]
-struct Put {
-    #[prost(bytes = "vec", tag = "1")]
-    key: Vec<u8>,
-    #[prost(bytes = "vec", tag = "2")]
-    value: Vec<u8>,
-}
-
-/// Its answer is not looked at.
-#[derive(Clone, PartialEq, prost::Message)]
-struct Done {}
-
 fn etcd(rows: &mut Vec<Row>, runtime: &Runtime) -> Result<()> {
     let server = Etcd::start();
     let bench = Bench::open("etcd", runtime, &server.url())?;
-    let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", server.port()))?;
-    let grpc = Grpc::new(runtime.block_on(endpoint.connect())?);
+    let grpc = connect(runtime, &server)?;
     let write = || async {
         let put = Put { key: b"raw".to_vec(), value: b"value".to_vec() };
         let Done {} = call(&grpc, "/etcdserverpb.KV/Put", put).await;

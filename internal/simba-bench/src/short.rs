@@ -1,173 +1,109 @@
 //! Short locks: tasks of one process that each acquire and release a name of their own, again and again.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
+};
 
-use simba::{Simba, redis::redis};
-use simba_services::{Etcd, MariaDb, Postgres, Redis, ZooKeeper};
-use tokio::{runtime::Runtime, task::JoinSet};
+use simba::{Lock, Simba};
+use tokio::runtime::Runtime;
 
 use crate::{
-    clock::{median, wall},
+    STORES, Wanted,
+    clock::median,
+    floors,
+    load::{pairs, runtime},
+    outside::Program,
     peers::{self, Peer},
+    stage::Stage,
     table::{Result, Row},
 };
 
-const TASKS: usize = 64;
-const ROUNDS: usize = 7;
-const SPAN: Duration = Duration::from_millis(500);
+const TASKS: [usize; 4] = [1, 16, 64, 1_024];
+const ROUNDS: usize = 5;
 
-pub(crate) fn all(rows: &mut Vec<Row>) -> Result<()> {
-    let runtime = runtime()?;
-    let folder = tempfile::tempdir()?;
-    measure(rows, "SQLite", &format!("sqlite:{}", folder.path().join("bench.db").display()), ">= 15")?;
-    let redis = Redis::start();
-    measure(rows, "Redis", &redis.url(), "reported")?;
-    beside_plain_locks(rows, &redis.url())?;
+/// The pairs a second of one round, for each number of tasks.
+type Round = [f64; TASKS.len()];
 
-    let postgres = Postgres::start();
-    let url = postgres.url("postgres");
-    measure(rows, "PostgreSQL", &url, ">= 15")?;
-    let peer = peers::advisory_locks(&runtime, &url)?;
-    beside(rows, "PostgreSQL", &url, "advisory locks by a pool of 16", &peer)?;
-
-    let mariadb = MariaDb::start();
-    mariadb.create_database("bench");
-    let url = mariadb.url("bench");
-    measure(rows, "MariaDB", &url, ">= 15")?;
-    beside(rows, "MariaDB", &url, "GET_LOCK by a pool of 16", &peers::named_locks(&runtime, &url)?)?;
-
-    let zookeeper = ZooKeeper::start();
-    measure(rows, "ZooKeeper", &zookeeper.url(), ">= 4")?;
-    let peer = peers::ephemeral_nodes(&runtime, &zookeeper)?;
-    beside(rows, "ZooKeeper", &zookeeper.url(), "a raw create and a raw delete", &peer)?;
-
-    let etcd = Etcd::start();
-    measure(rows, "etcd", &etcd.url(), ">= 15")?;
-    beside(rows, "etcd", &etcd.url(), "its Lock API", &peers::lock_api(&runtime, &etcd)?)
-}
-
-pub(crate) fn runtime() -> Result<Runtime> {
-    Ok(tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?)
-}
-
-/// So many pairs a second with many tasks as with one, in turn.
-fn measure(rows: &mut Vec<Row>, store: &str, url: &str, target: &str) -> Result<()> {
-    let runtime = runtime()?;
-    let client = Simba::builder_from_url(url)?.build()?;
-    let (mut ratios, mut single) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
-        let one = runtime.block_on(locks(&client, 1))?;
-        ratios.push(runtime.block_on(locks(&client, TASKS))? / one);
-        single.push(one);
+pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
+    for store in STORES.into_iter().filter(|store| wanted.has_on("locks", store)) {
+        measure(rows, &Stage::start(store)?)?;
     }
-    let what = format!("{store}: acquire + release by {TASKS} tasks / by one");
-    let note = format!("{:.0} pairs a second by one", median(&mut single));
-    rows.push(Row::ratio(&what, target, median(&mut ratios), &note));
-    runtime.block_on(async { client.close().await });
     Ok(())
 }
 
-/// Beside another kind of lock on the same server, in turn.
-fn beside(rows: &mut Vec<Row>, store: &str, url: &str, what: &str, peer: &Peer) -> Result<()> {
+/// Measures Simba and the others in turn.
+fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
     let runtime = runtime()?;
-    let client = Simba::builder_from_url(url)?.build()?;
-    for tasks in [1, TASKS] {
-        let (mut ratios, mut theirs) = (Vec::new(), Vec::new());
-        for _ in 0..ROUNDS {
-            let peer = peer(&runtime, tasks);
-            ratios.push(runtime.block_on(locks(&client, tasks))? / peer);
-            theirs.push(peer);
-        }
-        let what = format!("{store}: acquire + release by {tasks} tasks / {what}");
-        let note = format!("{:.0} pairs a second of those", median(&mut theirs));
-        rows.push(Row::ratio(&what, "reported", median(&mut ratios), &note));
-    }
-    runtime.block_on(async { client.close().await });
-    Ok(())
-}
-
-async fn locks(client: &Simba, tasks: usize) -> Result<f64> {
-    let lock = |task| Ok(client.lock(&format!("short-{task}"))?);
-    let locks = Arc::new((0..tasks).map(lock).collect::<Result<Vec<_>>>()?);
-    let pair = move |task: usize| {
-        let locks = Arc::clone(&locks);
-        async move {
-            let held = locks[task].acquire().await.expect("the name is free");
-            held.release().await.expect("it is held");
-        }
-    };
-    Ok(pairs(tasks, pair).await)
-}
-
-/// How many pairs a second so many tasks make together.
-pub(crate) async fn pairs<F>(tasks: usize, pair: impl Fn(usize) -> F + Clone + Send + 'static) -> f64
-where
-    F: Future<Output = ()> + Send,
-{
-    let begun = wall();
-    let mut running = JoinSet::new();
-    for task in 0..tasks {
-        let pair = pair.clone();
-        running.spawn(async move {
-            let mut pairs = 0_u32;
-            while begun.elapsed() < SPAN {
-                pair(task).await;
-                pairs += 1;
+    let client = Simba::builder_from_url(&stage.url())?.build()?;
+    let mut loads: Vec<(&str, Peer)> = vec![("**Simba**", awaited(&client)?)];
+    loads.extend(others(&runtime, stage, &client)?);
+    // The first round creates the names, and does not count.
+    let mut rounds: Vec<[Round; ROUNDS + 1]> = vec![Default::default(); loads.len()];
+    for round in 0..=ROUNDS {
+        for (column, tasks) in TASKS.into_iter().enumerate() {
+            for ((_, load), rounds) in loads.iter().zip(&mut rounds) {
+                rounds[round][column] = load(&runtime, tasks);
             }
-            pairs
-        });
-    }
-    let pairs: u32 = running.join_all().await.into_iter().sum();
-    f64::from(pairs) / begun.elapsed().as_secs_f64()
-}
-
-/// Beside locks without sessions and tokens: one key each, deleted by a script that compares its value. Once more with their connection
-/// on a thread of its own, as Simba has it, so that its renewals do not depend on the program's runtime.
-fn beside_plain_locks(rows: &mut Vec<Row>, url: &str) -> Result<()> {
-    let runtime = runtime()?;
-    let client = Simba::builder_from_url(url)?.build()?;
-    let redis = redis::Client::open(url)?;
-    let near = runtime.block_on(redis.get_multiplexed_async_connection())?;
-    let thread = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let apart = thread.block_on(redis.get_multiplexed_async_connection())?;
-    let (done, over) = tokio::sync::oneshot::channel::<()>();
-    let thread = std::thread::spawn(move || thread.block_on(over));
-    for tasks in [1, TASKS] {
-        let (mut ratios, mut plain, mut crossing) = (Vec::new(), Vec::new(), Vec::new());
-        for _ in 0..ROUNDS {
-            let floor = runtime.block_on(plain_locks(&near, tasks));
-            crossing.push(runtime.block_on(plain_locks(&apart, tasks)) / floor);
-            ratios.push(runtime.block_on(locks(&client, tasks))? / floor);
-            plain.push(floor);
         }
-        let what = format!("Redis: acquire + release by {tasks} tasks / SET NX PX and a script that deletes");
-        let note = format!(
-            "{:.0} pairs a second of those; {:.2} of that through a thread of their own",
-            median(&mut plain),
-            median(&mut crossing)
-        );
-        rows.push(Row::ratio(&what, ">= 1", median(&mut ratios), &note));
     }
-    runtime.block_on(async { client.close().await });
-    drop(done);
-    drop(thread.join());
+    for ((what, _), rounds) in loads.iter().zip(&rounds) {
+        let of = |figure: &dyn Fn(&Round) -> f64| {
+            median(&mut rounds[1..].iter().map(figure).collect::<Vec<f64>>())
+        };
+        let rates = (0..TASKS.len()).map(|column| format!("{:.0}", of(&|round| round[column])));
+        let growth: String = format!("{:.1}", of(&|&[one, _, many, _]| many / one));
+        rows.push(Row::new(&format!("{}: {what}", stage.name()), rates.chain([growth])));
+    }
+    runtime.block_on(client.close());
     Ok(())
 }
 
-async fn plain_locks(raw: &redis::aio::MultiplexedConnection, tasks: usize) -> f64 {
-    const DELETE: &str = "return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0";
-    let raw = raw.clone();
-    let pair = move |task: usize| {
-        let mut raw = raw.clone();
-        async move {
-            let key = format!("plain-{task}");
-            let mut set = redis::cmd("SET");
-            set.arg(&key).arg("owner").arg("NX").arg("PX").arg(15_000);
-            set.query_async::<redis::Value>(&mut raw).await.expect("an answer");
-            let mut delete = redis::cmd("EVAL");
-            delete.arg(DELETE).arg(1).arg(&key).arg("owner");
-            delete.query_async::<redis::Value>(&mut raw).await.expect("an answer");
-        }
+/// The peers and the floors on a store.
+fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'static str, Peer)>> {
+    let url: String = stage.url();
+    let mut others: Vec<(&str, Peer)> = match stage {
+        Stage::Memory => return Ok(Vec::new()),
+        Stage::Sqlite(_) => Vec::new(),
+        Stage::Redis(_) => vec![
+            ("Simba, release not awaited", dropped(client)?),
+            ("rslock", Program::rslock(&url)?.pairs()),
+            ("floor, plain locks through a thread of their own", floors::redis_locks(&url)?),
+        ],
+        Stage::Postgres(_) => vec![("advisory locks, pool of 16", peers::advisory_locks(runtime, &url)?)],
+        Stage::MariaDb(server) => vec![
+            ("`GET_LOCK`, pool of 16", peers::named_locks(runtime, &url)?),
+            ("floor, plain writes", floors::mariadb_writes(runtime, server)?),
+        ],
+        Stage::ZooKeeper(server) => vec![("kazoo", Program::kazoo(&server.addr().to_string())?.pairs())],
+        Stage::Etcd(server) => vec![
+            ("its Lock API", peers::lock_api(runtime, server)?),
+            ("floor, plain writes", floors::etcd_writes(runtime, server)?),
+        ],
     };
-    pairs(tasks, pair).await
+    others.push(("floor, the store alone", floors::store_alone(&url)?));
+    Ok(others)
+}
+
+fn locks(client: &Simba, count: usize) -> Result<Arc<[Lock]>> {
+    (0..count).map(|number| Ok(client.lock(&format!("short-{number}"))?)).collect()
+}
+
+fn awaited(client: &Simba) -> Result<Peer> {
+    let locks = locks(client, TASKS[3])?;
+    let pair = move |task: usize| {
+        let acquire = locks[task].acquire();
+        async { acquire.await.expect("the name is free").release().await.expect("it is held") }
+    };
+    Ok(Box::new(move |runtime, tasks| runtime.block_on(pairs(tasks, pair.clone()))))
+}
+
+/// Each pair takes the next name, because the same one would wait for its release.
+fn dropped(client: &Simba) -> Result<Peer> {
+    let (locks, next) = (locks(client, 4 * TASKS[3])?, Arc::new(AtomicUsize::new(0)));
+    let pair = move |_: usize| {
+        let acquire = locks[next.fetch_add(1, Ordering::Relaxed) % locks.len()].acquire();
+        async { drop(acquire.await.expect("the name is free")) }
+    };
+    Ok(Box::new(move |runtime, tasks| runtime.block_on(pairs(tasks, pair.clone()))))
 }

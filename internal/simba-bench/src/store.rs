@@ -25,7 +25,7 @@ pub(crate) struct Bench<'a> {
     session: SessionId,
 }
 
-fn names(prefix: &str, count: u32) -> Result<Vec<LeaseName>> {
+pub(crate) fn names(prefix: &str, count: u32) -> Result<Vec<LeaseName>> {
     Ok((0..count).map(|n| LeaseName::new(&format!("{prefix}-{n}"))).collect::<std::result::Result<_, _>>()?)
 }
 
@@ -58,15 +58,7 @@ impl<'a> Bench<'a> {
     /// An acquire and a release of one lease, which has had its first time.
     pub(crate) fn once(&self) -> Result<impl Fn()> {
         let names = names("pair", 1)?;
-        let once = move || {
-            self.runtime.block_on(async {
-                let acquired = self.store.acquire(self.session, &names, LIMIT).await.expect("an answer");
-                let Acquired::Judged { outcomes, .. } = acquired else { panic!("the session lives") };
-                let Outcome::Won { token } = outcomes[0] else { panic!("the lease is free") };
-                let grants = [Grant { name: names[0].clone(), token }];
-                self.store.release(self.session, &grants, LIMIT).await.expect("an answer");
-            });
-        };
+        let once = move || self.runtime.block_on(acquire_and_release(&*self.store, self.session, &names));
         once();
         Ok(once)
     }
@@ -111,7 +103,7 @@ impl<'a> Bench<'a> {
     }
 }
 
-fn open(runtime: &Runtime, store: &Arc<dyn DynBackend>) -> Result<SessionId> {
+pub(crate) fn open(runtime: &Runtime, store: &Arc<dyn DynBackend>) -> Result<SessionId> {
     let owner = Owner {
         node: NodeLabel::sanitized("bench"),
         host: NodeLabel::sanitized("bench"),
@@ -119,4 +111,16 @@ fn open(runtime: &Runtime, store: &Arc<dyn DynBackend>) -> Result<SessionId> {
         version: "0".into(),
     };
     Ok(runtime.block_on(store.open(LEASE, &owner, LIMIT))?.session)
+}
+
+/// Acquires free names by one call, and releases them by another.
+pub(crate) async fn acquire_and_release(store: &dyn DynBackend, session: SessionId, names: &[LeaseName]) {
+    let acquired = store.acquire(session, names, LIMIT).await.expect("an answer");
+    let Acquired::Judged { outcomes, .. } = acquired else { panic!("the session lives") };
+    let grant = |(name, outcome): (&LeaseName, Outcome)| {
+        let Outcome::Won { token } = outcome else { panic!("the lease is free") };
+        Grant { name: name.clone(), token }
+    };
+    let grants: Vec<Grant> = names.iter().zip(outcomes).map(grant).collect();
+    store.release(session, &grants, LIMIT).await.expect("an answer");
 }

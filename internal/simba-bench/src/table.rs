@@ -1,20 +1,19 @@
 //! The table of results.
 
-use std::{error::Error, fmt};
+use std::{error::Error, fmt, ops::Range};
 
-pub(crate) type Result<T> = std::result::Result<T, Box<dyn Error>>;
+pub type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// One line.
-pub(crate) struct Row {
-    what: String,
-    target: String,
-    measured: String,
-    note: String,
-}
+/// The cells of one line. The first one names it.
+pub(crate) struct Row(Vec<String>);
 
 impl Row {
+    pub(crate) fn new(what: &str, cells: impl IntoIterator<Item = String>) -> Self {
+        Self([what.to_owned()].into_iter().chain(cells).collect())
+    }
+
     pub(crate) fn ratio(what: &str, target: &str, ratio: f64, note: &str) -> Self {
-        Self { what: what.into(), target: target.into(), measured: format!("{ratio:.3}"), note: note.into() }
+        Self::new(what, [target.into(), format!("{ratio:.3}"), note.into()])
     }
 
     pub(crate) fn count(what: &str, target: &str, count: u64) -> Self {
@@ -22,74 +21,66 @@ impl Row {
     }
 
     pub(crate) fn value(what: &str, target: &str, measured: String) -> Self {
-        Self { what: what.into(), target: target.into(), measured, note: String::new() }
+        Self::new(what, [target.into(), measured, String::new()])
     }
 
+    /// Replaces the last cell.
     pub(crate) fn noted(mut self, note: String) -> Self {
-        self.note = note;
+        self.0.pop();
+        self.0.push(note);
         self
     }
 }
 
-/// The page of results: a section with a table for each part.
-pub(crate) struct Page {
-    introduction: String,
-    sections: Vec<(String, Vec<Row>)>,
+impl fmt::Display for Row {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "| {} |", self.0.join(" | "))
+    }
 }
+
+/// The lines of the page of results. People write its text and the heads of its tables, and this program writes their rows.
+pub(crate) struct Page(Vec<String>);
 
 impl Page {
     pub(crate) fn read(text: &str) -> Self {
-        let mut parts = text.split("\n## ");
-        let introduction = parts.next().unwrap_or_default().to_owned();
-        let section = |part: &str| {
-            let title = part.lines().next().unwrap_or_default().to_owned();
-            (title, part.lines().filter_map(read).collect())
-        };
-        Self { introduction, sections: parts.map(section).collect() }
+        Self(text.lines().map(str::to_owned).collect())
     }
 
-    /// Puts new rows in the place of the former ones of the same name. What is new comes last.
-    pub(crate) fn put(&mut self, title: &str, new: Vec<Row>) {
-        if new.is_empty() {
-            return;
-        }
-        let at = self.sections.iter().position(|(found, _)| found == title).unwrap_or_else(|| {
-            self.sections.push((title.to_owned(), Vec::new()));
-            self.sections.len() - 1
-        });
-        let rows = &mut self.sections[at].1;
-        for row in new {
-            match rows.iter_mut().find(|former| former.what == row.what) {
-                Some(former) => *former = row,
-                None => rows.push(row),
-            }
-        }
+    /// The lines with the rows of the first table under a title.
+    fn rows(&self, title: &str) -> Result<Range<usize>> {
+        let section = self.0.iter().position(|line| line.strip_prefix("## ") == Some(title));
+        let rule = section.and_then(|from| (from..self.0.len()).find(|&at| self.0[at].starts_with("|---")));
+        let first: usize = rule.ok_or(format!("the page has no table under {title:?}; add its head"))? + 1;
+        Ok(first..first + self.0[first..].iter().take_while(|line| line.starts_with('|')).count())
     }
 
-    /// Forgets all rows, because all are measured anew.
-    pub(crate) fn clear(&mut self) {
-        self.sections.clear();
+    /// Puts a row in the place of the former one of the same name. A new one comes last.
+    pub(crate) fn put(&mut self, title: &str, row: &Row) -> Result<()> {
+        let (rows, name) = (self.rows(title)?, format!("| {} |", row.0[0]));
+        match rows.clone().find(|&at| self.0[at].starts_with(&name)) {
+            Some(at) => self.0[at] = row.to_string(),
+            None => self.0.insert(rows.end, row.to_string()),
+        }
+        Ok(())
+    }
+
+    /// A table with its head.
+    pub(crate) fn table(&self, title: &str) -> Result<String> {
+        let rows = self.rows(title)?;
+        Ok(self.0[rows.start - 2..rows.end].join("\n"))
+    }
+
+    /// Removes all rows of a table.
+    pub(crate) fn clear(&mut self, title: &str) -> Result<()> {
+        self.0.drain(self.rows(title)?);
+        Ok(())
     }
 }
 
 impl fmt::Display for Page {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.introduction)?;
-        for (title, rows) in &self.sections {
-            writeln!(f, "\n## {title}\n\n| what | target | measured | note |\n|---|---|---|---|")?;
-            for row in rows {
-                writeln!(f, "| {} | {} | {} | {} |", row.what, row.target, row.measured, row.note)?;
-            }
-        }
-        Ok(())
+        self.0.iter().try_for_each(|line| writeln!(f, "{line}"))
     }
-}
-
-fn read(line: &str) -> Option<Row> {
-    let mut cells = line.strip_prefix("| ")?.strip_suffix(" |")?.split(" | ").map(str::to_owned);
-    let (what, target, measured) = (cells.next()?, cells.next()?, cells.next()?);
-    let note = cells.next().unwrap_or_default();
-    (what != "what").then_some(Row { what, target, measured, note })
 }
 
 #[cfg(test)]
@@ -98,20 +89,14 @@ mod tests {
 
     #[test]
     fn rows_that_were_measured_anew_take_the_place_of_the_former_ones() {
-        let row = |what: &str, measured: &str| Row::value(what, "reported", measured.into());
-        let mut page = Page::read("# Benchmarks\n");
-        page.put("Letters", vec![row("a", "1"), row("b", "2").noted("why".into())]);
-        let mut page = Page::read(&page.to_string());
-        page.put("Letters", vec![row("c", "3"), row("a", "4")]);
-        page.put("Digits", vec![row("1", "5")]);
-        page.put("Others", Vec::new());
-        let head = "| what | target | measured | note |\n|---|---|---|---|\n";
-        assert_eq!(
-            page.to_string(),
-            format!(
-                "# Benchmarks\n\n## Letters\n\n{head}| a | reported | 4 |  |\n| b | reported | 2 | why |\n| c | reported | 3 |  |\n\n\
-                 ## Digits\n\n{head}| 1 | reported | 5 |  |\n"
-            )
-        );
+        let text = |rows: &str| format!("## Letters\n\nHow.\n\n| what | n |\n|---|---|\n{rows}\nWhy.\n");
+        let row = |what: &str, measured: &str| Row::new(what, [measured.into()]);
+        let mut page = Page::read(&text("| a | 1 |\n| b | 2 |\n"));
+        page.put("Letters", &row("c", "3")).unwrap();
+        page.put("Letters", &row("a", "4")).unwrap();
+        assert_eq!(page.to_string(), text("| a | 4 |\n| b | 2 |\n| c | 3 |\n"));
+        assert!(page.put("Digits", &row("1", "5")).is_err());
+        page.clear("Letters").unwrap();
+        assert_eq!(page.to_string(), text(""));
     }
 }

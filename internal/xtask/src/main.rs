@@ -32,7 +32,7 @@ const HELP: &str = "cargo xtask COMMAND
   contention ten processes on one file for 60 s, frozen, killed and stopped at random
   nights     500 nights of a schedule whose leader dies in each, at most once and at least once
   loom       the latch of the validity cell under every interleaving
-  bench      the benchmarks; writes their page; with names of stores only theirs
+  bench      the benchmarks; writes their page; with names of parts or stores only theirs
   page       the page in a real browser; with a folder it saves pictures there
   docs       the documentation alone, to read it in target/doc";
 
@@ -73,9 +73,12 @@ fn main() -> ExitCode {
         "package" => package::run(&mut report, &root),
         "mutants" => report.check("mutants", || mutants::run(&root, &rest)),
         "bench" => {
-            let mut command = cargo(&["run", "--release", "--quiet", "-p", "simba-bench", "--"]);
-            command.args(&rest);
-            report.run("benchmarks", command);
+            for program in ["engine", "stores"] {
+                let mut command =
+                    cargo(&["run", "--release", "--quiet", "-p", "simba-bench", "--bin", program, "--"]);
+                command.args(&rest);
+                report.run(program, command);
+            }
         }
         "page" => {
             report.run("build", cargo(&["build", "--quiet", "-p", "simba-cli"]));
@@ -105,7 +108,9 @@ fn quick(report: &mut Report, root: &Path) {
 fn everything(report: &mut Report, root: &Path) {
     checks(report);
     // The tests of both versions side by side need it, and have less time than this build may take.
-    report.run("the old command", Command::new("internal/simba-promises/old.sh"));
+    let mut old = Command::new("internal/simba-promises/old.sh");
+    old.arg("command");
+    report.run("the old command", old);
     tests(report, root, true);
     report.check("mutants", || mutants::run(root, &[]));
     loom(report);

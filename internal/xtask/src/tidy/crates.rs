@@ -147,16 +147,7 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "simba-bench",
         ours: &["simba-backend", "simba-core", "simba-proxy", "simba-services", "simba-sql", "simba-lease"],
-        outside: &[
-            "futures-core",
-            "prost",
-            "rustix",
-            "stats_alloc",
-            "tempfile",
-            "tokio",
-            "tonic",
-            "tonic-prost",
-        ],
+        outside: &["prost", "rustix", "stats_alloc", "tempfile", "tokio", "tonic", "tonic-prost"],
     },
     Allowed { name: "simba-docs", ours: &[], outside: &[] },
     Allowed { name: "simba-promises", ours: &["simba-cli"], outside: &[] },

@@ -1,0 +1,54 @@
+//! The loads of the benchmarks with rslock: `with-rslock URL pairs TASKS` or `with-rslock URL crowd CLIENTS`.
+
+#[expect(dead_code, reason = "this program uses a part")]
+#[path = "../src/clock.rs"]
+mod clock;
+#[path = "../src/load.rs"]
+mod load;
+
+use std::{error::Error, time::Duration};
+
+use rslock::{Lock, LockManager};
+
+const LEASE: Duration = Duration::from_secs(15);
+/// The longest pause between two attempts. rslock's default of 200 ms would leave the lock to one client.
+const RETRY: Duration = Duration::from_millis(10);
+
+impl load::Rival for LockManager {
+    type Held = Lock;
+
+    async fn acquire(&self) -> Lock {
+        let name: String = format!("plain-crowd-{}", std::process::id());
+        self.acquire_no_guard(name.as_str(), LEASE).await.expect("the lock")
+    }
+
+    async fn release(held: Lock) {
+        held.release().await;
+    }
+}
+
+fn main() -> Result<(), Box<dyn Error>> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let [url, kind, count] = arguments.as_slice() else {
+        return Err("name a URL, a load and a number".into());
+    };
+    let (runtime, count): (_, usize) = (load::runtime()?, count.parse()?);
+    let connect = || {
+        let mut manager = LockManager::new(vec![url.as_str()]);
+        manager.set_retry(u32::MAX, RETRY);
+        runtime.block_on(pair(manager.clone(), 0));
+        manager
+    };
+    if kind == "crowd" {
+        let rivals: Vec<LockManager> = (0..count).map(|_| connect()).collect();
+        println!("{}", runtime.block_on(load::crowd(rivals, || None)));
+    } else {
+        let manager: LockManager = connect();
+        println!("{}", runtime.block_on(load::pairs(count, move |task| pair(manager.clone(), task))));
+    }
+    Ok(())
+}
+
+async fn pair(manager: LockManager, task: usize) {
+    manager.lock(format!("plain-{task}").as_str(), LEASE).await.expect("the name is free").release().await;
+}

@@ -1,0 +1,122 @@
+//! Measures what the design promises, as ratios to floors in interleaved runs, and writes the table to
+//! `docs/contributing/benchmarks.md`. Absolute times of this or any machine mean little; ratios and counts are what is kept.
+//!
+//! With names of parts or of stores, it measures only these, and puts their rows in the place of the former ones.
+
+mod alloc;
+mod client;
+mod clock;
+mod contended;
+mod crowd;
+mod engine;
+mod floors;
+mod load;
+mod outside;
+mod peers;
+mod processes;
+mod quorum;
+mod servers;
+mod short;
+mod sqlite;
+mod stage;
+mod store;
+mod table;
+
+pub use table::Result;
+use table::{Page, Row};
+
+/// Measures what the command line wants of these sections.
+pub fn run(sections: &[Section]) -> Result<()> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    if let [word, url] = arguments.as_slice()
+        && word == "node"
+    {
+        return processes::node(url);
+    }
+    let wanted = Wanted::new(arguments)?;
+    let mut page = Page::read(&std::fs::read_to_string(FILE)?);
+    for Section(title, measure) in sections {
+        let mut rows = Vec::new();
+        measure(&mut rows, &wanted)?;
+        if wanted.is_all() {
+            page.clear(title)?;
+        }
+        for row in &rows {
+            page.put(title, row)?;
+        }
+        std::fs::write(FILE, page.to_string())?;
+        #[expect(clippy::print_stdout, reason = "the tables are what the program is for")]
+        if !rows.is_empty() {
+            println!("## {title}\n\n{}\n", page.table(title)?);
+        }
+    }
+    Ok(())
+}
+
+/// The title of a table, and what measures its rows. That looks for itself which of them are wanted.
+pub struct Section(&'static str, fn(&mut Vec<Row>, &Wanted) -> Result<()>);
+
+pub const ENGINE_SECTIONS: &[Section] = &[Section("Engine and clock", engine)];
+
+pub const STORE_SECTIONS: &[Section] = &[
+    Section("Short locks", short::all),
+    Section("Many clients on one name", crowd::all),
+    Section("Closing in a crowd", crowd::close_all),
+    Section("Calls to the stores", stores),
+    Section("Waiting for many leases", contended::all),
+    Section("Handover between processes", processes::all),
+];
+
+fn engine(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
+    if wanted.is_all() || wanted.names("engine") {
+        engine::memory(rows);
+        engine::validity(rows);
+        client::term_reads(rows)?;
+        engine::throughput(rows);
+    }
+    Ok(())
+}
+
+fn stores(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
+    if wanted.has("sqlite") {
+        sqlite::all(rows)?;
+    }
+    servers::all(rows, wanted)?;
+    quorum::all(rows, wanted)
+}
+
+const FILE: &str = "docs/contributing/benchmarks.md";
+const STORES: [&str; 7] = ["memory", "sqlite", "redis", "postgres", "mariadb", "zookeeper", "etcd"];
+const PARTS: [&str; 4] = ["engine", "calls", "locks", "crowd"];
+
+/// What is to be measured: all, or what was named.
+struct Wanted(Vec<String>);
+
+impl Wanted {
+    fn new(named: Vec<String>) -> Result<Self> {
+        let known: Vec<&str> = [&PARTS[..], &STORES].concat();
+        match named.iter().find(|name| !known.contains(&name.as_str())) {
+            Some(name) => Err(format!("there is no {name:?} to measure; name some of {known:?}").into()),
+            None => Ok(Self(named)),
+        }
+    }
+
+    fn is_all(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn names(&self, word: &str) -> bool {
+        self.0.iter().any(|named| named == word)
+    }
+
+    /// Whether this part is wanted on this store. Naming no part means all parts, and naming no store all stores.
+    fn has_on(&self, part: &str, store: &str) -> bool {
+        let among = |all: &[&str], word: &str| self.names(word) || !all.iter().any(|other| self.names(other));
+        among(&PARTS, part) && among(&STORES, store)
+    }
+
+    /// Whether the single calls of this store are wanted.
+    fn has(&self, store: &str) -> bool {
+        self.has_on("calls", store)
+    }
+}

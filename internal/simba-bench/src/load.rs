@@ -1,0 +1,113 @@
+//! The two loads, the same for Simba and its peers: tasks with a name each, and a crowd on one name.
+
+use std::{
+    sync::{Arc, Mutex},
+    time::{Duration, Instant},
+};
+
+use tokio::{runtime::Runtime, task::JoinSet};
+
+use crate::clock::{median, wall};
+
+/// One round of short locks.
+const SPAN: Duration = Duration::from_millis(300);
+/// How long a client of a crowd keeps the lock.
+pub(crate) const HOLD: Duration = Duration::from_millis(1);
+/// How long a crowd may take to come together, and again to take its turns.
+const LONGEST: Duration = Duration::from_secs(20);
+
+pub(crate) fn runtime() -> std::io::Result<Runtime> {
+    tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()
+}
+
+/// How many pairs a second so many tasks make together.
+pub(crate) async fn pairs<F>(tasks: usize, pair: impl Fn(usize) -> F + Clone + Send + 'static) -> f64
+where
+    F: Future<Output = ()> + Send,
+{
+    let begun = wall();
+    let mut running = JoinSet::new();
+    for task in 0..tasks {
+        let pair = pair.clone();
+        running.spawn(async move {
+            let mut pairs = 0_u32;
+            while begun.elapsed() < SPAN {
+                pair(task).await;
+                pairs += 1;
+            }
+            pairs
+        });
+    }
+    let pairs: u32 = running.join_all().await.into_iter().sum();
+    f64::from(pairs) / begun.elapsed().as_secs_f64()
+}
+
+/// A client of a crowd.
+pub(crate) trait Rival: Send + Sync + 'static {
+    type Held: Send;
+
+    fn acquire(&self) -> impl Future<Output = Self::Held> + Send;
+
+    fn release(held: Self::Held) -> impl Future<Output = ()> + Send;
+}
+
+/// The turns of a crowd so far.
+#[derive(Default)]
+struct Turns {
+    released: Option<Instant>,
+    /// The client, and the milliseconds since the release before.
+    taken: Vec<(usize, f64)>,
+}
+
+/// Lets the clients take turns. Returns the median time from a release to the next owner, Jain's index of fairness, and the attempts for
+/// each turn if `attempts` counts them.
+pub(crate) async fn crowd<R: Rival>(rivals: Vec<R>, attempts: impl Fn() -> Option<f64>) -> String {
+    let clients: usize = rivals.len();
+    let shared: Arc<Mutex<Turns>> = Arc::default();
+    let turns = || shared.lock().expect("no panic");
+    let _running: JoinSet<()> = rivals
+        .into_iter()
+        .enumerate()
+        .map(|(number, rival)| take_turns(number, rival, Arc::clone(&shared)))
+        .collect();
+    let until = async |count: usize| {
+        let begun = wall();
+        while turns().taken.len() < count && begun.elapsed() < LONGEST {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        (attempts(), turns().taken.len())
+    };
+    let (before, from) = until((2 * clients).max(200)).await;
+    let (after, to) = until(from + (4 * clients).max(600)).await;
+    // Whole rounds, because a part of one would count as unfair.
+    let count: usize = if to - from < clients { to - from } else { (to - from) / clients * clients };
+    let (owners, mut gaps): (Vec<usize>, Vec<f64>) =
+        turns().taken[from..from + count].iter().copied().unzip();
+    if gaps.is_empty() {
+        return "no turn".to_owned();
+    }
+    let fairness: String =
+        if count < clients { "-".into() } else { format!("{:.2}", jain(&owners, clients)) };
+    let each =
+        before.zip(after).map(|(before, after)| format!(", {:.1}", (after - before) / (to - from) as f64));
+    format!("{:.2} ms, {fairness}{}", median(&mut gaps), each.unwrap_or_default())
+}
+
+async fn take_turns<R: Rival>(number: usize, rival: R, shared: Arc<Mutex<Turns>>) {
+    let turns = || shared.lock().expect("no panic");
+    loop {
+        let held = rival.acquire().await;
+        let gap: Option<Duration> = turns().released.map(|at| at.elapsed());
+        turns().taken.extend(gap.map(|gap| (number, gap.as_secs_f64() * 1e3)));
+        tokio::time::sleep(HOLD).await;
+        turns().released = Some(wall());
+        R::release(held).await;
+    }
+}
+
+/// 1 if all clients had as many turns, and `1 / clients` if one had them all.
+fn jain(owners: &[usize], clients: usize) -> f64 {
+    let mut turns: Vec<f64> = vec![0.0; clients];
+    owners.iter().for_each(|&owner| turns[owner] += 1.0);
+    (owners.len() as f64).powi(2) / (clients as f64 * turns.iter().map(|turns| turns * turns).sum::<f64>())
+}

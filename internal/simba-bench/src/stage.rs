@@ -1,0 +1,60 @@
+//! A private store of each kind, with room for the connections of a crowd.
+
+use simba_services::{Etcd, MariaDb, Postgres, Redis, ZooKeeper};
+use tempfile::TempDir;
+
+use crate::table::Result;
+
+pub(crate) enum Stage {
+    Memory,
+    Sqlite(TempDir),
+    Redis(Redis),
+    Postgres(Postgres),
+    MariaDb(MariaDb),
+    ZooKeeper(ZooKeeper),
+    Etcd(Etcd),
+}
+
+impl Stage {
+    /// Starts the store that the command line calls so.
+    pub(crate) fn start(store: &str) -> Result<Self> {
+        Ok(match store {
+            "memory" => Self::Memory,
+            "sqlite" => Self::Sqlite(tempfile::tempdir()?),
+            "redis" => Self::Redis(Redis::start()),
+            "postgres" => Self::Postgres(Postgres::start_with(&["max_connections=4000"])),
+            "mariadb" => {
+                let server = MariaDb::start_with(&["--max-connections=5000"]);
+                server.create_database("bench");
+                Self::MariaDb(server)
+            }
+            "zookeeper" => Self::ZooKeeper(ZooKeeper::start()),
+            "etcd" => Self::Etcd(Etcd::start()),
+            other => return Err(format!("there is no store {other:?}").into()),
+        })
+    }
+
+    pub(crate) const fn name(&self) -> &'static str {
+        match self {
+            Self::Memory => "Memory",
+            Self::Sqlite(_) => "SQLite",
+            Self::Redis(_) => "Redis",
+            Self::Postgres(_) => "PostgreSQL",
+            Self::MariaDb(_) => "MariaDB",
+            Self::ZooKeeper(_) => "ZooKeeper",
+            Self::Etcd(_) => "etcd",
+        }
+    }
+
+    pub(crate) fn url(&self) -> String {
+        match self {
+            Self::Memory => "memory:".to_owned(),
+            Self::Sqlite(folder) => format!("sqlite:{}", folder.path().join("bench.db").display()),
+            Self::Redis(server) => server.url(),
+            Self::Postgres(server) => server.url("postgres"),
+            Self::MariaDb(server) => server.url("bench"),
+            Self::ZooKeeper(server) => server.url(),
+            Self::Etcd(server) => server.url(),
+        }
+    }
+}
