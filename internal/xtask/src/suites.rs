@@ -53,6 +53,12 @@ impl Program {
 /// Lets clippy be the compiler of our own crates, so that one build serves the lints and the tests.
 pub(crate) fn lint(command: &mut Command) {
     command.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver").env("CLIPPY_ARGS", "-Dwarnings");
+    lean(command);
+}
+
+/// Leaves out what only a debugger or a second build needs. A panic names its place without it.
+pub(crate) fn lean(command: &mut Command) {
+    command.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
 }
 
 /// Builds tests with these arguments of `cargo test`, and returns the programs.

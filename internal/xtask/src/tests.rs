@@ -24,12 +24,17 @@ const LONGEST: &[&str] = &[
     "simba-zookeeper:faults",
     "simba-etcd:faults",
     "simba-lease:client",
-    "simba-redis:faults",
-    "simba-sql:tck_mysql",
-    "simba-sql:tck_postgres",
-    "simba-redis:tck",
     "simba-zookeeper:tck",
     "simba-etcd:tck",
+    "simba-redis:faults",
+    "simba-sql:mysql",
+    "simba-sql:postgres",
+    "simba-sql:tck_postgres",
+    "simba-etcd:fencing",
+    "simba-sql:tck",
+    "simba-redis:tck",
+    "simba-services:servers",
+    "simba-sql:tck_mysql",
 ];
 
 /// How many of the slowest tests are named.

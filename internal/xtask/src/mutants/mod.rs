@@ -152,10 +152,8 @@ impl Copy {
 
     fn build(&self, chosen: &[Chosen<'_>]) -> Result<Vec<Program>, String> {
         let adjust = |command: &mut Command| {
-            command
-                .env("CARGO_TARGET_DIR", &self.target)
-                .env("CARGO_INCREMENTAL", "0")
-                .env("RUSTFLAGS", "--cap-lints=allow");
+            command.env("CARGO_TARGET_DIR", &self.target).env("RUSTFLAGS", "--cap-lints=allow");
+            suites::lean(command);
         };
         let tested = chosen.iter().filter(|(_, trial)| !trial.is_simulation());
         let packages: BTreeSet<&str> = tested.map(|(_, trial)| trial.package()).collect();
