@@ -27,9 +27,6 @@ const MOST: Duration = Duration::from_millis(2_500);
 /// How much later a guess is for each lease that the client waits for, because a call for many takes longer.
 const FOR_EACH: Duration = Duration::from_micros(250);
 
-/// A guess waits as long as so many replies take. Otherwise a crowd would keep the server too busy for the release.
-const REPLIES: u32 = 8;
-
 #[derive(Debug)]
 pub(super) struct Guesses {
     /// From here on the engine's own pace is quicker.
@@ -43,8 +40,6 @@ pub(super) struct Guesses {
 struct Known {
     token: Option<FencingToken>,
     since: Instant,
-    /// When the last guess was due.
-    asked: Option<Instant>,
 }
 
 impl Guesses {
@@ -54,15 +49,13 @@ impl Guesses {
 
     /// Another client has the lease, under this token if the store knows it.
     pub(super) fn refused(&mut self, now: Instant, name: &LeaseName, token: Option<FencingToken>) {
-        let known = self.terms.entry(name.clone()).or_insert(Known { token, since: now, asked: None });
-        let reply_took = known.asked.take().map_or(Duration::ZERO, |asked| now.saturating_since(asked));
+        let known = self.terms.entry(name.clone()).or_insert(Known { token, since: now });
         if known.token != token {
-            *known = Known { token, since: now, asked: None };
+            *known = Known { token, since: now };
         }
         let age = now.saturating_since(known.since);
         let others = u32::try_from(self.terms.len()).unwrap_or(u32::MAX);
         let wait = (age / 4).max(LEAST).max(FOR_EACH.saturating_mul(others));
-        let wait = wait.max(reply_took.saturating_mul(REPLIES).min(self.most / 2));
         if wait < self.most {
             self.planned.entry(now.saturating_add(wait)).or_default().push(name.clone());
         }
@@ -78,11 +71,6 @@ impl Guesses {
         let mut due = Vec::new();
         while let Some(first) = self.planned.first_entry().filter(|first| *first.key() <= now) {
             due.extend(first.remove());
-        }
-        for name in &due {
-            if let Some(known) = self.terms.get_mut(name) {
-                known.asked = Some(now);
-            }
         }
         due
     }
@@ -121,16 +109,6 @@ mod tests {
         assert!((2_000..=2_400).contains(&short), "{short}");
         let long = attempts(Duration::from_secs(3_600));
         assert!((15..=35).contains(&long), "{long}");
-    }
-
-    #[test]
-    fn a_slow_store_is_asked_less_often() {
-        let (mut guesses, name) = (Guesses::new(&Timing::default()), LeaseName::new("job").unwrap());
-        let at = |millis: u64| Instant::from_nanos(millis * 1_000_000);
-        guesses.refused(at(1_000), &name, None);
-        guesses.due(at(1_025));
-        guesses.refused(at(1_075), &name, None);
-        assert_eq!(guesses.next_wakeup(), Some(at(1_475)));
     }
 
     #[test]
