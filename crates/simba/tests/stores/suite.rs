@@ -254,7 +254,9 @@ pub(crate) fn a_listener_is_told_in_pairs(place: &Place) {
 
 pub(crate) fn many_names_are_taken_and_given_back_in_few_calls(place: &Place) {
     on_an_idle_machine(|| {
-        let simba = place.node("a");
+        // On a busy machine a renewal may wait seconds for the acquires.
+        let simba = place.builder("a").timing(Timing::default()).build().unwrap();
+        wait(simba.ready(secs(30))).unwrap();
         // More than fit into one call on any store.
         const NAMES: usize = 300;
         let from = now();
