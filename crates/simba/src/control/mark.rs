@@ -100,8 +100,8 @@ mod tests {
         let path = |name: &str| folder.path().join(name);
         fs::write(path("precious"), "kept").unwrap();
         fs::create_dir(path("run")).unwrap();
-        for planted in [FILE.to_owned(), format!("{FILE}.{}", std::process::id())] {
-            symlink(path("precious"), path("run").join(planted)).unwrap();
+        for link in [FILE.to_owned(), format!("{FILE}.{}", std::process::id())] {
+            symlink(path("precious"), path("run").join(link)).unwrap();
         }
         write(&path("run"), FILE, 7).unwrap();
         assert_eq!(fs::read_to_string(path("run").join(FILE)).unwrap(), "7");
