@@ -16,13 +16,13 @@ use std::{
 };
 
 use steps::{Report, cargo};
-use tests::Selection;
+use tests::{Extent, Selection};
 
 const HELP: &str = "cargo xtask COMMAND
 
-  test       what every change needs: formatting, tidy, lints, documentation and all quick tests
+  test       what every change needs: formatting, tidy, lints and the quick tests
   all        everything: the thorough tests too, mutants, loom, the long simulation, the public interface
-  ci         what .ci/run calls: the same as test
+  ci         what .ci/run calls: test, the documentation with its examples, and the tests of the test apparatus
   tidy       the rules of this repository that no compiler checks
   sqlx       the fenced writers for sqlx, which `test` leaves out
   package    the packed crates in programs of their own, with the newest libraries
@@ -52,7 +52,8 @@ fn main() -> ExitCode {
     let mut report = Report::default();
     match command.as_str() {
         "services" => return services::services(rest.first().map_or("", String::as_str)),
-        "test" | "ci" => quick(&mut report, &root),
+        "test" => quick(&mut report, &root, Extent::Quick),
+        "ci" => quick(&mut report, &root, Extent::Ci),
         "all" => everything(&mut report, &root),
         "tidy" => report.check("tidy", tidy::run),
         "sim" => report.run("simulation", simulator(if rest.is_empty() { vec!["run".into()] } else { rest })),
@@ -100,9 +101,9 @@ fn main() -> ExitCode {
 }
 
 /// What every change needs, from cheap to dear. A step that fails does not keep the others from running.
-fn quick(report: &mut Report, root: &Path) {
+fn quick(report: &mut Report, root: &Path, extent: Extent) {
     checks(report);
-    tests(report, root, false);
+    tests(report, root, extent);
 }
 
 fn everything(report: &mut Report, root: &Path) {
@@ -111,7 +112,7 @@ fn everything(report: &mut Report, root: &Path) {
     let mut old = Command::new("internal/simba-promises/old.sh");
     old.arg("command");
     report.run("the old command", old);
-    tests(report, root, true);
+    tests(report, root, Extent::Thorough);
     report.check("mutants", || mutants::run(root, &[]));
     loom(report);
     report.run("simulation", simulator(vec!["run".into()]));
@@ -133,8 +134,8 @@ fn checks(report: &mut Report) {
 }
 
 /// Builds the tests with the lints, and runs them.
-fn tests(report: &mut Report, root: &Path, thorough: bool) {
-    let mut selection = Selection { thorough, skipped: Vec::new() };
+fn tests(report: &mut Report, root: &Path, extent: Extent) {
+    let mut selection = Selection { extent, skipped: Vec::new() };
     let mut args = vec!["--workspace", "--all-features", "--exclude=simba-sqlx"];
     match simba_services::install() {
         Ok(()) => {

@@ -40,9 +40,23 @@ const LONGEST: &[&str] = &[
 /// How many of the slowest tests are named.
 const NAMED: usize = 20;
 
+/// The programs that test the apparatus of other tests, and no product.
+const OF_APPARATUS: &[&str] =
+    &["simba-services:servers", "simba-proxy:faults", "simba-memory:flaws", "simba-tck:fencing"];
+
+/// How much is run. Each includes the one before.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Extent {
+    /// The quick tests of the product.
+    Quick,
+    /// Also the documentation with its examples, and the tests of the apparatus.
+    Ci,
+    Thorough,
+}
+
 /// What of the suite is run.
 pub(crate) struct Selection {
-    pub(crate) thorough: bool,
+    pub(crate) extent: Extent,
     pub(crate) skipped: Vec<String>,
 }
 
@@ -59,15 +73,19 @@ struct Outcome {
     slow: Vec<(Duration, String)>,
 }
 
-/// Runs every program and the examples in the documentation, several at once, and names the slowest tests.
+/// Runs the selected programs, several at once, and names the slowest tests.
 pub(crate) fn run(report: &mut Report, programs: &[Program], documented: &[&str], selection: &Selection) {
     say!("\n==== tests");
     let start = clock();
     let mut jobs: Vec<Job> = programs.iter().map(|program| job(program, selection)).collect();
-    let mut examples = cargo(&[&["test", "--doc"], documented].concat());
-    suites::lint(&mut examples);
-    rustdoc::stand_before(&mut examples);
-    jobs.push(Job { name: "examples in the documentation".into(), command: examples });
+    if selection.extent == Extent::Quick {
+        jobs.retain(|job| !OF_APPARATUS.contains(&job.name.as_str()));
+        report.leave_out(
+            "the documentation and the tests of the test apparatus; `cargo xtask ci` adds them".into(),
+        );
+    } else {
+        jobs.push(examples(documented));
+    }
     jobs.sort_by_key(|job| LONGEST.iter().position(|&name| name == job.name).unwrap_or(LONGEST.len()));
     let left = Mutex::new(jobs.into_iter());
     let next = || left.lock().unwrap_or_else(PoisonError::into_inner).next();
@@ -88,6 +106,13 @@ pub(crate) fn run(report: &mut Report, programs: &[Program], documented: &[&str]
     report.add("tests", ok, start.elapsed(), counted);
 }
 
+fn examples(documented: &[&str]) -> Job {
+    let mut command = cargo(&[&["test", "--doc"], documented].concat());
+    suites::lint(&mut command);
+    rustdoc::stand_before(&mut command);
+    Job { name: "examples in the documentation".into(), command }
+}
+
 fn cores() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
@@ -98,7 +123,7 @@ fn job(program: &Program, selection: &Selection) -> Job {
         // The harness tells times only with its unstable options, which this variable allows at run time.
         command.args(["-Z", "unstable-options", "--report-time"]).env("RUSTC_BOOTSTRAP", "1");
     }
-    if !selection.thorough {
+    if selection.extent != Extent::Thorough {
         command.args(["--skip", THOROUGH]);
     }
     for skipped in &selection.skipped {
