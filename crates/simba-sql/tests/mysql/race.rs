@@ -38,10 +38,12 @@ fn race(url: &str, rounds: u32, end: &str) -> Seen {
             break;
         }
         assert!(seen.void < rounds * 5, "this machine is too busy for the race: {seen:?}");
+        // A busy machine needs a longer lease to send the keep-alive in time.
+        let lease: Duration = LEASE * (1 + seen.void / (1 + seen.taken));
         let job = format!("job-{round}");
         wait(async {
             let other = store.open(PLENTY, &owner(), PLENTY).await.expect("a session").session;
-            let session = store.open(LEASE, &owner(), PLENTY).await.expect("a session").session;
+            let session = store.open(lease, &owner(), PLENTY).await.expect("a session").session;
             if store.acquire(session, &[name(&job)], PLENTY).await.is_err() {
                 seen.void += 1;
                 return;
@@ -53,7 +55,7 @@ fn race(url: &str, rounds: u32, end: &str) -> Seen {
             let sent = std::sync::Arc::clone(&store);
             let renewal = tokio::spawn(async move { sent.keep_alive(session, None, PLENTY).await });
             // It was sent, and is not answered while the row is locked, until the session has run out.
-            tokio::time::sleep(LEASE).await;
+            tokio::time::sleep(lease).await;
             if renewal.is_finished() {
                 taker.query_drop("rollback").await.expect("an end");
                 seen.void += 1;

@@ -36,10 +36,12 @@ fn race(url: &str, rounds: u32) -> Seen {
             break;
         }
         assert!(seen.void < rounds * 5, "this machine is too busy for the race: {seen:?}");
+        // A busy machine needs a longer lease to send the keep-alive in time.
+        let lease: Duration = LEASE * (1 + seen.void / (1 + seen.taken));
         let job = format!("job-{round}");
         wait(async {
             let other = store.open(PLENTY, &owner(), PLENTY).await.expect("a session").session;
-            let session = store.open(LEASE, &owner(), PLENTY).await.expect("a session").session;
+            let session = store.open(lease, &owner(), PLENTY).await.expect("a session").session;
             if store.acquire(session, &[name(&job)], PLENTY).await.is_err() {
                 seen.void += 1;
                 return;
@@ -54,7 +56,7 @@ fn race(url: &str, rounds: u32) -> Seen {
                 seen.void += 1;
                 return;
             }
-            tokio::time::sleep(LEASE).await;
+            tokio::time::sleep(lease).await;
             let take = format!(
                 "select tokens[1], holders[1] from simba_acquire('{other}', array['{job}'], true, 1000)"
             );
