@@ -53,11 +53,14 @@ pub(crate) fn the_turnstile_admits_clients_in_the_order_in_which_they_came<B: Br
 pub(crate) fn a_client_that_is_paused_or_gone_does_not_block_the_turnstile<B: Brand>() {
     let database = Database::<B>::new();
     let [paused, gone, last] = [(); 3].map(|()| client(&database.url()));
-    let late: Admission = enter(&*paused, "job");
+    // Nothing runs on this runtime between its calls, so the client cannot close its own connection.
+    let own = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let come = || own.block_on(paused.enter(&name("job"), PLENTY)).expect("a reply").expect("admitted");
+    let late: Admission = come();
     drop(enter(&*gone, "job"));
     wait(enter(&*last, "job").leave);
-    wait(late.leave);
-    assert!(!enter(&*paused, "job").has_waited, "it can come again");
+    own.block_on(late.leave);
+    assert!(!come().has_waited, "it can come again");
 }
 
 pub(crate) fn a_client_waits_at_two_turnstiles_at_most<B: Brand>() {
