@@ -21,7 +21,7 @@ use tonic::Status;
 
 use crate::{
     layout::{Layout, session_of},
-    places::{Place, Places},
+    places::{Neighbour, Place, Places},
     queue::places,
     rpc::{Client, KeyValue, RangeRequest, TxnRequest, get, range_request::SortOrder, read_at},
     watches::Watches,
@@ -55,8 +55,8 @@ impl Follower {
         let (mut lease, mut neighbours) = (None, HashMap::new());
         let mut before = self.before().await?;
         loop {
-            neighbours.retain(|place, _| before.contains(place));
-            for place in &before {
+            neighbours.retain(|key, _| before.iter().any(|place| place.key == *key));
+            for Neighbour { key: place, .. } in &before {
                 if !neighbours.contains_key(place) {
                     let watch = self.watches.open(place, Vec::new(), &deletions).await;
                     neighbours.insert(place.clone(), watch);
@@ -85,20 +85,29 @@ impl Follower {
     }
 
     /// The last two places before this one, the nearest first.
-    async fn before(&mut self) -> Result<Vec<String>, Status> {
+    async fn before(&mut self) -> Result<Vec<Neighbour>, Status> {
         let all = places(&self.layout, &self.place.name, SortOrder::Descend, 2);
         let request = RangeRequest { max_create_revision: self.place.joined - 1, ..all };
-        let found = self.client.call(request).await?.kvs;
-        Ok(found.into_iter().filter_map(|key| String::from_utf8(key.key).ok()).collect())
+        let read = |place: KeyValue| {
+            Some(Neighbour { key: String::from_utf8(place.key).ok()?, joined: place.create_revision })
+        };
+        let found: Vec<Neighbour> =
+            self.client.call(request).await?.kvs.into_iter().filter_map(read).collect();
+        self.places.stands_behind(&self.place, found.first().cloned());
+        Ok(found)
     }
 
-    async fn look(&mut self, before: &[String], own: &str, holder: &str) -> Result<Sight, Status> {
-        let success = before.iter().map(String::as_str).chain([own, holder]).map(get).collect();
+    async fn look(&mut self, before: &[Neighbour], own: &str, holder: &str) -> Result<Sight, Status> {
+        let success = before.iter().map(|place| place.key.as_str()).chain([own, holder]).map(get).collect();
         let found = self.client.call(TxnRequest { success, ..TxnRequest::default() }).await?;
         let exists = |at| !read_at(&found.responses, at).is_empty();
+        // A session that has left and joined again has the same key, and stands behind this one.
+        let stays = |(at, place): (usize, &Neighbour)| {
+            read_at(&found.responses, at).first().is_some_and(|key| key.create_revision == place.joined)
+        };
         Ok(Sight {
             at: found.header.as_ref().map_or(0, |header| header.revision),
-            is_same: (0..before.len()).all(exists),
+            is_same: before.iter().enumerate().all(stays),
             has_place: exists(before.len()),
             is_free: !exists(before.len() + 1),
         })
@@ -108,7 +117,7 @@ impl Follower {
     /// queue takes the lease when it is called. If it has not, this returns at the next release.
     async fn wait(
         &self,
-        before: &[String],
+        before: &[Neighbour],
         holder: &str,
         (seen, mut is_called): (i64, bool),
         deleted: &mut mpsc::UnboundedReceiver<Vec<KeyValue>>,
@@ -124,7 +133,7 @@ impl Follower {
                     }
                     self.call(before, key.mod_revision);
                     is_called = true;
-                } else if before.iter().any(|place| place.as_bytes() == key.key) {
+                } else if before.iter().any(|place| place.key.as_bytes() == key.key) {
                     return;
                 }
             }
@@ -132,13 +141,13 @@ impl Follower {
     }
 
     /// The lease is free at this revision.
-    fn call(&self, before: &[String], free_at: i64) {
+    fn call(&self, before: &[Neighbour], free_at: i64) {
         let (wait, after) = if before.is_empty() {
             (Duration::ZERO, Duration::ZERO)
         } else {
             (Turn::LASTS, Turn::NEXT_AFTER)
         };
-        self.places.turn(&self.place, free_at, wait, before.first().cloned());
+        self.places.turn(&self.place, free_at, wait, before.first().map(|place| place.key.clone()));
         let Place { session, name, .. } = &self.place;
         self.sink.call(Turn { session: session_of(*session), name: name.clone(), after });
     }

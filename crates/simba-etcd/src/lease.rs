@@ -19,11 +19,11 @@ use crate::{
     layout::{CHUNK, Layout},
     owners::{OwnerSession, owners},
     places::{Asking, Right},
-    queue::{Kept, Manner, Refusal, may_take, refusal},
+    queue::{Kept, Manner, Refusal, is_open, refusal},
     records::{LastTerm, Parsed, read_era, token, write_era},
     rpc::{
-        Client, Compare, RequestOp, TxnRequest, TxnResponse, delete, exists, get, get_all, made_at, nested,
-        nested_at, put, read_at, touch, value_above, value_below, written_at,
+        Client, RequestOp, TxnRequest, TxnResponse, delete, exists, get, get_all, made_at, nested, nested_at,
+        put, read_at, touch, value_above, value_below, written_at,
     },
 };
 
@@ -310,32 +310,38 @@ fn take(
     if let Right::Since(_, Some(passed)) = &asking.right {
         success.push(delete(passed));
     }
-    // While somebody holds the name, etcd does not look at the queue.
-    let open: Vec<Compare> =
-        [made_at(&holder, 0)].into_iter().chain(may_take(layout, name, &asking.right)).collect();
-    let mut failure = vec![get(&holder), get(&record), refusal(layout, lease, name, asking, &open)];
-    let Some(last) = last else {
-        // A new name needs a transaction of its own, because no value compares with a key that does not exist.
-        let new = [&open[..], &[made_at(&record, 0)]].concat();
-        let new = TxnRequest { compare: new, success: success.clone(), failure };
-        let known = [value_below(&record, LastTerm::OWNED), value_above(&record, LastTerm::FIRST_ERA)];
-        return TxnRequest { compare: [open, known.into()].concat(), success, failure: vec![nested(new)] };
+    let other: Option<i64> = last.and_then(|last| last.by).filter(|by| *by != lease);
+    let reads = |queue: TxnRequest| -> Vec<RequestOp> {
+        let guard: Option<RequestOp> = other.map(|other| get(&layout.guard(other)));
+        [get(&holder), get(&record), nested(queue)].into_iter().chain(guard).collect()
     };
-    let mut compare = [open, vec![written_at(&record, last.written)]].concat();
-    if let Some(other) = last.by.filter(|by| *by != lease) {
-        compare.push(made_at(&layout.guard(other), 0));
-        failure.push(get(&layout.guard(other)));
+    let failure: Vec<RequestOp> = reads(TxnRequest::default());
+    let if_open: TxnRequest = if let Some(last) = last {
+        let mut compare = vec![written_at(&record, last.written)];
+        if let Some(other) = other {
+            compare.push(made_at(&layout.guard(other), 0));
+        }
+        TxnRequest { compare, success, failure }
+    } else {
+        // A new name needs a transaction of its own, because no value compares with a key that does not exist.
+        let new = TxnRequest { compare: vec![made_at(&record, 0)], success: success.clone(), failure };
+        let known = vec![value_below(&record, LastTerm::OWNED), value_above(&record, LastTerm::FIRST_ERA)];
+        TxnRequest { compare: known, success, failure: vec![nested(new)] }
+    };
+    TxnRequest {
+        compare: is_open(layout, name, &asking.right),
+        success: vec![nested(if_open)],
+        failure: reads(refusal(layout, lease, name, asking)),
     }
-    TxnRequest { compare, success, failure }
 }
 
 // The places in a refusal of what is about the queue, and of the guard of the last owner.
 const QUEUE: usize = 2;
 const GUARD: usize = 3;
 
-/// The result of the transaction that has judged a name: the outer one, or the one inside it.
+/// The result of the transaction that has judged a name: the outer one, or one inside it.
 fn innermost(outer: &TxnResponse) -> &TxnResponse {
-    nested_at(&outer.responses, 0).unwrap_or(outer)
+    nested_at(&outer.responses, 0).map_or(outer, innermost)
 }
 
 fn read_attempt(

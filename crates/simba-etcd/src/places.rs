@@ -33,6 +33,14 @@ struct Memory {
     /// The revision that created the key; 0 if it is not known.
     joined: i64,
     turn: Option<Turn>,
+    neighbour: Option<Neighbour>,
+}
+
+/// The place before a session's own. While it exists, that session is not the first.
+#[derive(Clone, Debug)]
+pub(crate) struct Neighbour {
+    pub(crate) key: String,
+    pub(crate) joined: i64,
 }
 
 /// A place that etcd has.
@@ -72,7 +80,7 @@ pub(crate) enum Right {
     /// Nobody waits for it.
     IfNobodyWaits,
     /// Nobody has joined the queue before this session, which did so at this revision.
-    IfFirst(i64),
+    IfFirst(i64, Option<Neighbour>),
     /// No term has begun since this revision. The lease is not kept any longer, or only for this session. The place is
     /// that of the session for which it was kept.
     Since(i64, Option<String>),
@@ -90,7 +98,7 @@ impl Places {
         if let Some(place) = places.get(name) {
             let right = match &place.turn {
                 Some(turn) if turn.begins.left().is_zero() => Right::Since(turn.free_at, turn.passes.clone()),
-                Some(_) | None if place.joined > 0 => Right::IfFirst(place.joined),
+                Some(_) | None if place.joined > 0 => Right::IfFirst(place.joined, place.neighbour.clone()),
                 Some(_) | None => Right::IfNobodyWaits,
             };
             return Asking { joins: waits, has_place: true, right };
@@ -122,7 +130,7 @@ impl Places {
         // The session may have given up meanwhile. Then it leaves when it is called.
         let place = state.sessions.entry(session).or_default().entry(name.clone()).or_default();
         if place.joined != joined {
-            *place = Memory { joined, turn: None };
+            *place = Memory { joined, ..Memory::default() };
             state.has_queued = true;
             self.changed.send_replace(());
         }
@@ -157,10 +165,20 @@ impl Places {
 
     /// The lease is free at this revision, and it is the turn of this place in a while.
     pub(crate) fn turn(&self, place: &Place, free_at: i64, wait: Duration, passes: Option<String>) {
+        self.update(place, |memory| {
+            memory.turn = Some(Turn { free_at, begins: Deadline::after(wait), passes })
+        });
+    }
+
+    pub(crate) fn stands_behind(&self, place: &Place, neighbour: Option<Neighbour>) {
+        self.update(place, |memory| memory.neighbour = neighbour);
+    }
+
+    fn update(&self, place: &Place, change: impl FnOnce(&mut Memory)) {
         let mut state = self.state();
         let memory = state.sessions.get_mut(&place.session).and_then(|places| places.get_mut(&place.name));
         if let Some(memory) = memory.filter(|memory| memory.joined == place.joined) {
-            memory.turn = Some(Turn { free_at, begins: Deadline::after(wait), passes });
+            change(memory);
         }
     }
 

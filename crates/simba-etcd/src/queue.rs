@@ -7,10 +7,10 @@ use simba_backend::LeaseName;
 use crate::{
     context::Context,
     layout::{Layout, session_at},
-    places::{Asking, Right},
+    places::{Asking, Neighbour, Right},
     rpc::{
-        Compare, RangeRequest, RequestOp, TxnRequest, TxnResponse, behind, get, get_range, made_at, nested,
-        nested_at, none, none_made_before, not_written_after, put,
+        Compare, RangeRequest, TxnRequest, TxnResponse, behind, get, get_range, made_at, nested, nested_at,
+        none, none_made_before, not_made_at, not_written_after, put,
         range_request::{SortOrder, SortTarget},
         read_at,
     },
@@ -51,7 +51,7 @@ impl Manner<'_> {
 pub(crate) struct Kept {
     /// A revision at which it was free.
     free_at: i64,
-    /// The first place of the queue.
+    /// The first place of the queue. Empty for a session that waits.
     first: String,
 }
 
@@ -76,41 +76,44 @@ pub(crate) fn places(layout: &Layout, name: &LeaseName, order: SortOrder, limit:
     }
 }
 
-/// What a free name must fulfil beside, so that the session may take it.
-pub(crate) fn may_take(layout: &Layout, name: &LeaseName, right: &Right) -> Option<Compare> {
+/// Compares that a name is free, and not kept from the session. etcd stops at the first comparison that fails. So the one that reads the
+/// whole queue comes last.
+pub(crate) fn is_open(layout: &Layout, name: &LeaseName, right: &Right) -> Vec<Compare> {
+    let mut compare: Vec<Compare> = vec![made_at(&layout.holder(name), 0)];
+    if let Right::IfFirst(_, Some(Neighbour { key, joined })) = right {
+        compare.push(not_made_at(key, *joined));
+    }
+    compare.extend(may_take(layout, name, right));
+    compare
+}
+
+fn may_take(layout: &Layout, name: &LeaseName, right: &Right) -> Option<Compare> {
     match right {
         Right::Always => None,
         Right::IfNobodyWaits => Some(none(&layout.queue(name))),
-        Right::IfFirst(joined) => Some(none_made_before(&layout.queue(name), *joined)),
+        Right::IfFirst(joined, _) => Some(none_made_before(&layout.queue(name), *joined)),
         // Each term writes the record.
         Right::Since(free_at, _) => Some(not_written_after(&layout.record(name), *free_at)),
     }
 }
 
-/// The part of a refusal that is about the queue. It succeeds if the name is `open`: free, and not kept from this session.
-/// Otherwise the session joins the queue, if it waits and is not the owner itself.
-pub(crate) fn refusal(
-    layout: &Layout,
-    lease: i64,
-    name: &LeaseName,
-    asking: &Asking,
-    open: &[Compare],
-) -> RequestOp {
-    let place = layout.place(lease, name);
-    let first = TxnRequest {
-        compare: vec![made_at(&layout.holder(name), 0)],
-        success: vec![get_range(places(layout, name, SortOrder::Ascend, 1))],
-        failure: Vec::new(),
-    };
-    let mut failure = vec![nested(first)];
-    if asking.joins {
-        failure.push(nested(TxnRequest {
+/// What follows if a name is not open. A session that waits joins the queue, unless it is the owner itself. Any other reads the first
+/// place, which it may have to pass.
+pub(crate) fn refusal(layout: &Layout, lease: i64, name: &LeaseName, asking: &Asking) -> TxnRequest {
+    let place: String = layout.place(lease, name);
+    let is_free = TxnRequest { compare: vec![made_at(&layout.holder(name), 0)], ..TxnRequest::default() };
+    let success = if asking.joins {
+        let join = TxnRequest {
             compare: vec![made_at(&place, 0), made_at(&layout.owned(lease, name), 0)],
             success: vec![put(&place, "", lease)],
             failure: vec![get(&place)],
-        }));
-    }
-    nested(TxnRequest { compare: open.to_vec(), success: Vec::new(), failure })
+        };
+        vec![nested(is_free), nested(join)]
+    } else {
+        let first = vec![get_range(places(layout, name, SortOrder::Ascend, 1))];
+        vec![nested(TxnRequest { success: first, ..is_free })]
+    };
+    TxnRequest { success, ..TxnRequest::default() }
 }
 
 /// The result of a `refusal` in a transaction with this revision.
@@ -123,7 +126,7 @@ pub(crate) struct Refusal {
 
 impl Refusal {
     pub(crate) fn read(result: Option<&TxnResponse>, revision: i64) -> Self {
-        let Some(result) = result.filter(|result| !result.succeeded) else { return Self::default() };
+        let Some(result) = result else { return Self::default() };
         let joined = nested_at(&result.responses, 1).and_then(|join| {
             let place = read_at(&join.responses, 0).first().map(|place| place.create_revision);
             if join.succeeded { Some(revision) } else { place }

@@ -84,7 +84,9 @@ impl<C: Send + 'static> Kept<C> {
 
     fn begin(&self, seat: OwnedMutexGuard<Seat<C>>) -> Turn<C> {
         let mut turn = Turn { line: Arc::clone(&self.line), seat };
-        turn.seat.stays = self.stays.after(turn.pause());
+        // Calls come in bursts, such as an acquire and its release. The pause before the burst still counts.
+        let left: Duration = turn.seat.stays.saturating_sub(turn.pause());
+        turn.seat.stays = self.stays.after(turn.pause()).max(left);
         turn
     }
 
@@ -157,6 +159,16 @@ mod tests {
         assert!(kept.turn().await.seat.idle.is_none(), "it is closed, not only left unused");
         assert!(!call(&kept, 3_600).await);
         assert!(!call(&kept, 4).await, "an old pause says nothing");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_stays_open_between_bursts() {
+        let kept: Kept<u32> = Kept::new(&Arc::default(), Stays::Briefly);
+        for pause in [0, 5, 0, 0] {
+            call(&kept, pause).await;
+        }
+        assert!(call(&kept, 5).await);
+        assert!(!call(&kept, 11).await);
     }
 
     #[tokio::test(start_paused = true)]

@@ -44,32 +44,51 @@ type Change = Pin<Box<dyn Future<Output = WatchedEvent> + Send>>;
 impl Follower {
     /// Calls the session until the place is given up, and this future is dropped. Returns why it cannot continue.
     pub(crate) async fn follow(self) -> Fault {
-        let mut called = None;
+        if let Err(fault) = self.move_up().await {
+            return fault;
+        }
+        // The session has let its turn pass. Its next attempt joins the queue again.
+        self.places.leave(self.place.session, &self.place.name);
+        self.sink.send(Hint::Freed(self.place.name.clone()));
+        pending().await
+    }
+
+    /// Returns when this place is gone.
+    async fn move_up(&self) -> Result<(), Fault> {
+        let mut called: Option<(i32, bool)> = None;
+        let mut before: Vec<String> = self.before().await?;
         loop {
-            match self.step(&mut called).await {
-                Ok(true) => {}
-                // The session has let its turn pass. Its next attempt joins the queue again.
-                Ok(false) => {
-                    self.places.leave(self.place.session, &self.place.name);
-                    self.sink.send(Hint::Freed(self.place.name.clone()));
-                    return pending().await;
-                }
-                Err(fault) => return fault,
+            match self.step(&before, &mut called).await? {
+                Some(gone) if gone == self.place.path => return Ok(()),
+                // Nobody joins a queue before others, and the list of a long one is costly.
+                Some(_) if before.len() < 2 => before.clear(),
+                Some(_) => before = self.before().await?,
+                None => {}
             }
         }
     }
 
-    /// Looks at the queue, and waits until it changes before this place. Returns whether this place exists. `called` is the
+    /// The paths of the last two places before this one.
+    async fn before(&self) -> Result<Vec<String>, Fault> {
+        let queue: String = self.layout.lease(&self.place.name);
+        let places: Vec<String> = in_order(self.connection.children(&queue, Deadline::after(STEP)).await?);
+        let own: &str = self.place.path.rsplit('/').next().unwrap_or_default();
+        // If this place is gone, the next step notices it.
+        let at: usize = places.iter().position(|place| place == own).unwrap_or(0);
+        Ok(places[at.saturating_sub(2)..at].iter().map(|place| format!("{queue}/{place}")).collect())
+    }
+
+    /// Waits until the lease, this place or one of those `before` it changes. Returns the path of a place that is gone. `called` is the
     /// last version of the lease for which the session was called.
-    async fn step(&self, called: &mut Option<(i32, bool)>) -> Result<bool, Fault> {
+    async fn step(
+        &self,
+        before: &[String],
+        called: &mut Option<(i32, bool)>,
+    ) -> Result<Option<String>, Fault> {
         let Place { name, path, .. } = &self.place;
         let queue = self.layout.lease(name);
         let deadline = Deadline::after(STEP);
-        let places = in_order(self.connection.children(&queue, deadline).await?);
-        let own = path.rsplit('/').next().unwrap_or_default();
-        let Some(at) = places.iter().position(|place| place == own) else { return Ok(false) };
-        let before = &places[at.saturating_sub(2)..at];
-        let mut watched: Vec<String> = before.iter().map(|place| format!("{queue}/{place}")).collect();
+        let mut watched: Vec<String> = before.to_vec();
         watched.push(path.clone());
         let held = self.layout.held(name);
         let is_near = before.len() < 2;
@@ -85,8 +104,8 @@ impl Follower {
         let lease = lease.first().and_then(|lease| lease.stat.as_ref()).map(LeaseState::of);
         let exists =
             |path: &String| watched.iter().zip(&found).any(|(of, (stat, _))| of == path && stat.is_some());
-        if !watched[..=before.len()].iter().all(exists) {
-            return Ok(exists(path));
+        if let Some(gone) = watched[..=before.len()].iter().rfind(|place| !exists(place)) {
+            return Ok(Some(gone.clone()));
         }
         if is_near && !exists(&held) {
             self.call(before.is_empty(), lease, called);
@@ -94,10 +113,12 @@ impl Follower {
         let mut changes: Vec<Change> =
             found.into_iter().map(|(_, change)| Box::pin(change.changed()) as Change).collect();
         let event = first_of(&mut changes).await;
-        if event.event_type == EventType::NodeDeleted && event.path == held {
-            self.call(before.is_empty(), lease, called);
+        match event.event_type {
+            EventType::NodeDeleted if event.path == held => self.call(before.is_empty(), lease, called),
+            EventType::NodeDeleted => return Ok(Some(event.path)),
+            _ => {}
         }
-        Ok(true)
+        Ok(None)
     }
 
     /// The lease is free in this state, which no release changes.

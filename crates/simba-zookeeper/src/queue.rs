@@ -16,7 +16,7 @@ pub(crate) fn in_order(mut places: Vec<String>) -> Vec<String> {
     let number = |place: &str| place.split_once('-').and_then(|(_, number)| number.parse::<i32>().ok());
     let Some(first) = places.iter().find_map(|place| number(place)) else { return Vec::new() };
     places.retain(|place| number(place).is_some());
-    places.sort_by_key(|place| number(place).map(|number| number.wrapping_sub(first)));
+    places.sort_by_cached_key(|place| number(place).map(|number| number.wrapping_sub(first)));
     places
 }
 

@@ -80,7 +80,12 @@ impl NamedLocks {
             drop(slot.run(leave, MissingTables::Ignore, CALL).await);
             *seat = Some(slot);
         });
-        Ok(is_admitted.then_some(Admission { has_waited, leave }))
+        if !is_admitted {
+            // So the next visit finds the connection open.
+            leave.await;
+            return Ok(None);
+        }
+        Ok(Some(Admission { has_waited, leave }))
     }
 }
 

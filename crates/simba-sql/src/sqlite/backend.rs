@@ -11,6 +11,7 @@ use simba_backend::{
 use simba_store::{new_session_id, next_token};
 
 use super::{
+    bells::{Bells, Listening},
     clock::{Limit, StoreClock},
     config::SqliteConfig,
     connection::{ConnectionSlot, Create, Durability},
@@ -18,7 +19,7 @@ use super::{
     failure::unsuitable,
     file::check_file,
     identity,
-    queues::newest,
+    queues::{newest, ring_bells},
     schema,
     statements::{Applied, Statements},
     watch,
@@ -37,6 +38,7 @@ struct Inner {
     sessions: Worker,
     /// For everything else.
     leases: Worker,
+    bells: Arc<Bells>,
 }
 
 impl fmt::Debug for SqliteBackend {
@@ -61,7 +63,8 @@ impl SqliteBackend {
         let config = Arc::new(config.anchored());
         let sessions = Worker::new("simba-sqlite-session", Arc::clone(&config));
         let leases = Worker::new("simba-sqlite-lease", Arc::clone(&config));
-        Ok(Self(Arc::new(Inner { config, statements, sessions, leases })))
+        let bells: Arc<Bells> = Bells::new(StoredNames(config.namespace.clone()));
+        Ok(Self(Arc::new(Inner { config, statements, sessions, leases, bells })))
     }
 
     /// The configuration.
@@ -80,18 +83,19 @@ impl SqliteBackend {
         let (config, statements) = (Arc::clone(&self.0.config), Arc::clone(&self.0.statements));
         worker
             .call(limit, move |slot, limit| {
-                let applied = slot.write(how.0, how.1, limit, |tx| {
-                    let newest = newest(tx)?;
-                    let applied = act(&statements, tx)?;
-                    if applied.freed {
-                        statements.call_heirs(tx, newest)?;
+                let (value, has_news) = slot.write(how.0, how.1, limit, |tx| {
+                    let before: i64 = newest(tx)?;
+                    let Applied { value, freed } = act(&statements, tx)?;
+                    if freed {
+                        statements.call_heirs(tx, before)?;
+                        ring_bells(tx, before)?;
                     }
-                    Ok(applied)
+                    Ok((value, freed && newest(tx)? != before))
                 })?;
-                if applied.freed {
+                if has_news {
                     watch::touch(&config.leads_to());
                 }
-                Ok(applied.value)
+                Ok(value)
             })
             .await
     }
@@ -135,10 +139,13 @@ impl Backend for SqliteBackend {
         limit: Duration,
     ) -> Result<KeepAlive, Failure> {
         let how = (Create::No, Durability::Relaxed);
-        self.write(&self.0.sessions, how, limit, move |statements, tx| {
-            statements.keep_alive(tx, session, known)
-        })
-        .await
+        let renew =
+            move |statements: &Statements, tx: &Transaction<'_>| statements.keep_alive(tx, session, known);
+        let renewed: KeepAlive = self.write(&self.0.sessions, how, limit, renew).await?;
+        if matches!(renewed, KeepAlive::Expired) {
+            self.0.bells.remove(session);
+        }
+        Ok(renewed)
     }
 
     async fn acquire(
@@ -172,6 +179,7 @@ impl Backend for SqliteBackend {
             let waits: Vec<_> =
                 refused.map(|(name, _)| name).filter(|name| !once.contains(name)).cloned().collect();
             if !waits.is_empty() {
+                self.0.bells.install(session);
                 // In a transaction of its own, which does not wait for the disk. Without a place, the client finds the lease by itself.
                 let join = move |statements: &Statements, tx: &Transaction<'_>| {
                     statements.join_queues(tx, session, &waits)
@@ -179,6 +187,8 @@ impl Backend for SqliteBackend {
                 let how = (Create::No, Durability::Relaxed);
                 drop(self.write(&self.0.leases, how, until.left(), join).await);
             }
+        } else {
+            self.0.bells.remove(session);
         }
         Ok(acquired)
     }
@@ -210,6 +220,7 @@ impl Backend for SqliteBackend {
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
+        self.0.bells.remove(session);
         let how = (Create::No, Durability::Relaxed);
         self.write(&self.0.sessions, how, limit, move |statements, tx| statements.close(tx, session)).await
     }
@@ -319,6 +330,7 @@ impl Backend for SqliteBackend {
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {
+        let _listening: Listening<'_> = self.0.bells.listen(sink.clone());
         watch::watch(Arc::clone(&self.0.config), Arc::clone(&self.0.statements), sink).await
     }
 }

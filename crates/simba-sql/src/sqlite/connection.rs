@@ -151,7 +151,7 @@ fn check_reached(config: &SqliteConfig, conn: &FileConnection) -> Result<(), Fai
 }
 
 /// Begins an immediate transaction. `SQLite` itself would wait up to a tenth of a second between two attempts, far longer than a
-/// handover takes; this waits a millisecond at most.
+/// handover takes; this waits a millisecond, unless the machine is overloaded.
 fn begin<'c>(conn: &'c Connection, path: &Path, limit: Limit) -> Result<Transaction<'c>, Failure> {
     retry_busy(path, limit, || Transaction::new_unchecked(conn, TransactionBehavior::Immediate))
 }
@@ -166,12 +166,21 @@ fn retry_busy<T>(
         match act() {
             Ok(done) => return Ok(done),
             Err(error) if is_busy(&error) && !limit.is_over() => {
+                let asleep: u64 = wait_clock();
                 thread::sleep(pause.min(limit.left()));
-                pause = (pause * 2).min(Duration::from_millis(1));
+                pause = next_pause(pause, Duration::from_nanos(wait_clock().saturating_sub(asleep)));
             }
             Err(error) => return Err(before(path, &error)),
         }
     }
+}
+
+/// A thread that wakes late has waited for a processor. Then it pauses longer: hundreds of threads that try every millisecond would leave
+/// no processor to the one that has the lock.
+fn next_pause(pause: Duration, slept: Duration) -> Duration {
+    let usual: Duration = (pause * 2).min(Duration::from_millis(1));
+    let overloaded: Duration = slept.saturating_sub(pause + Duration::from_micros(250)) * 8;
+    usual.max(overloaded).max(pause / 2).min(Duration::from_millis(100))
 }
 
 fn is_busy(error: &rusqlite::Error) -> bool {

@@ -38,6 +38,7 @@
 
 mod admin;
 mod backend;
+mod bells;
 mod clock;
 mod config;
 mod connection;

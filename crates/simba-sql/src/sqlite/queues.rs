@@ -1,15 +1,18 @@
 //! Queues of waiting sessions (clause C17).
 //!
 //! A refused session that waits has a row in `simba_queue`. When a lease becomes free, the same transaction calls the first living session
-//! of its queue: it keeps the lease for that session for a moment. The call stands in `simba_freed`, in the place of the released name, and
-//! all waiting processes read it. Only the called one tries, and the next one if the first does not come.
+//! of its queue: it keeps the lease for that session for a moment. The call takes the place of the released name in `simba_freed`, unless
+//! it reaches the session's [bell](super::bells). Only the called one tries, and the next one if the first does not come.
 //!
 //! Programs that do not know the table ignore the queues, and take a free lease whenever they ask.
 
 use rusqlite::{OptionalExtension, Transaction, params};
 use simba_backend::{LeaseName, SessionId, Turn};
 
-use super::statements::{Applied, Sql, Statements, from_sql, nanos, sql_nanos};
+use super::{
+    bells::ring,
+    statements::{Applied, Sql, Statements, from_sql, nanos, sql_nanos},
+};
 
 /// The place of a living session.
 struct Place {
@@ -21,6 +24,25 @@ struct Place {
 /// The last row of `simba_freed`.
 pub(crate) fn newest(tx: &rusqlite::Connection) -> Sql<i64> {
     tx.prepare_cached("select coalesce(max(seq), 0) from simba_freed")?.query_row([], |row| row.get(0))
+}
+
+/// Sends the calls of this transaction to their sessions, and takes those that have arrived out of `simba_freed`.
+pub(crate) fn ring_bells(tx: &Transaction<'_>, newest_before: i64) -> Sql<()> {
+    let rows: Vec<(i64, String)> = tx
+        .prepare_cached(
+            "select seq, name from simba_freed \
+             where seq >= (select min(seq) from simba_freed where seq > ?1 and instr(name, ' ')) order by seq",
+        )?
+        .query_map([newest_before], |row| Ok((row.get(0)?, row.get(1)?)))?
+        .collect::<Sql<_>>()?;
+    let Some(&(first, _)) = rows.first() else { return Ok(()) };
+    // The others move up, because a watch takes a gap for rows that it has missed.
+    tx.prepare_cached("delete from simba_freed where seq >= ?1")?.execute([first])?;
+    for (seq, (_, row)) in (first..).zip(rows.iter().filter(|(_, row)| !ring(row))) {
+        tx.prepare_cached("insert into simba_freed (seq, name) values (?1, ?2)")?
+            .execute(params![seq, row])?;
+    }
+    Ok(())
 }
 
 impl Statements {

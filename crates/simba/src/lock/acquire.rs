@@ -232,6 +232,8 @@ struct Attempt<'a> {
     begun: Instant,
     /// The task does not return to the turnstile before this instant.
     polls_until: Instant,
+    /// How often the turnstile has not admitted the task.
+    missed_visits: u32,
     limit: Option<Duration>,
     /// Never resolves without a limit.
     timeout: Pin<Box<dyn Future<Output = ()> + Send>>,
@@ -249,7 +251,16 @@ impl<'a> Attempt<'a> {
             None => Box::pin(pending()),
         };
         let begun: Instant = shared.clock.now();
-        Ok(Self { lock, begun, polls_until: begun, limit, timeout, mailbox: None, last: None })
+        Ok(Self {
+            lock,
+            begun,
+            polls_until: begun,
+            missed_visits: 0,
+            limit,
+            timeout,
+            mailbox: None,
+            last: None,
+        })
     }
 
     /// Waits for the earlier tasks of this client, then at the turnstile if the lock is crowded, then for the lease.
@@ -298,7 +309,9 @@ impl<'a> Attempt<'a> {
             return Ok(());
         }
         let left = self.limit.map(|limit| limit.saturating_sub(now.saturating_since(self.begun)));
-        let Some(visit) = Visit::plan(shared, &self.lock.name, left) else { return Ok(()) };
+        let Some(visit) = Visit::plan(shared, &self.lock.name, left, self.missed_visits) else {
+            return Ok(());
+        };
         let stopped = self.mailbox.take().map(|mailbox| mailbox.contender().over.clone());
         // In a box, because every acquire would carry its size.
         let entered = Box::pin(async move {
@@ -307,9 +320,11 @@ impl<'a> Attempt<'a> {
             }
             visit.enter().await
         });
-        let inside: DropGuard = self.in_time(entered).await.ok_or_else(|| self.late())?;
-        self.polls_until = shared.clock.now().saturating_add(Admission::LASTS);
-        Ok(self.contend(Arc::clone(place), Some(inside), Attempts::Told)?)
+        let inside: Option<DropGuard> = self.in_time(entered).await.ok_or_else(|| self.late())?;
+        self.missed_visits = self.missed_visits.saturating_add(u32::from(inside.is_none()));
+        let polls_from: Instant = if inside.is_some() { shared.clock.now() } else { now };
+        self.polls_until = polls_from.saturating_add(Admission::LASTS);
+        Ok(self.contend(Arc::clone(place), inside, Attempts::Told)?)
     }
 
     /// Competes for the lease. The places in the queue and in the turnstile are kept until the election is over.

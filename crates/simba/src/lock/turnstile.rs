@@ -8,7 +8,8 @@
 //! admitted, and leaves after its release. So a release wakes one client, and causes one attempt. A lock without a crowd costs nothing.
 //!
 //! # Limits
-//! A turnstile may be stuck while the lock is free. So a task waits there for a part of its time, and then polls for a while.
+//! A turnstile may be stuck while the lock is free. So a task waits there for a part of its time, and then asks for the lease. If the
+//! lock has moved on, the line is only long: the task returns at once, and waits twice as long.
 
 use simba_backend::{Admission, Hint, LeaseName, Turnstile};
 use std::{sync::Arc, time::Duration};
@@ -17,8 +18,11 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::driver::{Input, Shared};
 
-/// The longest wait at a turnstile.
-const LONGEST: Duration = Duration::from_secs(10);
+/// The longest first wait at a turnstile.
+const FIRST: Duration = Duration::from_secs(10);
+
+/// How often that wait doubles.
+const DOUBLINGS: u32 = 2;
 
 /// How often the admitted client asks while the owner is one that has not come through the turnstile.
 const POLL: Duration = Duration::from_millis(10);
@@ -32,10 +36,17 @@ pub(super) struct Visit {
 }
 
 impl Visit {
-    /// Returns a visit if the lock is crowded. `left` is the time that the task still waits.
-    pub(super) fn plan(shared: &Arc<Shared>, name: &LeaseName, left: Option<Duration>) -> Option<Self> {
+    /// Returns a visit if the lock is crowded. `left` is the time that the task still waits, and `missed` counts its visits
+    /// without an admission.
+    pub(super) fn plan(
+        shared: &Arc<Shared>,
+        name: &LeaseName,
+        left: Option<Duration>,
+        missed: u32,
+    ) -> Option<Self> {
         let turnstile = shared.crowds.as_ref()?.turnstile_for(shared.clock.now(), name)?;
-        let wait = left.map_or(LONGEST, |left| LONGEST.min(left / 2));
+        let longest: Duration = FIRST * 2_u32.pow(missed.min(DOUBLINGS));
+        let wait = left.map_or(longest, |left| longest.min(left / 2));
         // A drained client would stand in the way.
         shared.drained().is_none().then(|| Self {
             shared: Arc::clone(shared),
@@ -45,21 +56,22 @@ impl Visit {
         })
     }
 
-    /// Waits until this client should ask for the lease. Dropping the guard, or this future, leaves the turnstile.
-    pub(super) async fn enter(self) -> DropGuard {
+    /// Waits until this client should ask for the lease. Returns a guard if it is admitted. Dropping the guard, or this future,
+    /// leaves the turnstile.
+    pub(super) async fn enter(self) -> Option<DropGuard> {
         let shared = Arc::clone(&self.shared);
         let over = shared.closed.child_token();
         let guard = over.clone().drop_guard();
         let (waiting, waited) = oneshot::channel::<()>();
         // The store's connections belong to the engine's runtime.
         shared.send(Input::Accompany(Box::pin(self.run(waiting, over))));
-        drop(waited.await);
-        guard
+        waited.await.ok().map(|()| guard)
     }
 
     async fn run(self, waiting: oneshot::Sender<()>, over: CancellationToken) {
         let Some(Some(admission)) = over.run_until_cancelled(self.admission()).await else { return };
-        drop(waiting);
+        // The task may have given up.
+        waiting.send(()).ok();
         over.run_until_cancelled(tokio::time::timeout(Admission::LASTS, self.poll())).await;
         admission.leave.await;
     }
