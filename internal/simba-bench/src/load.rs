@@ -13,8 +13,10 @@ use crate::clock::{median, wall};
 const SPAN: Duration = Duration::from_millis(300);
 /// How long a client of a crowd keeps the lock.
 pub(crate) const HOLD: Duration = Duration::from_millis(1);
-/// How long a crowd may take to come together, and again to take its turns.
-const LONGEST: Duration = Duration::from_secs(20);
+/// How long a crowd may take to settle, and again to take its turns.
+const LONGEST: Duration = Duration::from_secs(45);
+/// The longest time between two clients that join a crowd.
+const APART: Duration = Duration::from_millis(100);
 
 pub(crate) fn runtime() -> std::io::Result<Runtime> {
     tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()
@@ -65,20 +67,22 @@ pub(crate) async fn crowd<R: Rival>(rivals: Vec<R>, attempts: impl Fn() -> Optio
     let clients: usize = rivals.len();
     let shared: Arc<Mutex<Turns>> = Arc::default();
     let turns = || shared.lock().expect("no panic");
-    let _running: JoinSet<()> = rivals
-        .into_iter()
-        .enumerate()
-        .map(|(number, rival)| take_turns(number, rival, Arc::clone(&shared)))
-        .collect();
-    let until = async |count: usize| {
-        let begun = wall();
-        while turns().taken.len() < count && begun.elapsed() < LONGEST {
-            tokio::time::sleep(Duration::from_millis(20)).await;
+    let after_turns = async |more: usize, longest: Duration| {
+        let (begun, count) = (wall(), turns().taken.len() + more);
+        while turns().taken.len() < count && begun.elapsed() < longest {
+            tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        (attempts(), turns().taken.len())
     };
-    let (before, from) = until((2 * clients).max(200)).await;
-    let (after, to) = until(from + (4 * clients).max(600)).await;
+    let mut running: JoinSet<()> = JoinSet::new();
+    for (number, rival) in rivals.into_iter().enumerate() {
+        // A new client opens connections, which costs far more than a turn.
+        running.spawn(take_turns(number, rival, Arc::clone(&shared)));
+        after_turns(2, APART).await;
+    }
+    after_turns(clients.max(200), LONGEST).await;
+    let (before, from) = (attempts(), turns().taken.len());
+    after_turns((2 * clients).max(600), LONGEST).await;
+    let (after, to) = (attempts(), turns().taken.len());
     // Whole rounds, because a part of one would count as unfair.
     let count: usize = if to - from < clients { to - from } else { (to - from) / clients * clients };
     let (owners, mut gaps): (Vec<usize>, Vec<f64>) =

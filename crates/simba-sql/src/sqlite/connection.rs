@@ -6,7 +6,6 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    thread,
     time::Duration,
 };
 
@@ -19,6 +18,7 @@ use super::{
     failure::{at_commit, before, denied, timed_out, unsuitable},
     file::check_file,
     log::{self, FileConnection},
+    pauses::Pauses,
     schema,
 };
 
@@ -161,26 +161,14 @@ fn retry_busy<T>(
     limit: Limit,
     mut act: impl FnMut() -> rusqlite::Result<T>,
 ) -> Result<T, Failure> {
-    let mut pause = Duration::from_micros(200);
+    let mut pauses: Pauses = Pauses::new();
     loop {
         match act() {
             Ok(done) => return Ok(done),
-            Err(error) if is_busy(&error) && !limit.is_over() => {
-                let asleep: u64 = wait_clock();
-                thread::sleep(pause.min(limit.left()));
-                pause = next_pause(pause, Duration::from_nanos(wait_clock().saturating_sub(asleep)));
-            }
+            Err(error) if is_busy(&error) && !limit.is_over() => pauses.sleep(limit),
             Err(error) => return Err(before(path, &error)),
         }
     }
-}
-
-/// A thread that wakes late has waited for a processor. Then it pauses longer: hundreds of threads that try every millisecond would leave
-/// no processor to the one that has the lock.
-fn next_pause(pause: Duration, slept: Duration) -> Duration {
-    let usual: Duration = (pause * 2).min(Duration::from_millis(1));
-    let overloaded: Duration = slept.saturating_sub(pause + Duration::from_micros(250)) * 8;
-    usual.max(overloaded).max(pause / 2).min(Duration::from_millis(100))
 }
 
 fn is_busy(error: &rusqlite::Error) -> bool {

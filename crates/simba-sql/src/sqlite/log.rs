@@ -29,8 +29,6 @@ use std::{
     path::Path,
     process,
     sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError, Weak},
-    thread,
-    time::Duration,
 };
 
 use rusqlite::{Connection, OpenFlags, config::DbConfig};
@@ -45,6 +43,7 @@ use super::{
     config::SqliteConfig,
     failure::{before, denied, timed_out, unsuitable},
     file::{FileId, beside, identity, wake_path},
+    pauses::Pauses,
 };
 
 /// The log and its index.
@@ -95,6 +94,7 @@ impl FileUse {
 
 /// Repeats an attempt to get a lock until it succeeds or the limit has passed.
 fn retry_until<T>(path: &Path, limit: Limit, mut attempt: impl FnMut() -> Option<T>) -> Result<T, Failure> {
+    let mut pauses: Pauses = Pauses::new();
     loop {
         if let Some(lock) = attempt() {
             return Ok(lock);
@@ -102,7 +102,7 @@ fn retry_until<T>(path: &Path, limit: Limit, mut attempt: impl FnMut() -> Option
         if limit.is_over() {
             return Err(timed_out(path));
         }
-        thread::sleep(Duration::from_millis(1));
+        pauses.sleep(limit);
     }
 }
 

@@ -50,6 +50,7 @@ mod identity;
 mod ledger;
 mod log;
 mod network;
+mod pauses;
 mod queues;
 pub mod schema;
 mod statements;

@@ -10,7 +10,7 @@ use simba_backend::{Backend, Failure, Hint, HintSink};
 use simba_sql::sqlite::SqliteBackend;
 use tokio::sync::oneshot;
 
-use crate::rig::{FOREVER, LEASE, Node, Rig, name, now, record, wait};
+use crate::rig::{FOREVER, LEASE, Node, PLENTY, Rig, name, now, record, wait};
 
 /// A watch on a thread, started anew whenever it ends, as a client does.
 pub(crate) struct Watch {
@@ -144,6 +144,37 @@ fn nothing_is_told_when_nothing_became_free() {
     // The end of the quiet time is marked by a release, which comes after everything before it.
     b.release("y", 1);
     assert_eq!(watch.hints.recv_timeout(Duration::from_secs(5)), Ok(Hint::Freed(name("y"))));
+}
+
+fn waits_for(node: &Node, lease: &str) {
+    wait(node.store.acquire_or_queue(node.session, &[name(lease)], &[], PLENTY)).unwrap();
+}
+
+#[test]
+fn a_call_wakes_only_the_called_client() {
+    let rig: Rig = Rig::new();
+    let (holder, heir) = (rig.node(FOREVER), rig.node(FOREVER));
+    let (called, other) = (Watch::start(heir.store.clone()), Watch::start(rig.store()));
+    holder.acquire(&["x", "y"]).unwrap();
+    waits_for(&heir, "x");
+    // One transaction calls the heir of x, and tells everybody of y.
+    holder.close();
+    assert!(called.hears(&Hint::Freed(name("x")), PLENTY));
+    assert_eq!(other.hints.recv_timeout(PLENTY), Ok(Hint::Freed(name("y"))));
+    heir.release("z", heir.take("z"));
+    assert_eq!(other.hints.recv_timeout(PLENTY), Ok(Hint::Freed(name("z"))));
+}
+
+/// So it is for a client in another network namespace, and for one of an earlier version.
+#[test]
+fn a_client_without_a_bell_is_called_through_the_table() {
+    let rig: Rig = Rig::new();
+    let (holder, heir) = (rig.node(FOREVER), rig.node(FOREVER));
+    let token: u64 = holder.take("x");
+    waits_for(&heir, "x");
+    let called: Watch = Watch::start(heir.store.clone());
+    holder.release("x", token);
+    assert_eq!(called.hints.recv_timeout(PLENTY), Ok(Hint::Freed(name("x"))));
 }
 
 #[test]
