@@ -1,8 +1,11 @@
 //! Short locks: tasks of one process that each acquire and release a name of their own, again and again.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicUsize, Ordering},
+use std::{
+    rc::Rc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use simba::{Lock, Simba};
@@ -81,7 +84,10 @@ fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'sta
             ("floor, plain writes", floors::etcd_writes(runtime, server)?),
         ],
     };
-    others.push(("floor, the store alone", floors::store_alone(&url)?));
+    let whole: Rc<Peer> = Rc::new(floors::store_alone(&url)?);
+    let half: Rc<Peer> = Rc::clone(&whole);
+    others.push(("floor, the store alone", Box::new(move |runtime, tasks| whole(runtime, tasks))));
+    others.push(("floor, two groups", Box::new(move |runtime, tasks| half(runtime, tasks.div_ceil(2)))));
     Ok(others)
 }
 
