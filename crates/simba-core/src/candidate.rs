@@ -77,7 +77,7 @@ impl Engine {
                 Some(Phase::HandingOver(_)) => self.handover_timed_out(slot),
                 Some(Phase::CoolingDown { .. }) => self.contend(slot),
                 // These wait for no time, so none of them is in the index.
-                Some(Phase::Parked | Phase::Attempting { .. } | Phase::Holding(_) | Phase::Draining(_))
+                Some(Phase::Parked | Phase::Attempting(_) | Phase::Holding(_) | Phase::Draining(_))
                 | None => {
                     debug_assert!(false, "an election is due that waits for nothing");
                     return attempts;
@@ -102,7 +102,7 @@ impl Engine {
             let kind = CallKind::Acquire { session, names: Arc::clone(&names), slots: slots.into() };
             let call = self.call(kind, Request::Acquire { session, names }, patience);
             for &slot in slots {
-                self.elections.set_phase(slot, Phase::Attempting { call, news: News::Nothing });
+                self.elections.set_phase(slot, Phase::attempting(call, News::Nothing));
             }
         }
     }
@@ -156,13 +156,14 @@ impl Engine {
                     self.elections.set_phase(slot, Phase::Waiting { at: soon });
                 }
             }
-            Some(&Phase::Attempting { call, news: News::Nothing }) => {
+            Some(Phase::Attempting(attempt)) if attempt.news == News::Nothing => {
+                let call: CallId = attempt.call;
                 self.mark(Mark::HintDuringAttempt);
-                self.elections.set_phase(slot, Phase::Attempting { call, news: News::Freed });
+                self.elections.set_phase(slot, Phase::attempting(call, News::Freed));
             }
             Some(
                 Phase::Parked
-                | Phase::Attempting { .. }
+                | Phase::Attempting(_)
                 | Phase::Holding(_)
                 | Phase::HandingOver(_)
                 | Phase::Draining(_)
@@ -186,8 +187,9 @@ impl Engine {
                 self.elections.set_phase(slot, Phase::Waiting { at: at.min(turn_at) });
                 true
             }
-            Phase::Attempting { call, .. } => {
-                self.elections.set_phase(slot, Phase::Attempting { call, news: News::Turn(turn_at) });
+            Phase::Attempting(ref attempt) => {
+                let call: CallId = attempt.call;
+                self.elections.set_phase(slot, Phase::attempting(call, News::Turn(turn_at)));
                 true
             }
             // It has got the lease by itself.
@@ -282,7 +284,7 @@ impl Engine {
     /// If this call is the election's current attempt: what came since.
     fn attempt_of(&self, slot: u32, id: CallId) -> Option<News> {
         match self.elections.get(slot).map(|e| e.phase()) {
-            Some(&Phase::Attempting { call, news }) if call == id => Some(news),
+            Some(Phase::Attempting(attempt)) if attempt.call == id => Some(attempt.news),
             _ => None,
         }
     }
@@ -422,9 +424,7 @@ impl Engine {
     fn retry_attempts(&mut self, id: CallId, slots: &[u32]) -> bool {
         let mut retry = None;
         for &slot in slots {
-            if let Some(&Phase::Attempting { call, .. }) = self.elections.get(slot).map(|e| e.phase())
-                && call == id
-            {
+            if self.attempt_of(slot, id).is_some() {
                 let at = *retry.get_or_insert_with(|| self.retry_at());
                 self.elections.set_phase(slot, Phase::Waiting { at });
             }

@@ -19,10 +19,9 @@ impl Engine {
             let Some(election) = self.elections.get(slot) else { continue };
             let (name, phase) = (&election.name, election.phase());
             let needs_session = match phase {
-                Phase::Waiting { .. }
-                | Phase::Attempting { .. }
-                | Phase::Holding(_)
-                | Phase::HandingOver(_) => true,
+                Phase::Waiting { .. } | Phase::Attempting(_) | Phase::Holding(_) | Phase::HandingOver(_) => {
+                    true
+                }
                 Phase::Parked | Phase::Draining(_) | Phase::CoolingDown { .. } => false,
             };
             if needs_session && !matches!(self.session, Session::Live(_)) {
@@ -44,13 +43,13 @@ impl Engine {
                     }
                     Stage::Working { .. } | Stage::Queued | Stage::Releasing(_) => {}
                 },
-                Phase::Attempting { call, .. } if self.calls.get(*call).is_none_or(|p| p.abandoned) => {
+                Phase::Attempting(attempt) if self.calls.get(attempt.call).is_none_or(|p| p.abandoned) => {
                     return Err(format!("{name} waits for an attempt that is not in flight"));
                 }
                 Phase::Draining(_) if !election.running => {
                     return Err(format!("{name} drains without work"));
                 }
-                Phase::Attempting { .. } | Phase::Parked | Phase::Waiting { .. } | Phase::Holding(_) => {}
+                Phase::Attempting(_) | Phase::Parked | Phase::Waiting { .. } | Phase::Holding(_) => {}
                 Phase::Draining(_) | Phase::CoolingDown { .. } => {}
             }
         }

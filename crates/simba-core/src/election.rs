@@ -68,8 +68,8 @@ pub(crate) enum Phase {
     Parked,
     /// Tries at this instant.
     Waiting { at: Instant },
-    /// An attempt is in flight. `news`: what came since, so that a refusal is out of date.
-    Attempting { call: CallId, news: News },
+    /// An attempt is in flight.
+    Attempting(Box<Attempt>),
     /// Holds a term.
     Holding(LiveTerm),
     /// The node itself has ended the term; see [`crate::handover`].
@@ -78,6 +78,16 @@ pub(crate) enum Phase {
     Draining(Box<Draining>),
     /// Stepped down.
     CoolingDown { until: Instant },
+}
+
+// Each held lease pays for the largest phase. So the larger ones are in boxes.
+const _: () = assert!(size_of::<Phase>() <= 16);
+
+/// An attempt in flight.
+pub(crate) struct Attempt {
+    pub(crate) call: CallId,
+    /// What came since, so that a refusal is out of date.
+    pub(crate) news: News,
 }
 
 /// What a candidate has heard since its attempt went out.
@@ -129,6 +139,10 @@ pub(crate) struct Draining {
 }
 
 impl Phase {
+    pub(crate) fn attempting(call: CallId, news: News) -> Self {
+        Self::Attempting(Box::new(Attempt { call, news }))
+    }
+
     /// When the engine must act on this phase, if it waits for a time.
     pub(crate) fn wakes_at(&self) -> Option<Instant> {
         match self {
@@ -138,7 +152,7 @@ impl Phase {
                 Stage::Working { until } => Some(until),
                 Stage::Queued | Stage::Releasing(_) => None,
             },
-            Self::Parked | Self::Attempting { .. } | Self::Holding(_) | Self::Draining(_) => None,
+            Self::Parked | Self::Attempting(_) | Self::Holding(_) | Self::Draining(_) => None,
         }
     }
 
@@ -147,7 +161,7 @@ impl Phase {
         match self {
             Self::Holding(held) => Some((held.id().serial, held.token())),
             Self::HandingOver(handover) => Some((handover.ended.id.serial, handover.ended.token)),
-            Self::Parked | Self::Waiting { .. } | Self::Attempting { .. } => None,
+            Self::Parked | Self::Waiting { .. } | Self::Attempting(_) => None,
             Self::Draining(_) | Self::CoolingDown { .. } => None,
         }
     }
@@ -158,7 +172,7 @@ impl fmt::Debug for Phase {
         match self {
             Self::Parked => write!(f, "Parked"),
             Self::Waiting { at } => write!(f, "Waiting({at:?})"),
-            Self::Attempting { call, news } => write!(f, "Attempting({}, {news:?})", call.0),
+            Self::Attempting(attempt) => write!(f, "Attempting({}, {:?})", attempt.call.0, attempt.news),
             Self::Holding(held) => write!(f, "Holding({:?} {:?})", held.id(), held.token()),
             Self::HandingOver(h) => {
                 write!(f, "HandingOver({:?} {:?} {:?} {})", h.ended, h.stage, h.then, h.tickets.len())

@@ -351,7 +351,7 @@ impl Engine {
 
 fn view_election(election: &Election) -> ElectionView {
     let role = match election.phase() {
-        Phase::Parked | Phase::Waiting { .. } | Phase::Attempting { .. } => Role::Candidate,
+        Phase::Parked | Phase::Waiting { .. } | Phase::Attempting(_) => Role::Candidate,
         Phase::Holding(_) => Role::Leader,
         Phase::HandingOver(_) => Role::HandingOver,
         Phase::Draining(_) => Role::Draining,

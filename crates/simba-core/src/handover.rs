@@ -48,7 +48,7 @@ impl Engine {
                 self.mark(Mark::StopDuringHandover);
                 self.join_handover(slot, After::Remove, ticket);
             }
-            Some(Phase::Attempting { .. }) => {
+            Some(Phase::Attempting(_)) => {
                 // The attempt continues without its election. If it wins, the engine releases the lease.
                 self.mark(Mark::StopDuringAttempt);
                 self.remove_election(slot, ticket);
@@ -80,7 +80,7 @@ impl Engine {
                 self.elections.set_phase(slot, Phase::CoolingDown { until: present.max(until) });
                 self.finish(ticket);
             }
-            Some(Phase::Parked | Phase::Waiting { .. } | Phase::Attempting { .. }) => {
+            Some(Phase::Parked | Phase::Waiting { .. } | Phase::Attempting(_)) => {
                 self.mark(Mark::StepDownWithoutTerm);
                 self.elections.set_phase(slot, Phase::CoolingDown { until });
                 self.finish(ticket);
@@ -107,8 +107,8 @@ impl Engine {
                 }
                 self.elections.set_phase(slot, Phase::HandingOver(handover));
             }
-            Some(Phase::Parked | Phase::Waiting { .. } | Phase::Attempting { .. } | Phase::Holding(_))
-            | None => {}
+            Some(Phase::Parked | Phase::Waiting { .. } | Phase::Attempting(_) | Phase::Holding(_)) | None => {
+            }
         }
     }
 
@@ -157,7 +157,7 @@ impl Engine {
             Phase::Holding(held) => held.id().serial,
             Phase::HandingOver(handover) => handover.ended.id.serial,
             Phase::Draining(draining) => draining.serial,
-            Phase::Parked | Phase::Waiting { .. } | Phase::Attempting { .. } | Phase::CoolingDown { .. } => {
+            Phase::Parked | Phase::Waiting { .. } | Phase::Attempting(_) | Phase::CoolingDown { .. } => {
                 return;
             }
         };
@@ -174,7 +174,7 @@ impl Engine {
                 self.contend_from(term.slot, until);
             }
             Phase::HandingOver(_) | Phase::Holding(_) => {}
-            Phase::Parked | Phase::Waiting { .. } | Phase::Attempting { .. } | Phase::CoolingDown { .. } => {}
+            Phase::Parked | Phase::Waiting { .. } | Phase::Attempting(_) | Phase::CoolingDown { .. } => {}
         }
     }
 

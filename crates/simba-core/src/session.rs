@@ -363,7 +363,7 @@ impl Engine {
                 }
                 self.finish_handover(slot);
             }
-            Some(Phase::Waiting { .. } | Phase::Attempting { .. }) => {
+            Some(Phase::Waiting { .. } | Phase::Attempting(_)) => {
                 self.elections.set_phase(slot, Phase::Parked);
             }
             Some(Phase::Parked | Phase::Draining(_) | Phase::CoolingDown { .. }) | None => {}
