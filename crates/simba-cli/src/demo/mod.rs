@@ -170,7 +170,7 @@ impl<'a> Stage<'a> {
             readers.push(tokio::spawn(async move {
                 let mut lines = BufReader::new(err).lines();
                 while let Ok(Some(line)) = lines.next_line().await {
-                    log::warn(format!("{name}: {line}"));
+                    log::warn(format!("{name}: {}", line.strip_prefix("simba: ").unwrap_or(&line)));
                 }
             }));
         }
