@@ -21,14 +21,18 @@ use crate::clock::boot_nanos as now;
 /// How long to wait for processes that were killed, or that this user may not kill, in nanoseconds.
 const PATIENCE: u64 = 2_000_000_000;
 
+/// How long a signal waits for a steady reading, in nanoseconds. The guard neither reaps nor looks at its deadline meanwhile. So the zombies
+/// of a command that forks all the time make each reading longer than the one before.
+const BEFORE_A_SIGNAL: u64 = 20_000_000;
+
 /// The descendants of this process that `/proc` shows, except `spared` and their descendants. Zombies count: a process whose first thread
 /// has ended looks like one, and may run on.
 fn descendants(spared: &BTreeSet<u32>) -> Vec<u32> {
     let mut children: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
-    for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
-        let Some(pid) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else {
-            continue;
-        };
+    // The list comes first: a reading that also takes new processes may never reach the last one.
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let pids: Vec<u32> = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+    for pid in pids {
         if let Some(parent) = stat(pid).and_then(|stat| parent(&stat)) {
             children.entry(parent).or_default().push(pid);
         }
@@ -70,7 +74,7 @@ impl ProcessSet {
 
     /// The present descendants of this process.
     pub(crate) fn descendants() -> Self {
-        let found = steady_descendants().into_iter();
+        let found = steady_descendants(PATIENCE).into_iter();
         Self(found.filter_map(|pid| Some((pid, Self::start_of(pid)?))).collect())
     }
 
@@ -100,11 +104,12 @@ fn children_of(pid: u32) -> Option<Vec<u32>> {
     Some(text.split_whitespace().filter_map(|pid| pid.parse().ok()).collect())
 }
 
-/// Every descendant: reads `/proc` until two readings agree, or 20 times.
-fn steady_descendants() -> Vec<u32> {
+/// Every descendant: reads `/proc` until two readings agree, 20 times, or for `longest` nanoseconds.
+fn steady_descendants(longest: u64) -> Vec<u32> {
+    let until: u64 = now() + longest;
     let none = BTreeSet::new();
     let mut found = descendants(&none);
-    for _ in 0..20 {
+    for _ in (0..20).take_while(|_| now() < until) {
         let before = std::mem::replace(&mut found, descendants(&none));
         if found == before {
             break;
@@ -116,7 +121,7 @@ fn steady_descendants() -> Vec<u32> {
 /// Signals every descendant once, and returns those that run. It may miss some, which the later kill finds.
 pub(crate) fn signal_tree(signal: Signal) -> Vec<String> {
     let running = running();
-    steady_descendants().into_iter().for_each(|pid| signal_one(pid, signal));
+    steady_descendants(BEFORE_A_SIGNAL).into_iter().for_each(|pid| signal_one(pid, signal));
     running
 }
 
@@ -125,7 +130,8 @@ pub(crate) fn signal_tree(signal: Signal) -> Vec<String> {
 pub(crate) fn signal_job(main: u32, signal: Signal) {
     let group = getpgrp().as_raw_nonzero().get().to_string();
     let is_in_group = |pid: &u32| stat(*pid).is_some_and(|stat| field(&stat, 2) == Some(&group));
-    let others = steady_descendants().into_iter().filter(|pid| *pid != main).filter(is_in_group);
+    let others =
+        steady_descendants(BEFORE_A_SIGNAL).into_iter().filter(|pid| *pid != main).filter(is_in_group);
     std::iter::once(main).chain(others).for_each(|pid| signal_one(pid, signal));
 }
 
@@ -170,7 +176,8 @@ pub(crate) fn kill_tree(spared: &BTreeSet<u32>, mut reaped: impl FnMut(u32, Wait
             Ok(()) => new |= killed.insert(pid),
             Err(error) => refused |= error == Errno::PERM,
         };
-        children().into_iter().flatten().filter(|pid| !spared.contains(pid)).for_each(&mut kill);
+        // The youngest first: the others of a chain have ended.
+        children().into_iter().flatten().rev().filter(|pid| !spared.contains(pid)).for_each(&mut kill);
         descendants(spared).into_iter().for_each(&mut kill);
         if !new {
             thread::sleep(Duration::from_millis(1));

@@ -87,6 +87,12 @@ fn nothing_gets_away_from_the_guard() {
 }
 
 mod thorough {
+    /// Together they make zombies faster than the guard reads `/proc`.
+    #[test]
+    fn many_chains_do_not_keep_the_guard_from_its_deadline() {
+        super::nothing_escapes(&[("for _ in $(seq 12); do ./escape chain log & done; sleep 0.1", 1)]);
+    }
+
     /// These two depend on the instant at which the guard looks.
     #[test]
     fn nothing_gets_away_from_the_guard_however_often() {
