@@ -9,7 +9,18 @@ use super::{
     failure::certificate_fault,
 };
 
+const ACCESS_DENIED: u16 = 1045;
+
+/// Tries a refused login once more. The driver 0.37.1 cuts a final zero off the server's random challenge. So MariaDB refuses one of 256
+/// right logins by `ed25519`.
 pub(crate) async fn open(config: &MysqlConfig) -> Result<Conn, Error> {
+    match open_once(config).await {
+        Err(Error::Server(error)) if error.code == ACCESS_DENIED => open_once(config).await,
+        opened => opened,
+    }
+}
+
+async fn open_once(config: &MysqlConfig) -> Result<Conn, Error> {
     let error = match Conn::new(options(config, config.tls, None)).await {
         Err(error) => error,
         opened => return opened,

@@ -71,9 +71,8 @@ pub(crate) fn of_several_hosts_the_one_that_accepts_writes_is_used<B: Brand>() {
     assert!(matches!(found.state, IdentityState::Split(_)), "one lease may have two owners: {found:?}");
 }
 
-/// MariaDB's manual recommends the first one.
-#[test]
-fn each_kind_of_login_on_mariadb_works_or_is_named() {
+/// MariaDB's manual recommends the first kind.
+fn server_with_logins() -> Mysqld<simba_services::brand::MariaDb> {
     let server = Mysqld::<simba_services::brand::MariaDb>::start();
     server.create_database("app");
     let sql = "install soname 'auth_ed25519'; \
@@ -81,6 +80,12 @@ fn each_kind_of_login_on_mariadb_works_or_is_named() {
                create user local@'127.0.0.1' identified via unix_socket; \
                grant all on app.* to signed@'127.0.0.1'; grant all on app.* to local@'127.0.0.1'";
     assert_eq!(server.sql("mysql", sql), "");
+    server
+}
+
+#[test]
+fn each_kind_of_login_on_mariadb_works_or_is_named() {
+    let server = server_with_logins();
     let url = |who: &str| format!("mysql://{who}@127.0.0.1:{}/app", server.port());
     assert_eq!(node(&url("signed:pw")).take("a", PLENTY), Ok(1));
     for (who, word) in [("signed:no", "the password"), ("signed", "the password"), ("local", "?socket=FILE")]
@@ -88,5 +93,18 @@ fn each_kind_of_login_on_mariadb_works_or_is_named() {
         let failure = Node::open(store(&url(who))).expect_err("a login that fails");
         assert_eq!(failure.kind, FailureKind::Denied, "{who}: {failure}");
         assert!(failure.message.contains(word), "{who}: {failure}");
+    }
+}
+
+mod thorough {
+    use super::*;
+
+    /// The driver alone fails at six of these on average. Two such challenges in a row are rare, and possible.
+    #[test]
+    fn a_login_by_ed25519_survives_a_challenge_that_ends_in_zero() {
+        let server = server_with_logins();
+        let url: String = format!("mysql://signed:pw@127.0.0.1:{}/app", server.port());
+        let refused: usize = (0..1_500).filter(|_| wait(store(&url).check_schema(PLENTY)).is_err()).count();
+        assert!(refused <= 1, "{refused} logins failed");
     }
 }
