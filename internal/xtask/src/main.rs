@@ -21,6 +21,7 @@ use tests::{Extent, Selection};
 const HELP: &str = "cargo xtask COMMAND
 
   test       what every change needs: formatting, tidy, lints and the quick tests
+  thorough   the first part of all: every test, on every topology
   all        everything: the thorough tests too, mutants, loom, the long simulation, the public interface
   ci         what .ci/run calls: test, the documentation with its examples, and the tests of the test apparatus
   tidy       the rules of this repository that no compiler checks
@@ -54,6 +55,7 @@ fn main() -> ExitCode {
         "services" => return services::services(rest.first().map_or("", String::as_str)),
         "test" => quick(&mut report, &root, Extent::Quick),
         "ci" => quick(&mut report, &root, Extent::Ci),
+        "thorough" => thorough(&mut report, &root),
         "all" => everything(&mut report, &root),
         "tidy" => report.check("tidy", tidy::run),
         "sim" => report.run("simulation", simulator(if rest.is_empty() { vec!["run".into()] } else { rest })),
@@ -106,13 +108,17 @@ fn quick(report: &mut Report, root: &Path, extent: Extent) {
     tests(report, root, extent);
 }
 
-fn everything(report: &mut Report, root: &Path) {
+fn thorough(report: &mut Report, root: &Path) {
     checks(report);
     // The tests of both versions side by side need it, and have less time than this build may take.
     let mut old = Command::new("internal/simba-promises/old.sh");
     old.arg("command");
     report.run("the old command", old);
     tests(report, root, Extent::Thorough);
+}
+
+fn everything(report: &mut Report, root: &Path) {
+    thorough(report, root);
     report.check("mutants", || mutants::run(root, &[]));
     loom(report);
     report.run("simulation", simulator(vec!["run".into()]));
