@@ -98,9 +98,16 @@ async fn owner_and_rival(
     lease: Duration,
 ) -> Result<(Node, Node, String), String> {
     let b = Node::open_for(&store, "b", LEASE * 1_000).await?;
-    let a = Node::open_for(&store, "a", lease).await?;
-    a.win(&job).await?;
-    Ok((a, b, job))
+    for _ in 0..5 {
+        let a = Node::open_for(&store, "a", lease).await?;
+        match a.win(&job).await {
+            Ok(_) => return Ok((a, b, job)),
+            // On a busy machine the short session may end before the race is set up.
+            Err(_) if !store.exact() && a.is_expired().await? => {}
+            Err(fault) => return Err(fault),
+        }
+    }
+    Err(format!("{job}: five sessions expired before their first acquire; use a less busy machine"))
 }
 
 /// At the end of its session the owner renews it, and another node acquires its lease.
