@@ -88,6 +88,13 @@ async fn the_json_and_the_page_show_the_whole_store() -> Tested {
     let every = When::every(Duration::from_secs(3_600))?;
     let _job = a.schedule("nightly", every)?.run((), |_, ()| async { Ok::<_, String>(()) })?;
     cluster.until("the job has a leader", || cluster.holder("nightly").is_some()).await;
+    // The job describes itself to the store apart from its election.
+    let is_described = async {
+        while b.inspect().schedule("nightly").await.is_ok_and(|job| job.is_none()) {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), is_described).await?;
 
     let lease = get(&app, "/ops/simba/api/v1/leases/report").await.json();
     assert_eq!((&lease["state"], &lease["token"]), (&"held".into(), &"1".into()), "{lease}");

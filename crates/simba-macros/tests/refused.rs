@@ -8,15 +8,21 @@ use std::{
     process::Command,
 };
 
-/// The newest library of this name beside the test program.
+/// Other commands build the library without macros into the same folder. A library names the crates that it uses.
+fn has_macros(library: &Path) -> bool {
+    fs::read(library).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains("simba_macros"))
+}
+
+/// The newest library of this name beside the test program that has the macros.
 fn library(folder: &Path, name: &str) -> PathBuf {
     let entries = fs::read_dir(folder).expect("the folder of the test program").flatten();
     let libraries = entries.filter(|entry| {
         let file = entry.file_name().into_string().unwrap_or_default();
         file.strip_prefix(name).is_some_and(|rest| rest.starts_with('-')) && file.ends_with(".rlib")
     });
-    let newest = libraries.max_by_key(|entry| entry.metadata().and_then(|found| found.modified()).ok());
-    newest.expect("cargo has built the library").path()
+    let mut libraries: Vec<PathBuf> = libraries.map(|entry| entry.path()).collect();
+    libraries.sort_by_key(|path| path.metadata().and_then(|found| found.modified()).ok());
+    libraries.into_iter().rfind(|path| has_macros(path)).expect("cargo has built the library")
 }
 
 /// What the compiler says of a program, without the count at the end.
