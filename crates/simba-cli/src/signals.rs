@@ -83,19 +83,30 @@ impl Handled {
                 return std::future::pending().await;
             }
             while pipe.try_read(&mut [0; 64]).is_ok_and(|bytes| bytes > 0) {}
-            for origin in self.delivery.pending() {
-                let Some(&signal) = self.signals.iter().find(|one| one.as_raw() == origin.signal) else {
-                    continue;
-                };
-                let from_terminal = matches!(origin.cause, Cause::Kernel) && is_for_the_group(signal);
-                INTERRUPTED.fetch_or(from_terminal && signal == Signal::INT, Ordering::Relaxed);
-                // Signals of one kind that come together count as one.
-                match self.came.iter_mut().find(|before| before.signal == signal) {
-                    Some(before) => before.from_terminal &= from_terminal,
-                    None => self.came.push_back(Caught { from_terminal, ..signal.into() }),
-                }
+            self.take_pending();
+        }
+    }
+
+    fn take_pending(&mut self) {
+        for origin in self.delivery.pending() {
+            let Some(&signal) = self.signals.iter().find(|one| one.as_raw() == origin.signal) else {
+                continue;
+            };
+            let from_terminal = matches!(origin.cause, Cause::Kernel) && is_for_the_group(signal);
+            INTERRUPTED.fetch_or(from_terminal && signal == Signal::INT, Ordering::Relaxed);
+            // Signals of one kind that come together count as one.
+            match self.came.iter_mut().find(|before| before.signal == signal) {
+                Some(before) => before.from_terminal &= from_terminal,
+                None => self.came.push_back(Caught { from_terminal, ..signal.into() }),
             }
         }
+    }
+}
+
+/// Ctrl-C reaches the command too. This process may learn of the command's end first.
+impl Drop for Handled {
+    fn drop(&mut self) {
+        self.take_pending();
     }
 }
 

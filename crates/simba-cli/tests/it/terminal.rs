@@ -61,6 +61,25 @@ fn an_interrupt_from_the_terminal_ends_a_script_too() {
     assert_eq!(stage.read("runs"), "run\n");
 }
 
+/// On a busy host the keeper finds the signal and the end of the command together.
+#[test]
+fn an_interrupt_ends_a_script_although_the_command_ends_first() {
+    let stage: Stage = Stage::new();
+    let line: String = run("touch runs; exec sleep 60");
+    fs::write(stage.path("steps"), format!("(echo $BASHPID > keeper; exec {line}); touch next"))
+        .expect("a script");
+    let (steps, mut keyboard) = at_a_terminal(&stage, "exec bash steps");
+    stage.until_there("runs");
+    let (keeper, guard): (u32, u32) =
+        (stage.read("keeper").trim().parse().expect("a pid"), stage.guard_of("job"));
+    send(keeper, Signal::STOP);
+    keyboard.write_all(&[3]).expect("a keyboard");
+    until("the end of the guard", || fs::read_link(format!("/proc/{guard}/exe")).err());
+    send(keeper, Signal::CONT);
+    assert_eq!(steps.wait().code, Some(130));
+    assert!(!stage.path("next").exists());
+}
+
 /// Whatever ends it, the shell gets its terminal back as it was.
 #[test]
 fn the_whole_store_is_shown_in_a_terminal_that_is_given_back() {
