@@ -28,6 +28,7 @@ use crate::{
 };
 
 /// Follows the queue from one place.
+#[derive(Clone)]
 pub(crate) struct Follower {
     pub(crate) place: Place,
     pub(crate) layout: Layout,
@@ -48,7 +49,14 @@ struct Sight {
 
 impl Follower {
     /// Calls the session until the place is given up, and this future is dropped.
-    pub(crate) async fn follow(mut self) -> Result<Infallible, Status> {
+    pub(crate) async fn follow(self) -> Result<Infallible, Status> {
+        tokio::select! {
+            ended = self.clone().end_stalls() => ended,
+            ended = self.move_up() => ended,
+        }
+    }
+
+    async fn move_up(mut self) -> Result<Infallible, Status> {
         let own = self.layout.place(self.place.session, &self.place.name);
         let holder = self.layout.holder(&self.place.name);
         let (deletions, mut deleted) = mpsc::unbounded_channel();

@@ -18,7 +18,7 @@ use crate::{
     failure::{Fault, is_over},
     layout::{CHUNK, Layout},
     owners::{OwnerSession, owners},
-    places::{Asking, Right},
+    places::{Asking, Place, Right},
     queue::{Kept, Manner, Refusal, is_open, refusal},
     records::{LastTerm, Parsed, read_era, token, write_era},
     rpc::{
@@ -257,6 +257,9 @@ async fn attempt<'a>(
                 context.places.leave(lease, name);
             } else {
                 context.places.refused(lease, name, asking, joined);
+            }
+            if let (Attempt::Kept { .. }, Some(joined)) = (&attempt, joined) {
+                context.places.kept(&Place { session: lease, name: (*name).clone(), joined }, revision);
             }
             attempts.push((*name, attempt));
         }

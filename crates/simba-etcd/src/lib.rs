@@ -59,6 +59,7 @@ mod records;
 mod relay;
 mod rpc;
 mod session;
+mod stall;
 mod versions;
 mod watch;
 mod watches;

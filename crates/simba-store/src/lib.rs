@@ -49,7 +49,7 @@ pub use kept::{Kept, Stays, Turn};
 pub use line::{LastUse, Line, SIGNS_OF_LIFE};
 pub use pace::Pace;
 #[cfg(feature = "server")]
-pub use queues::{Followers, MOST_PLACES, PAUSES};
+pub use queues::{Followers, MOST_PLACES, PAUSES, STALLED};
 pub use random::{new_session_id, random};
 #[cfg(feature = "server")]
 pub use steps::Steps;

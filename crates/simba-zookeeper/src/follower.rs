@@ -37,14 +37,18 @@ pub(crate) struct Follower {
 }
 
 /// The limit of each step.
-const STEP: Duration = Duration::from_secs(5);
+pub(crate) const STEP: Duration = Duration::from_secs(5);
 
 type Change = Pin<Box<dyn Future<Output = WatchedEvent> + Send>>;
 
 impl Follower {
     /// Calls the session until the place is given up, and this future is dropped. Returns why it cannot continue.
     pub(crate) async fn follow(self) -> Fault {
-        if let Err(fault) = self.move_up().await {
+        let ended: Result<(), Fault> = tokio::select! {
+            ended = self.move_up() => ended,
+            Err(fault) = self.end_stalls() => Err(fault),
+        };
+        if let Err(fault) = ended {
             return fault;
         }
         // The session has let its turn pass. Its next attempt joins the queue again.
@@ -73,8 +77,8 @@ impl Follower {
         let queue: String = self.layout.lease(&self.place.name);
         let places: Vec<String> = in_order(self.connection.children(&queue, Deadline::after(STEP)).await?);
         let own: &str = self.place.path.rsplit('/').next().unwrap_or_default();
-        // If this place is gone, the next step notices it.
-        let at: usize = places.iter().position(|place| place == own).unwrap_or(0);
+        // A server that lags does not list this place yet. If it is gone, the next step notices it.
+        let at: usize = places.iter().position(|place| place == own).unwrap_or(places.len());
         Ok(places[at.saturating_sub(2)..at].iter().map(|place| format!("{queue}/{place}")).collect())
     }
 

@@ -66,6 +66,7 @@ mod records;
 mod relay;
 mod rights;
 mod session;
+mod stall;
 mod tick;
 mod timeout_check;
 mod tls;

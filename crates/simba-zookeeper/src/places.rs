@@ -29,6 +29,8 @@ struct Right {
     begins: Deadline,
     /// Whether it is the turn of another session until then.
     passes: bool,
+    /// Whether the session was refused, and its follower does not know yet.
+    was_refused: bool,
 }
 
 /// Whether a session may take a free lease.
@@ -131,16 +133,27 @@ impl Places {
         if waiting <= usize::from(has_place) || has_no_room {
             return Leave::Granted;
         }
-        let kept = Right { version, begins: Deadline::after(Turn::LASTS), passes: true };
+        let kept = Right { version, begins: Deadline::after(Turn::LASTS), passes: true, was_refused: false };
         let right = state.rights.entry((session, name.clone())).or_insert(kept);
         if right.version != version {
             *right = kept;
         }
         match (right.begins.left().is_zero(), right.passes) {
-            (false, _) => Leave::Kept,
+            (false, _) => {
+                right.was_refused = true;
+                self.changed.send_replace(());
+                Leave::Kept
+            }
             (true, false) => Leave::Granted,
             (true, true) => Leave::Passed,
         }
+    }
+
+    /// If the session was refused a free lease: returns the version of the lease, once.
+    pub(crate) fn take_kept(&self, place: &Place) -> Option<i32> {
+        let mut state: MutexGuard<'_, State> = self.state();
+        let right: &mut Right = state.rights.get_mut(&(place.session, place.name.clone()))?;
+        std::mem::take(&mut right.was_refused).then_some(right.version)
     }
 
     /// The session does not wait for these names any longer, and has no places for them.
@@ -153,7 +166,8 @@ impl Places {
 
     /// The lease is free at this version, and it is the turn of this place: at once, or after that of another session.
     pub(crate) fn turn(&self, place: &Place, version: i32, after: Duration) {
-        let right = Right { version, begins: Deadline::after(after), passes: !after.is_zero() };
+        let right =
+            Right { version, begins: Deadline::after(after), passes: !after.is_zero(), was_refused: false };
         self.state().rights.insert((place.session, place.name.clone()), right);
     }
 

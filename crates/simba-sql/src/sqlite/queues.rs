@@ -4,6 +4,8 @@
 //! of its queue: it keeps the lease for that session for a moment. The call takes the place of the released name in `simba_freed`, unless
 //! it reaches the session's [bell](super::bells). Only the called one tries, and the next one if the first does not come.
 //!
+//! If neither comes, the next attempt of any other session calls the third. That session then asks again after each turn, until somebody comes.
+//!
 //! Programs that do not know the table ignore the queues, and take a free lease whenever they ask.
 
 use rusqlite::{OptionalExtension, Transaction, params};
@@ -19,6 +21,8 @@ struct Place {
     number: i64,
     session: String,
     is_called: bool,
+    /// Whether a session before it has just lost its place, because it let its turn pass.
+    follows_a_pass: bool,
 }
 
 /// The last row of `simba_freed`.
@@ -56,7 +60,14 @@ impl Statements {
     ) -> Sql<bool> {
         match self.first(tx, key, 0)? {
             Some(first) if first.session != me => {
-                *called |= self.announce(tx, self.call(tx, key)?)?;
+                if first.follows_a_pass && !has_place(tx, me, key)? {
+                    // It may try only once, and the lease was kept for long enough.
+                    return Ok(false);
+                }
+                let mut calls: Vec<String> = self.call(tx, key)?;
+                calls.extend(first.follows_a_pass.then(|| format!("{me} 1 {key}")));
+                calls.dedup();
+                *called |= self.announce(tx, calls)?;
                 Ok(true)
             }
             Some(first) => {
@@ -185,6 +196,7 @@ impl Statements {
     /// The first living session after a place. Those before it are removed: they are over, or their turn has passed.
     fn first(&self, tx: &Transaction<'_>, key: &str, after: i64) -> Sql<Option<Place>> {
         let now = self.clock.now();
+        let mut follows_a_pass: bool = false;
         loop {
             let found = tx
                 .prepare_cached(
@@ -197,14 +209,19 @@ impl Statements {
                     let clock: Option<String> = row.get(3)?;
                     let expires: Option<i64> = row.get(4)?;
                     let lives = clock.zip(expires).is_some_and(|(clock, at)| self.is_live(&clock, at, now));
-                    let place =
-                        Place { number: row.get(0)?, session: row.get(1)?, is_called: kept.is_some() };
+                    let place = Place {
+                        number: row.get(0)?,
+                        session: row.get(1)?,
+                        is_called: kept.is_some(),
+                        follows_a_pass,
+                    };
                     Ok((place, lives && kept.is_none_or(|kept| lasts(from_sql(kept), now))))
                 })
                 .optional()?;
             match found {
                 Some((place, true)) => return Ok(Some(place)),
                 Some((place, false)) => {
+                    follows_a_pass |= place.is_called;
                     tx.prepare_cached("delete from simba_queue where name = ?1 and place = ?2")?
                         .execute(params![key, place.number])?;
                 }
@@ -212,6 +229,10 @@ impl Statements {
             }
         }
     }
+}
+
+fn has_place(tx: &Transaction<'_>, session: &str, key: &str) -> Sql<bool> {
+    tx.prepare_cached("select 1 from simba_queue where name = ?1 and session = ?2")?.exists([key, session])
 }
 
 /// Whether a turn still lasts. If more than a whole one is left, the clock has stepped back.

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Acquired, FencingToken, Hint, HintSink, LeaseName, Outcome, Turn};
+use simba_backend::{Acquired, FencingToken, Grant, Hint, HintSink, LeaseName, Outcome, Turn};
 use tokio::task::JoinHandle;
 
 use super::{Case, LIMIT, Node, Shared, Store, case, name};
@@ -23,6 +23,9 @@ pub(crate) fn cases() -> Vec<Case> {
         case!("C17", the_dead_are_passed_over, where queues),
         case!("C17", a_lease_is_kept_for_a_moment_only, where queues),
         case!("C17", who_lets_a_turn_pass_delays_the_others_once, where queues),
+        case!("C17", many_silent_sessions_do_not_stop_who_waits, where queues),
+        case!("C17", many_silent_sessions_do_not_stop_who_tries_once, where queues),
+        case!("C17", a_late_release_calls_nobody, where queues),
     ]
 }
 
@@ -64,14 +67,23 @@ impl Waiter {
         Ok(Self { node, turns, watch })
     }
 
-    /// Asks for "job", and waits for it in the queue.
-    async fn waits(&self) -> Verdict {
+    /// Asks for "job", and waits for it in the queue if it is refused.
+    async fn asks(&self) -> Result<Outcome, String> {
         let Node { store, session } = &self.node;
         let answer = store.acquire_or_queue(*session, &[name("job")], &[], LIMIT).await;
         match answer.map_err(|e| format!("acquire: {e}"))? {
-            Acquired::Judged { outcomes, .. } if matches!(*outcomes, [Outcome::Held(_)]) => Ok(()),
-            other => Err(format!("somebody else has the lease, and the answer is {other:?}")),
+            Acquired::Judged { mut outcomes, .. } if outcomes.len() == 1 => Ok(outcomes.remove(0)),
+            other => Err(format!("the answer for one lease is {other:?}")),
         }
+    }
+
+    async fn waits(&self) -> Verdict {
+        let outcome: Outcome = self.asks().await?;
+        ensure!(
+            matches!(outcome, Outcome::Held(_)),
+            "somebody else has the lease, and the answer is {outcome:?}"
+        );
+        Ok(())
     }
 
     async fn leaves(&self) -> Verdict {
@@ -198,9 +210,7 @@ async fn a_lease_is_kept_for_a_moment_only(store: Shared) -> Verdict {
     let token = owner.win("job").await?;
     sleeps.waits().await?;
     owner.release("job", token).await?;
-    store.advance(Turn::NEXT_AFTER);
-    // The clock of a server goes on by itself.
-    tokio::time::sleep(Turn::NEXT_AFTER).await;
+    let_a_turn_pass(&store).await;
     owner.win("job").await?;
     Ok(())
 }
@@ -211,8 +221,7 @@ async fn who_lets_a_turn_pass_delays_the_others_once(store: Shared) -> Verdict {
     last.waits().await?;
     owner.release("job", token).await?;
     next.is_called(Turn::NEXT_AFTER).await?;
-    store.advance(Turn::NEXT_AFTER);
-    tokio::time::sleep(Turn::NEXT_AFTER).await;
+    let_a_turn_pass(&store).await;
     let token = next.wins().await?;
     next.node.release("job", token).await?;
     last.is_called(Duration::ZERO).await?;
@@ -220,4 +229,66 @@ async fn who_lets_a_turn_pass_delays_the_others_once(store: Shared) -> Verdict {
     ensure!(heard == 1, "the last one was called {heard} times, and it had one turn");
     last.wins().await?;
     Ok(())
+}
+
+/// How many neighbours in a queue are paused.
+const SILENT: usize = 5;
+
+/// Releases "job" to a queue whose first turn passes. Returns the former owner, the silent sessions, and one behind them.
+async fn stalled(store: &Shared) -> Result<(Node, Vec<Waiter>, Waiter), String> {
+    let owner: Node = Node::lasting(store, "owner").await?;
+    let token: FencingToken = owner.win("job").await?;
+    let mut silent: Vec<Waiter> = Vec::new();
+    for _ in 0..SILENT {
+        let waiter: Waiter = Waiter::new(store, "silent").await?;
+        waiter.waits().await?;
+        silent.push(waiter);
+    }
+    let last: Waiter = Waiter::new(store, "last").await?;
+    last.waits().await?;
+    owner.release("job", token).await?;
+    let_a_turn_pass(store).await;
+    Ok((owner, silent, last))
+}
+
+async fn let_a_turn_pass(store: &Shared) {
+    store.advance(Turn::NEXT_AFTER);
+    // The clock of a server goes on by itself.
+    tokio::time::sleep(Turn::NEXT_AFTER).await;
+}
+
+/// It asks once by itself, and then only when it is called.
+async fn many_silent_sessions_do_not_stop_who_waits(store: Shared) -> Verdict {
+    let (_owner, _silent, last) = stalled(&store).await?;
+    for _ in 0..=SILENT {
+        last.turns.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        if let Outcome::Won { .. } = last.asks().await? {
+            return Ok(());
+        }
+        tokio::select! {
+            called = last.is_called(Duration::ZERO) => called?,
+            called = last.is_called(Turn::NEXT_AFTER) => called?,
+        }
+        let_a_turn_pass(&store).await;
+    }
+    Err("each silent session has had a turn, and the lease is still kept".to_owned())
+}
+
+async fn many_silent_sessions_do_not_stop_who_tries_once(store: Shared) -> Verdict {
+    let (owner, _silent, _last) = stalled(&store).await?;
+    owner.win("job").await.map(drop)
+}
+
+async fn a_late_release_calls_nobody(store: Shared) -> Verdict {
+    let (owner, token, first, next) = queued(&store).await?;
+    let other: Grant = Grant { name: name("other"), token: owner.win("other").await? };
+    owner.release("job", token).await?;
+    first.is_called(Duration::ZERO).await?;
+    let present: FencingToken = first.wins().await?;
+    let grants: [Grant; 2] = [Grant { name: name("job"), token }, other];
+    owner.store.release(owner.session, &grants, LIMIT).await.map_err(|e| format!("release: {e}"))?;
+    let_a_turn_pass(&store).await;
+    next.turns.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    first.node.release("job", present).await?;
+    next.is_called(Duration::ZERO).await
 }
