@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use redis::{Cmd, FromRedisValue};
+use redis::{Cmd, FromRedisValue, RedisWrite};
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Forced, ForgetQuery,
     Forgotten, Grant, HintSink, Identity, IdentityState, InspectQuery, Inspection, KeepAlive, LeaseName,
@@ -216,9 +216,11 @@ impl Backend for RedisBackend {
     ) -> Result<Released, Failure> {
         let script = &self.0.scripts.release;
         let mut call = self.call(script);
-        call.arg(session.to_string());
-        for grant in grants {
-            call.arg(grant.name.as_str()).arg(grant.token.get());
+        // The server has one thread for all clients, so the client builds the texts.
+        let names: Vec<&str> = grants.iter().map(|grant| grant.name.as_str()).collect();
+        call.arg(session.to_string()).arg(names.join(" "));
+        for Grant { name, token } in grants {
+            call.write_arg_fmt(format_args!("={name} {}", token.get()));
         }
         let answer = self.repeatable(&self.0.leases, script, &call, limit).await?;
         let answer = self.parsed(replies::released(&answer, grants.len()))?;

@@ -138,7 +138,8 @@ impl ConnectionSlot {
         };
         let mut open = match kept {
             Some(open) => open,
-            None => self.connect(era, deadline).await?,
+            // In a box, because every call would carry its size.
+            None => Box::pin(self.connect(era, deadline)).await?,
         };
         match tokio::time::timeout_at(deadline.0, act(open.connection.clone())).await {
             // A frozen master answers its old questions when it resumes, after its replacement.

@@ -59,10 +59,10 @@ impl Script {
         Self { text, hash }
     }
 
-    /// A call without arguments.
+    /// A call without arguments, and with room for those of a usual batch.
     pub(crate) fn call(&self, prefix: &str) -> Cmd {
-        let mut call = redis::cmd("EVALSHA");
-        call.arg(&self.hash).arg(1).arg(prefix);
+        let mut call: Cmd = Cmd::with_capacity(48, 960);
+        call.arg("EVALSHA").arg(&self.hash).arg(1).arg(prefix);
         call
     }
 

@@ -7,7 +7,16 @@ local mine, before, life, lease = live(id)
 if not mine then
   return false
 end
-local outcomes, answer = { before }, { '' }
+
+-- Returns an empty list with room for so many items. Lua would copy a growing one several times.
+local function list(room)
+  return room > 2 and { unpack({}, 1, math.min(room, PART)) } or { nil, nil }
+end
+
+local skipped = 4 + ARGV[4]
+local count = #ARGV - skipped
+local outcomes, answer = list(count + 1), { '' }
+outcomes[1] = before
 
 -- The place of a living session among the holders. The table also remembers it by the session's id, which Redis does not send.
 local function holder(owner)
@@ -24,7 +33,7 @@ end
 
 -- Those who wait come in the order of their first refusal.
 local once = {}
-for i = 5, 4 + ARGV[4] do
+for i = 5, skipped do
   once[ARGV[i]] = true
 end
 local function join(name)
@@ -40,32 +49,38 @@ local function join(name)
 end
 
 -- What the store knows of the last term of each name, and which of the session's own terms still last.
-local names, owners, tokens, fields, lasts = {}, {}, {}, {}, {}
-local skipped = 4 + ARGV[4]
-for i = 1, #ARGV - skipped do
+local names, tokens, lasts = list(count), list(count), {}
+for i = 1, count do
   names[i] = ARGV[skipped + i]
 end
-local known = read(terms, names)
-for i = 1, #names do
-  if known[i] then
-    owners[i], tokens[i] = string.sub(known[i], 1, 32), string.sub(known[i], 34)
+local owners = read(terms, names)
+for i = 1, count do
+  local term = owners[i]
+  owners[i], tokens[i] = term and sub(term, 1, 32), term and sub(term, 34)
+end
+-- How many leases the session ever won. The version is twice that if it holds none.
+local won = tonumber(sub(life, 33))
+if before ~= 2 * won then
+  local fields, own = list(count), 0
+  for i = 1, count do
     if owners[i] == id then
-      fields[#fields + 1] = '=' .. names[i] .. ' ' .. tokens[i]
+      own = own + 1
+      fields[own] = '=' .. names[i] .. ' ' .. tokens[i]
     end
   end
-end
-local held_since = read(mine, fields)
-for i = 1, #fields do
-  if held_since[i] then
-    lasts[string.match(fields[i], '^=(%S+)')] = true
+  local held_since = read(mine, fields)
+  for i = 1, own do
+    if held_since[i] then
+      lasts[string.match(fields[i], '^=(%S+)')] = true
+    end
   end
 end
 local queued = with_queues(names)
 
--- The time as text, how many leases the session ever won, and what is written at the end.
-local since, won = time[1] .. string.sub('00000' .. time[2], -6), string.sub(life, 33)
-local new_terms, new_leases, again, floor = {}, {}, {}, nil
-for i = 1, #names do
+-- The time as text, and what is written at the end.
+local since = time[1] .. sub('00000' .. time[2], -6)
+local new_terms, new_leases, at, again, floor = list(2 * count), list(2 * count + 2), 1, {}, nil
+for i = 1, count do
   local name = names[i]
   local owner, last, held = owners[i], tokens[i], again[name] and 'O' .. again[name]
   if not owner then
@@ -105,20 +120,18 @@ for i = 1, #names do
       token = since
     end
     won = won + 1
-    local at = #new_terms + 1
     new_terms[at], new_leases[at] = name, '=' .. name .. ' ' .. token
     new_terms[at + 1], new_leases[at + 1] = id .. ' ' .. token, since
-    again[name] = token
+    at, again[name] = at + 2, token
     held = 'W' .. token
   elseif held and string.byte(held) == 72 and ARGV[3] ~= '' and not once[name] then
     join(name)
   end
   outcomes[i + 1] = held or 'X'
 end
-if #new_terms > 0 then
+if at > 1 then
   write(terms, new_terms)
-  new_leases[#new_leases + 1] = 'life'
-  new_leases[#new_leases + 1] = string.sub(life, 1, 32) .. won
+  new_leases[at], new_leases[at + 1] = 'life', sub(life, 1, 32) .. won
   write(mine, new_leases)
 end
 answer[1] = table.concat(outcomes, ' ')

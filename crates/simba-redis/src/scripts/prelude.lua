@@ -28,7 +28,7 @@
 -- Calls of the server, lists in the reply, and numbers that become text make a script slow. That is why `life` is one text.
 local P = KEYS[1]
 -- Lua finds a local name faster than a global one.
-local redis, string, ARGV = redis, string, ARGV
+local redis, string, sub, ARGV = redis, string, string.sub, ARGV
 local time = redis.call('TIME')
 -- Lua holds microseconds exactly until the year 2255.
 local now = time[1] * 1000000 + time[2]
@@ -60,9 +60,13 @@ local function write(key, fields)
   end
 end
 
+local function has_queues()
+  return redis.call('HLEN', P .. 'waits') > 0
+end
+
 -- Returns for each name whether it has a queue. Usually none has one, and a batch need not look for each.
 local function with_queues(names)
-  if names[2] and redis.call('HLEN', P .. 'waits') == 0 then
+  if names[2] and not has_queues() then
     return {}
   end
   return read(P .. 'waits', names)
@@ -73,35 +77,47 @@ end
 local function call_next(name)
   local queue = P .. 'q:' .. name
   local ends = redis.call('HMGET', queue, 'last', 'first')
-  local at, last, called = tonumber(ends[2] or 0), tonumber(ends[1] or 0), false
-  while at < last do
-    at = at + 1
-    local who = redis.call('HGET', queue, at)
-    if who then
-      local session = string.sub(who, 1, 32)
-      local life = redis.call('HGET', P .. 's:' .. session, 'life')
-      local call = session .. (called and ' 1 ' or ' 0 ') .. name
-      local heard = life and string.sub(life, 1, 16) - now > 0 and redis.pcall('PUBLISH', P .. 'turn:' .. string.sub(who, 34), call)
-      heard = type(heard) == 'number' and heard > 0
-      if heard and called then
-        return true
-      end
-      redis.call('HDEL', queue, at, session)
-      if heard then
-        called = true
-        redis.call('HSET', queue, 'first', at, 'turn', session .. ' ' .. string.format('%.0f', now + TURN))
+  local function hears(who, rank)
+    local heard = redis.pcall('PUBLISH', P .. 'turn:' .. sub(who, 34), sub(who, 1, 32) .. rank .. name)
+    return type(heard) == 'number' and heard > 0
+  end
+  -- Returns the next place of a living session, and removes those before it. With a rank, the session must also hear that call.
+  local function after(place, rank)
+    for at = place + 1, tonumber(ends[1] or 0) do
+      local who = redis.call('HGET', queue, at)
+      if who then
+        local life = redis.call('HGET', P .. 's:' .. sub(who, 1, 32), 'life')
+        if life and sub(life, 1, 16) - now > 0 and (not rank or hears(who, rank)) then
+          return at, who
+        end
+        redis.call('HDEL', queue, at, sub(who, 1, 32))
       end
     end
   end
-  if not called then
-    redis.call('UNLINK', queue)
-    redis.call('HDEL', P .. 'waits', name)
+  local at, who = after(ends[2] or 0)
+  while at do
+    -- The server writes to its clients in reverse order, so the urgent call comes last.
+    local next_at, next_who = after(at, ' 1 ')
+    redis.call('HDEL', queue, at, sub(who, 1, 32))
+    if hears(who, ' 0 ') then
+      redis.call('HSET', queue, 'first', at, 'turn', sub(who, 1, 33) .. string.format('%.0f', now + TURN))
+      return true
+    end
+    at, who = next_at, next_who
   end
-  return called
+  redis.call('UNLINK', queue)
+  redis.call('HDEL', P .. 'waits', name)
+  return false
 end
 
--- Calls those who wait for released leases. Tells everybody of the others, in one message. A user without the right to the channels can
--- still use leases.
+-- Tells everybody of so many released leases, in one message. A user without the right to the channels can still use leases.
+local function tell_all(count, names)
+  if count > 0 then
+    redis.pcall('PUBLISH', P .. 'freed', count > 64 and '' or names)
+  end
+end
+
+-- Calls those who wait for released leases, and tells everybody of the others.
 local function publish(names)
   local free, queued = {}, with_queues(names)
   for i = 1, #names do
@@ -109,9 +125,7 @@ local function publish(names)
       free[#free + 1] = names[i]
     end
   end
-  if #free > 0 then
-    redis.pcall('PUBLISH', P .. 'freed', #free > 64 and '' or table.concat(free, ' '))
-  end
+  tell_all(#free, table.concat(free, ' '))
 end
 
 -- Returns a living session: its key, version, life, lease time, and the time left. Deletes an expired one.

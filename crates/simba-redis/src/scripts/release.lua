@@ -1,22 +1,24 @@
--- ARGV: session, name and token of each lease...
+-- ARGV: session, the names with spaces between them, `=<name> <token>` for each lease...
 -- Answers nothing if the session is over; the version before, if each lease was freed; or the versions before and after.
 local mine, before = live(ARGV[1])
 if not mine then
   return false
 end
-local leases, freed, ended, seen = {}, {}, {}, {}
-for i = 2, #ARGV, 2 do
-  leases[#leases + 1] = '=' .. ARGV[i] .. ' ' .. ARGV[i + 1]
+local count, ended = #ARGV - 2, 0
+for from = 3, #ARGV, PART do
+  ended = ended + redis.call('HDEL', mine, unpack(ARGV, from, math.min(from + PART - 1, #ARGV)))
 end
-for i, since in ipairs(read(mine, leases)) do
-  if since and not seen[leases[i]] then
-    seen[leases[i]] = true
-    freed[#freed + 1] = ARGV[2 * i]
-    ended[#ended + 1] = leases[i]
+if ended == count and not has_queues() then
+  tell_all(count, ARGV[2])
+elseif ended > 0 then
+  local freed, seen = {}, {}
+  for i = 3, #ARGV do
+    local name, token = string.match(ARGV[i], '^=(%S+)( .*)')
+    -- If some terms had ended before, their leases may have new owners.
+    if not seen[name] and (ended == count or redis.call('HGET', P .. 'terms', name) == ARGV[1] .. token) then
+      seen[name], freed[#freed + 1] = true, name
+    end
   end
+  publish(freed)
 end
-for from = 1, #ended, PART do
-  redis.call('HDEL', mine, unpack(ended, from, math.min(from + PART - 1, #ended)))
-end
-publish(freed)
-return 2 * #freed == #ARGV - 1 and before or { before, before + #freed }
+return ended == count and before or { before, before + ended }

@@ -416,7 +416,7 @@ fn a_renewal_runs_as_many_commands_for_a_thousand_leases_as_for_one() {
         node.release("a", token, PLENTY).unwrap();
         assert_eq!(commands(&server, || token = node.take("a", PLENTY).unwrap()), 8, "an acquire");
         let release = || assert!(node.release("a", token, PLENTY).unwrap().step.is_some());
-        assert_eq!(commands(&server, release), 7, "a release");
+        assert_eq!(commands(&server, release), 6, "a release");
         wait(node.store.close(node.session, PLENTY)).unwrap();
     }
 }
@@ -441,8 +441,8 @@ fn a_batch_runs_as_many_commands_as_one_lease() {
     };
     release(&acquire());
     let mut won = Vec::new();
-    assert_eq!(commands(&server, || won = acquire().to_vec()), 8, "an acquire");
-    assert_eq!(commands(&server, || release(&won)), 7, "a release");
+    assert_eq!(commands(&server, || won = acquire().to_vec()), 7, "an acquire");
+    assert_eq!(commands(&server, || release(&won)), 6, "a release");
 }
 
 /// Keys of a session that is over and that nobody asks for go by themselves, a minute after its end at the latest.
