@@ -260,7 +260,7 @@ impl Elections {
             self.index.remove(&election.name);
             self.free.push(slot);
             if let Some(highest) = election.highest {
-                self.seen.keep(election.name, highest);
+                self.seen.keep(&election.name, highest);
             }
         }
     }

@@ -18,31 +18,31 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use simba_backend::{FencingToken, LeaseName};
 
-use crate::call::CallId;
+use crate::{call::CallId, name_key::NameKey};
 
 /// How many confirmed entries stay.
 const KEPT: usize = 4_096;
 
 #[derive(Debug, Default)]
 pub(crate) struct Floors {
-    floor: BTreeMap<LeaseName, FencingToken>,
+    floor: BTreeMap<NameKey, FencingToken>,
     /// Confirmed releases, oldest first. Acquires with this id or a later one were sent after the confirmation.
-    confirmed: VecDeque<(CallId, LeaseName, FencingToken)>,
+    confirmed: VecDeque<(CallId, NameKey, FencingToken)>,
 }
 
 impl Floors {
     pub(crate) fn get(&self, name: &LeaseName) -> Option<FencingToken> {
-        self.floor.get(name).copied()
+        self.floor.get(&NameKey::of(name)).copied()
     }
 
     pub(crate) fn raise(&mut self, name: &LeaseName, token: FencingToken) {
-        let floor = self.floor.entry(name.clone()).or_insert(token);
+        let floor = self.floor.entry(NameKey::of(name)).or_insert(token);
         *floor = token.max(*floor);
     }
 
     /// Records that the store has confirmed the release of `token`. `next` is the id of the next call.
     pub(crate) fn confirm(&mut self, name: &LeaseName, token: FencingToken, next: CallId) {
-        self.confirmed.push_back((next, name.clone(), token));
+        self.confirmed.push_back((next, NameKey::of(name), token));
     }
 
     /// Drops entries that no reply can contain any more. `oldest` is the oldest acquire without a reply.

@@ -10,26 +10,29 @@
 use alloc::collections::BTreeMap;
 use simba_backend::{FencingToken, LeaseName};
 
+use crate::name_key::NameKey;
+
 /// How many names are remembered at least.
 const KEPT: usize = 10_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct SeenTokens {
-    recent: BTreeMap<LeaseName, FencingToken>,
+    recent: BTreeMap<NameKey, FencingToken>,
     /// The generation before. It goes when the recent one is full.
-    older: BTreeMap<LeaseName, FencingToken>,
+    older: BTreeMap<NameKey, FencingToken>,
 }
 
 impl SeenTokens {
     pub(crate) fn of(&self, name: &LeaseName) -> Option<FencingToken> {
-        self.recent.get(name).or_else(|| self.older.get(name)).copied()
+        let key: NameKey = NameKey::of(name);
+        self.recent.get(&key).or_else(|| self.older.get(&key)).copied()
     }
 
-    pub(crate) fn keep(&mut self, name: LeaseName, highest: FencingToken) {
+    pub(crate) fn keep(&mut self, name: &LeaseName, highest: FencingToken) {
         if self.recent.len() >= KEPT {
             self.older = core::mem::take(&mut self.recent);
         }
-        self.recent.insert(name, highest);
+        self.recent.insert(NameKey::of(name), highest);
     }
 }
 
@@ -44,7 +47,7 @@ mod tests {
         let token = |n: usize| FencingToken::new(n as u64 + 1).unwrap();
         let mut seen = SeenTokens::default();
         for n in 0..10 * KEPT {
-            seen.keep(name(n), token(n));
+            seen.keep(&name(n), token(n));
         }
         assert!((9 * KEPT..10 * KEPT).all(|n| seen.of(&name(n)) == Some(token(n))));
         assert_eq!(seen.of(&name(0)), None);

@@ -428,7 +428,7 @@ impl Publisher {
         }
     }
 
-    /// Publishes an event of the routine of locks. The log writes it on the level `debug`, so without that level the log is not woken.
+    /// Publishes a refusal, or the routine of locks. The log writes it on the level `debug`, so without that level the log is not woken.
     pub(crate) fn publish_routine(&self, event: Event) {
         if let Some(sender) = self.sender()
             && (sender.receiver_count() > 1 || LevelFilter::current() >= LevelFilter::DEBUG)

@@ -13,10 +13,7 @@
 
 use simba_backend::{FencingToken, LeaseName};
 use simba_core::{Instant, Timing};
-use std::{
-    collections::{BTreeMap, HashMap},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 /// The first guess after a refusal. Many clients of one database may wait.
 const LEAST: Duration = Duration::from_millis(25);
@@ -31,7 +28,7 @@ const FOR_EACH: Duration = Duration::from_micros(250);
 pub(super) struct Guesses {
     /// From here on the engine's own pace is quicker.
     most: Duration,
-    terms: HashMap<LeaseName, Known>,
+    terms: BTreeMap<LeaseName, Known>,
     planned: BTreeMap<Instant, Vec<LeaseName>>,
 }
 
@@ -44,7 +41,7 @@ struct Known {
 
 impl Guesses {
     pub(super) fn new(timing: &Timing) -> Self {
-        Self { most: MOST.min(timing.renew() / 2), terms: HashMap::new(), planned: BTreeMap::new() }
+        Self { most: MOST.min(timing.renew() / 2), terms: BTreeMap::new(), planned: BTreeMap::new() }
     }
 
     /// Another client has the lease, under this token if the store knows it.

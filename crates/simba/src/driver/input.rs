@@ -25,6 +25,8 @@ pub(crate) enum Input {
         news: Box<dyn ElectionNews>,
     },
     Stop(LateId),
+    /// Stops the election of a lock, and then ends its holder's work. Two inputs would often wake the engine's thread twice.
+    Unlock(LateId, TermId),
     StepDown {
         id: LateId,
         cooldown: Duration,

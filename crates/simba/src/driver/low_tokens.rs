@@ -4,7 +4,7 @@
 //! of it once, and then now and then.
 
 use simba_backend::{DynBackend, FencingToken, LeaseName};
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::task::JoinHandle;
 
 use super::{shared::Shared, store_calls};
@@ -16,7 +16,7 @@ const REPEATED: u32 = 20;
 const MOST: usize = 10_000;
 
 #[derive(Default)]
-pub(super) struct LowTokens(HashMap<LeaseName, LowToken>);
+pub(super) struct LowTokens(BTreeMap<LeaseName, LowToken>);
 
 #[derive(Default)]
 struct LowToken {

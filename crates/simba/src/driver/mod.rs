@@ -16,12 +16,14 @@ mod low_tokens;
 mod measured;
 mod occupant;
 mod places;
+mod process;
 mod renewals;
 mod shared;
 mod store_calls;
 mod task;
 mod terms;
 mod wake;
+mod wakers;
 
 pub(crate) use events::Entry;
 pub use events::{Event, Events};

@@ -5,15 +5,15 @@
 
 use simba_backend::LeaseName;
 use simba_core::Request;
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 
 /// By their names: a client has one election for each.
 #[derive(Debug, Default)]
 pub(super) struct Places {
     /// The names that are tried once, and not waited for.
-    once: HashSet<LeaseName>,
+    once: BTreeSet<LeaseName>,
     /// The names that were refused, so that the store may have a place for them.
-    refused: HashSet<LeaseName>,
+    refused: BTreeSet<LeaseName>,
 }
 
 impl Places {

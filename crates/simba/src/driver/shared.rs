@@ -21,15 +21,17 @@ use super::{
     input::{Input, LedgerCall, LedgerReply},
     loss::EndedTerms,
     occupant::{AtWork, Names, Occupant},
+    process::Process,
     renewals::Renewals,
     terms::TermTable,
+    wakers::Wakers,
 };
 use crate::{clock::ClientClock, error::Error, queue::Queues, tally::Tally, wait::lock};
 
 pub(crate) struct Shared {
     /// Greater than zero, and different for every client of the process.
     pub(crate) id: u64,
-    pub(super) pid: u32,
+    pub(super) process: Process,
     pub(crate) node: NodeLabel,
     pub(crate) timing: Timing,
     pub(crate) clock: ClientClock,
@@ -52,6 +54,7 @@ pub(crate) struct Shared {
     pub(crate) at_close: Mutex<Option<Box<dyn Send>>>,
     /// The tasks that wait for locks.
     pub(crate) queues: Arc<Queues>,
+    pub(crate) wakers: Arc<Wakers>,
     pub(crate) crowds: Option<Crowds>,
     pub(crate) tally: Tally,
     pub(crate) renewals: Renewals,
@@ -71,7 +74,7 @@ impl Shared {
     /// Hands an input to the driver. Without a driver it is dropped, which ends every wait for it. So it is in a child that was
     /// forked from the client's process: a child does nothing to its parent's session.
     pub(crate) fn send(&self, input: Input) {
-        if !self.is_forked() {
+        if !self.process.is_forked() {
             drop(self.inputs.send(input));
         }
     }
@@ -81,14 +84,10 @@ impl Shared {
         drop(self.inputs.send(input));
     }
 
-    fn is_forked(&self) -> bool {
-        self.pid != std::process::id()
-    }
-
     /// Whether this client can be used.
     pub(crate) fn check(&self) -> Result<(), Error> {
-        if self.is_forked() {
-            return Err(Error::Forked { parent: self.pid });
+        if self.process.is_forked() {
+            return Err(Error::Forked { parent: self.process.id });
         }
         if self.closing.load(Ordering::Acquire) {
             return Err(Error::Closed);

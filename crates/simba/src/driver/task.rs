@@ -1,13 +1,14 @@
 //! The loop of the engine.
 
+use foldhash::HashMap;
 use simba_backend::{DynBackend, Held, Hint, LeaseName, Owner, StoreId};
 use simba_core::{
     ElectionId, Engine, Instant, Notice, Output, SessionEnd, SessionStatus, StartOptions, TermId, Ticket,
     Timing,
-    batch::{Batches, Call},
+    batch::{Answer, Batches, Call},
 };
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::BTreeMap,
     sync::{Arc, Mutex, atomic::AtomicBool},
 };
 use tokio::{
@@ -26,6 +27,7 @@ use super::{
     loss::EndedTerms,
     low_tokens::{LowTokens, Told},
     places::Places,
+    process::Process,
     renewals::Renewals,
     shared::{Session, Shared},
     store_calls,
@@ -88,7 +90,7 @@ impl Driver {
         let closed = CancellationToken::new();
         let shared = Arc::new(Shared {
             id,
-            pid: owner.pid,
+            process: Process::new(owner.pid),
             node: owner.node.clone(),
             timing,
             engine: Mutex::new(Engine::new(timing, seed, clock.now())),
@@ -103,6 +105,7 @@ impl Driver {
             drain: watch::Sender::new(None),
             at_close: Mutex::default(),
             queues: Arc::default(),
+            wakers: Arc::default(),
             crowds: Crowds::on(&backend),
             tally: Tally::default(),
             renewals: Renewals::default(),
@@ -125,9 +128,9 @@ impl Driver {
             backend,
             owner: Arc::new(owner),
             batches: Batches::default(),
-            elections: HashMap::new(),
-            held: HashMap::new(),
-            tickets: HashMap::new(),
+            elections: HashMap::default(),
+            held: HashMap::default(),
+            tickets: HashMap::default(),
             sleepers: BTreeMap::new(),
             watch: None,
             places: Places::default(),
@@ -142,7 +145,12 @@ impl Driver {
     /// Runs until the client has closed. Must be called on a runtime whose timers are enabled.
     pub(crate) async fn run(mut self) {
         while !self.is_over() {
+            // A test that moves the clock expects no timer.
+            if self.shared.clock.is_real() {
+                self.shared.wakers.collect();
+            }
             self.turn();
+            self.shared.wakers.wake_first();
             if self.backlog.is_empty() && !self.is_over() {
                 self.wait().await;
             }
@@ -195,14 +203,22 @@ impl Driver {
             self.carry_out(output);
         }
         let now = self.shared.clock.now();
-        while let Some(call) = self.batches.next_call(now) {
-            let once = self.places.once_in(&call.request);
-            store_calls::make(&self.shared, &self.backend, &self.owner, call, once);
-        }
+        self.make_calls(now);
         while let Some(due) = self.sleepers.first_entry().filter(|first| *first.key() <= now) {
             drop(due.remove());
         }
         self.due = now;
+    }
+
+    /// Returns whether there were any.
+    fn make_calls(&mut self, now: Instant) -> bool {
+        let mut has_called: bool = false;
+        while let Some(call) = self.batches.next_call(now) {
+            let once: Vec<LeaseName> = self.places.once_in(&call.request);
+            store_calls::make(&self.shared, &self.backend, &self.owner, call, once);
+            has_called = true;
+        }
+        has_called
     }
 
     async fn wait(&mut self) {
@@ -216,6 +232,26 @@ impl Driver {
         let at = others.into_iter().chain([engine]).flatten().min();
         self.due = wake::latest(&self.shared.clock, self.due, at);
         self.wait_until(at).await;
+        self.keep_store_busy().await;
+    }
+
+    /// If a reply has ended the wait, the next batch goes out before the engine reads it. Then the store and the engine work side by side.
+    async fn keep_store_busy(&mut self) {
+        // Other inputs may belong into that batch.
+        let is_lone_reply = |input: &mut Input| matches!(input, Input::Reply { .. }) && self.queue.is_empty();
+        let Some(Input::Reply { id, result }) = self.backlog.pop_if(is_lone_reply) else { return };
+        let now: Instant = self.shared.clock.now();
+        let answers: Vec<Answer> = self.batches.answer(now, id, result);
+        if self.make_calls(now) {
+            tokio::task::yield_now().await;
+        }
+        self.hand_in(answers);
+    }
+
+    fn hand_in(&self, answers: Vec<Answer>) {
+        for (id, result) in answers {
+            self.engine(|engine, now| engine.handle_reply(now, id, result));
+        }
     }
 
     async fn wait_until(&mut self, at: Option<Instant>) {
@@ -240,11 +276,11 @@ impl Driver {
     fn take(&mut self, input: Input) {
         match input {
             Input::Start { name, id, news } => self.start(name, &id, news),
-            Input::Stop(id) => {
-                if let Some(&id) = id.get() {
-                    self.gives_up(id);
-                    let ticket = self.engine(|engine, now| engine.stop(now, id));
-                    self.tickets.insert(ticket, Waiting::Stop(id));
+            Input::Stop(id) => self.stop(&id),
+            Input::Unlock(id, term) => {
+                self.stop(&id);
+                if self.shared.terms.exit(term) {
+                    self.take(Input::WorkExited(term));
                 }
             }
             Input::StepDown { id, cooldown, done } => {
@@ -264,9 +300,8 @@ impl Driver {
                 self.tickets.insert(ticket, Waiting::Close);
             }
             Input::Reply { id, result } => {
-                for (id, result) in self.batches.answer(self.shared.clock.now(), id, result) {
-                    self.engine(|engine, now| engine.handle_reply(now, id, result));
-                }
+                let answers: Vec<Answer> = self.batches.answer(self.shared.clock.now(), id, result);
+                self.hand_in(answers);
             }
             Input::Hint(hint) => self.engine(|engine, now| engine.handle_hint(now, &hint)),
             Input::Turn(turn) => {
@@ -315,6 +350,14 @@ impl Driver {
             }
             // Closed meanwhile; the handle learns that its election is over.
             Err(_) => news.over(),
+        }
+    }
+
+    fn stop(&mut self, id: &LateId) {
+        if let Some(&id) = id.get() {
+            self.gives_up(id);
+            let ticket: Ticket = self.engine(|engine, now| engine.stop(now, id));
+            self.tickets.insert(ticket, Waiting::Stop(id));
         }
     }
 
@@ -435,7 +478,10 @@ impl Driver {
                 }
             }
         }
-        self.shared.events.publish(notice);
+        match notice {
+            Notice::Refused { .. } => self.shared.events.publish_routine(notice.into()),
+            _ => self.shared.events.publish(notice),
+        }
         if let Some(event) = locked_out {
             self.shared.events.publish(event);
         }
@@ -474,6 +520,7 @@ impl Driver {
 /// and no term reads valid.
 impl Drop for Driver {
     fn drop(&mut self) {
+        self.shared.wakers.end();
         if std::thread::panicking() {
             let error = "the engine panicked; this is a bug in Simba, please report it";
             self.shared.events.publish(Event::EngineFailed { error: error.into() });

@@ -1,7 +1,8 @@
 //! Who waits for the end of each term, and how much work runs under it.
 
+use foldhash::HashMap;
 use simba_core::{Term, TermId};
-use std::{collections::HashMap, sync::Mutex};
+use std::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use crate::wait::lock;

@@ -68,7 +68,7 @@ pub enum TermEvent {
 pub(crate) struct Contender {
     pub(crate) shared: Arc<Shared>,
     pub(crate) name: LeaseName,
-    pub(super) id: LateId,
+    pub(crate) id: LateId,
     pub(super) state: Mutex<State>,
     /// Notified after each change of the leadership.
     pub(super) changed: Notify,

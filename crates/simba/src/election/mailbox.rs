@@ -1,8 +1,10 @@
 //! The news of an election for the one task that runs its user code: a queue, so that callbacks are ordered and never overlap.
+//!
+//! Each acquire of a lock has a mailbox. A channel of Tokio would allocate room for 32 messages each time.
 
+use futures_channel::mpsc;
 use simba_backend::LeaseName;
 use std::sync::Arc;
-use tokio::sync::mpsc;
 
 use super::{
     contender::Contender,
@@ -33,7 +35,7 @@ impl Mailbox {
         attempts: Attempts,
         finishes: Finishes,
     ) -> Result<Self, Error> {
-        let (sender, queue) = mpsc::unbounded_channel();
+        let (sender, queue) = mpsc::unbounded();
         let contender = Reporter::start(client.shared(), name, Some(sender), attempts, finishes)?;
         Ok(Self { queue, contender, is_over: false, client: client.clone() })
     }
@@ -50,7 +52,7 @@ impl Mailbox {
 
     /// The next message; `None` only if the driver is gone.
     pub(crate) async fn recv(&mut self) -> Option<Message> {
-        let message = self.queue.recv().await;
+        let message = self.queue.recv().await.ok();
         self.is_over |= matches!(message, None | Some(Message::End(_)));
         message
     }

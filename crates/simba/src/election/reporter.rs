@@ -1,9 +1,9 @@
 //! Where the driver reports the news of one election: to its handles, its streams, and the one task that runs its user code.
 
+use futures_channel::mpsc;
 use simba_backend::LeaseName;
 use simba_core::{RevokeReason, TermId};
 use std::sync::Arc;
-use tokio::sync::mpsc;
 use tokio_util::sync::DropGuard;
 
 use super::{
@@ -83,7 +83,7 @@ impl Reporter {
     fn tell(&self, message: Message) {
         if let Some(mailbox) = &self.mailbox {
             // A reader that is gone has nobody left to tell.
-            drop(mailbox.send(message));
+            drop(mailbox.unbounded_send(message));
         }
     }
 }
@@ -100,8 +100,9 @@ impl ElectionNews for Reporter {
     fn elected(&mut self, term: simba_core::Term) -> bool {
         let term = Term::new(term, Arc::clone(&self.contender.shared));
         let (name, token) = (term.name().clone(), term.token());
-        let deliver =
-            |mailbox: &mpsc::UnboundedSender<_>| mailbox.send(Message::Elected(term.clone())).is_ok();
+        let deliver = |mailbox: &mpsc::UnboundedSender<_>| {
+            mailbox.unbounded_send(Message::Elected(term.clone())).is_ok()
+        };
         let delivered = self.contender.elected(&term, || self.mailbox.as_ref().is_none_or(deliver));
         if delivered {
             self.current = Some(term);
@@ -151,7 +152,7 @@ impl ElectionNews for Reporter {
             self.tell(Message::Revoked(term, reason));
         }
         if let Some(mailbox) = self.mailbox {
-            drop(mailbox.send(Message::End(self.end)));
+            drop(mailbox.unbounded_send(Message::End(self.end)));
         }
     }
 }

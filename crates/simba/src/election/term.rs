@@ -15,7 +15,7 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use crate::{
     blocking::block_on_while,
-    driver::{Input, Shared},
+    driver::{Input, LateId, Shared},
     error::{Error, TermExpired},
     runtime, user_code,
 };
@@ -232,7 +232,7 @@ impl Term {
     /// Registers work with the term; `None` if the term has ended.
     pub(crate) fn enter(&self) -> Option<WorkGuard> {
         let shared = Arc::clone(&self.shared);
-        self.shared.terms.enter(&self.core).then(|| WorkGuard { id: self.id(), shared })
+        self.shared.terms.enter(&self.core).then(|| WorkGuard { id: Some(self.id()), shared })
     }
 }
 
@@ -280,14 +280,24 @@ impl Drop for Revoked {
 /// Work that runs under a term. Dropping it reports the end of the work.
 #[derive(Debug)]
 pub(crate) struct WorkGuard {
-    id: TermId,
+    /// `None` once the driver ends the work.
+    id: Option<TermId>,
     shared: Arc<Shared>,
+}
+
+impl WorkGuard {
+    /// Stops the election first, and then ends the work. In the other order a lost term would make the election compete again.
+    pub(crate) fn end_with(&mut self, election: &LateId) {
+        if let Some(id) = self.id.take() {
+            self.shared.send(Input::Unlock(Arc::clone(election), id));
+        }
+    }
 }
 
 impl Drop for WorkGuard {
     fn drop(&mut self) {
-        if self.shared.terms.exit(self.id) {
-            self.shared.send(Input::WorkExited(self.id));
+        if let Some(id) = self.id.filter(|&id| self.shared.terms.exit(id)) {
+            self.shared.send(Input::WorkExited(id));
         }
     }
 }

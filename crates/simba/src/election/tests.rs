@@ -55,7 +55,7 @@ fn assembled() -> (Arc<Shared>, Driver) {
 async fn m33_a_term_that_cannot_be_delivered_is_given_up_for_one_lease_and_its_end_is_not_told() {
     let (shared, driver) = assembled();
     let mut events = shared.events.subscribe();
-    let (mailbox, gone) = mpsc::unbounded_channel();
+    let (mailbox, gone) = futures_channel::mpsc::unbounded();
     drop(gone);
     let contender =
         Reporter::start(&shared, "job".parse().unwrap(), Some(mailbox), Attempts::Untold, Finishes::Nothing)
@@ -97,12 +97,14 @@ async fn whoever_is_handed_a_term_finds_its_election_a_leader() {
         }
     }
     let (shared, driver) = assembled();
-    let (mailbox, mut queue) = mpsc::unbounded_channel::<Message>();
+    let (mailbox, mut queue) = futures_channel::mpsc::unbounded::<Message>();
     let contender =
         Reporter::start(&shared, "job".parse().unwrap(), Some(mailbox), Attempts::Untold, Finishes::Nothing)
             .unwrap();
     let asks = Arc::new(Asks(Arc::clone(&contender), Mutex::default()));
-    assert!(queue.poll_recv(&mut Context::from_waker(&Arc::clone(&asks).into())).is_pending());
+    assert!(
+        std::pin::pin!(queue.recv()).poll(&mut Context::from_waker(&Arc::clone(&asks).into())).is_pending()
+    );
     let mut watched = contender.subscribe();
     let running = tokio::spawn(driver.run());
     assert!(matches!(watched.recv().await, Some(TermEvent::Elected(_))));

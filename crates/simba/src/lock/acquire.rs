@@ -205,7 +205,7 @@ impl IntoFuture for Acquire {
             let shared = self.lock.client.shared();
             // Nobody waits under a note.
             let wait = (!self.lock.is_note).then(|| shared.tally.wait(&shared.clock, attempt.begun));
-            let result = attempt.acquire().await;
+            let result = shared.wakers.join(pin!(attempt.acquire())).await;
             match (wait, &result) {
                 (Some(wait), Ok(_)) => wait.end(Outcome::Succeeded),
                 (Some(wait), Err(LockError::TimedOut { .. })) => wait.end(Outcome::TimedOut),

@@ -1,7 +1,7 @@
 //! A lock that is held.
 
 use simba_core::RevokeReason;
-use std::{fmt, future::Future, ops::Deref, sync::Arc};
+use std::{fmt, future::Future, ops::Deref, pin::pin, sync::Arc};
 
 use super::error::LockError;
 use crate::{
@@ -20,8 +20,7 @@ use crate::{
 #[must_use = "the lock is given back when this is dropped"]
 pub struct LockTerm {
     contender: Arc<Contender>,
-    /// Ended only after the stop.
-    work: Option<WorkGuard>,
+    work: WorkGuard,
     #[expect(dead_code, reason = "it keeps the client open")]
     client: Simba,
     term: Term,
@@ -29,7 +28,7 @@ pub struct LockTerm {
 
 impl LockTerm {
     pub(super) const fn new(contender: Arc<Contender>, work: WorkGuard, client: Simba, term: Term) -> Self {
-        Self { contender, work: Some(work), client, term }
+        Self { contender, work, client, term }
     }
 
     /// Returns the term, to hand it to other code. The term does not keep the lock.
@@ -58,11 +57,11 @@ impl LockTerm {
     /// The result of a release, once the election is over.
     pub(super) fn end(&self) -> impl Future<Output = Result<(), LockError>> + Send + use<> {
         // Not a `Completion`: that resolves at once inside leader work, which would find the name in use then.
-        let over = self.contender.over.clone();
+        let contender: Arc<Contender> = Arc::clone(&self.contender);
         let before = self.term.end_reason();
         let term = self.term.clone();
         async move {
-            over.cancelled().await;
+            contender.shared.wakers.join(pin!(contender.over.cancelled())).await;
             if let Some(reason) = before {
                 // Also after a close of this client, which ends the term for the same reason as a release.
                 return Err(lost(&term, reason));
@@ -93,8 +92,7 @@ impl Deref for LockTerm {
 
 impl Drop for LockTerm {
     fn drop(&mut self) {
-        self.contender.stop();
-        drop(self.work.take());
+        self.work.end_with(&self.contender.id);
     }
 }
 

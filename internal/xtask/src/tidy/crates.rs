@@ -95,6 +95,9 @@ const TABLE: &[Allowed] = &[
         outside: &[
             "tokio",
             "tokio-util",
+            "foldhash",
+            "forkguard",
+            "futures-channel",
             "futures-core",
             "tracing",
             "thiserror",
