@@ -14,6 +14,7 @@ use crate::{
     clock::{median, wall},
     load::{HOLD, Rival, crowd, runtime},
     outside::Program,
+    queue_alone,
     stage::Stage,
     store::Bench,
     table::{Result, Row},
@@ -52,6 +53,8 @@ fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
         ("floor, the store alone", Box::new(|_| two_calls(url))),
     ];
     if let Stage::Redis(_) = stage {
+        loads
+            .push(("floor, the queue alone", Box::new(|count| queue_alone::take_turns(runtime, url, count))));
         let rslock = Program::rslock(url)?;
         loads.push(("rslock", Box::new(move |count| rslock.run("crowd", count))));
     } else if let Stage::Postgres(_) = stage {

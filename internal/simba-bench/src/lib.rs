@@ -14,6 +14,7 @@ mod load;
 mod outside;
 mod peers;
 mod processes;
+mod queue_alone;
 mod quorum;
 mod servers;
 mod short;

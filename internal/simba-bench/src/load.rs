@@ -83,6 +83,7 @@ pub(crate) async fn crowd<R: Rival>(rivals: Vec<R>, attempts: impl Fn() -> Optio
     let (before, from) = (attempts(), turns().taken.len());
     after_turns((2 * clients).max(600), LONGEST).await;
     let (after, to) = (attempts(), turns().taken.len());
+    running.shutdown().await;
     // Whole rounds, because a part of one would count as unfair.
     let count: usize = if to - from < clients { to - from } else { (to - from) / clients * clients };
     let (owners, mut gaps): (Vec<usize>, Vec<f64>) =

@@ -12,7 +12,7 @@ use crate::{
     table::{Result, Row},
 };
 
-const LIMIT: Duration = Duration::from_secs(60);
+pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 const LEASE: Duration = Duration::from_secs(600);
 const PAIRS: u32 = 1_001;
 /// With how many leases a session is kept alive on most stores.
