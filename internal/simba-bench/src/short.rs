@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use simba::{Lock, Simba};
+use simba::{Acquire, Lock, Simba};
 use tokio::runtime::Runtime;
 
 use crate::{
@@ -19,6 +19,7 @@ use crate::{
     outside::Program,
     peers::{self, Peer},
     stage::Stage,
+    store::LIMIT,
     table::{Result, Row},
 };
 
@@ -39,7 +40,7 @@ pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
     let runtime = runtime()?;
     let client = Simba::builder_from_url(&stage.url())?.build()?;
-    let mut loads: Vec<(&str, Peer)> = vec![("**Simba**", awaited(&client)?)];
+    let mut loads: Vec<(&str, Peer)> = vec![("**Simba**", awaited(&client, Lock::acquire)?)];
     loads.extend(others(&runtime, stage, &client)?);
     // The first round creates the names, and does not count.
     let mut rounds: Vec<[Round; ROUNDS + 1]> = vec![Default::default(); loads.len()];
@@ -69,6 +70,7 @@ fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'sta
         Stage::Memory => return Ok(Vec::new()),
         Stage::Sqlite(_) => Vec::new(),
         Stage::Redis(_) => vec![
+            ("Simba, with a time limit", awaited(client, |lock| lock.acquire().wait(LIMIT))?),
             ("Simba, release not awaited", dropped(client)?),
             ("rslock", Program::rslock(&url)?.pairs()),
             ("floor, plain locks through a thread of their own", floors::redis_locks(&url)?),
@@ -95,10 +97,10 @@ fn locks(client: &Simba, count: usize) -> Result<Arc<[Lock]>> {
     (0..count).map(|number| Ok(client.lock(&format!("short-{number}"))?)).collect()
 }
 
-fn awaited(client: &Simba) -> Result<Peer> {
+fn awaited(client: &Simba, acquire: fn(&Lock) -> Acquire) -> Result<Peer> {
     let locks = locks(client, TASKS[3])?;
     let pair = move |task: usize| {
-        let acquire = locks[task].acquire();
+        let acquire = acquire(&locks[task]);
         async { acquire.await.expect("the name is free").release().await.expect("it is held") }
     };
     Ok(Box::new(move |runtime, tasks| runtime.block_on(pairs(tasks, pair.clone()))))

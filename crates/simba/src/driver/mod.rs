@@ -22,6 +22,7 @@ mod shared;
 mod store_calls;
 mod task;
 mod terms;
+mod timers;
 mod wake;
 mod wakers;
 

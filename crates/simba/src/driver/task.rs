@@ -32,6 +32,7 @@ use super::{
     shared::{Session, Shared},
     store_calls,
     terms::TermTable,
+    timers::Timers,
     wake,
 };
 use crate::{clock::ClientClock, tally::Tally, user_code::caught_sync, wait::lock};
@@ -66,6 +67,7 @@ pub(crate) struct Driver {
     tickets: HashMap<Ticket, Waiting>,
     /// Who rests, by the instant at which they are woken.
     sleepers: BTreeMap<Instant, Vec<oneshot::Sender<()>>>,
+    timers: Timers,
     watch: Option<AbortHandle>,
     places: Places,
     guesses: Guesses,
@@ -132,6 +134,7 @@ impl Driver {
             held: HashMap::default(),
             tickets: HashMap::default(),
             sleepers: BTreeMap::new(),
+            timers: Timers::default(),
             watch: None,
             places: Places::default(),
             guesses: Guesses::new(&timing),
@@ -204,6 +207,7 @@ impl Driver {
         }
         let now = self.shared.clock.now();
         self.make_calls(now);
+        self.timers.start();
         while let Some(due) = self.sleepers.first_entry().filter(|first| *first.key() <= now) {
             drop(due.remove());
         }
@@ -312,9 +316,7 @@ impl Driver {
             Input::WorkExited(term) => self.engine(|engine, now| engine.handle_work_exited(now, term)),
             Input::Refused(term) => self.engine(|engine, now| engine.handle_delivery_refused(now, term)),
             Input::Nudge => {}
-            Input::Sleep { time, done } => {
-                tokio::spawn(wake::after(time, done));
-            }
+            Input::Sleep { time, done } => self.timers.add(time, done),
             Input::Rest { time, done } => {
                 let at = self.shared.clock.now().saturating_add(time);
                 self.sleepers.entry(at).or_default().push(done);

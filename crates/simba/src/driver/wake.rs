@@ -8,7 +8,6 @@
 
 use simba_core::Instant;
 use std::{future::pending, time::Duration};
-use tokio::sync::oneshot;
 
 use crate::clock::ClientClock;
 
@@ -18,14 +17,6 @@ const LONGEST: Duration = Duration::from_secs(1);
 const SHORT: Duration = Duration::from_millis(20);
 /// How much earlier the runtime's timer is set then.
 const EARLY: Duration = Duration::from_millis(2);
-
-/// Drops `done` after this time, or as soon as nobody waits for it any more.
-pub(super) async fn after(time: Duration, mut done: oneshot::Sender<()>) {
-    tokio::select! {
-        () = tokio::time::sleep(time) => {}
-        () = done.closed() => {}
-    }
-}
 
 /// The instant at which [`until`] has ended that begins `now`, unless the process stands still.
 pub(super) fn latest(clock: &ClientClock, now: Instant, at: Option<Instant>) -> Instant {
@@ -57,20 +48,6 @@ pub(super) async fn until(clock: &ClientClock, at: Option<Instant>) {
 mod tests {
     use super::*;
     use crate::clock::{BootClock, Clock};
-
-    #[tokio::test(start_paused = true)]
-    async fn a_timer_ends_in_time_or_when_nobody_waits_for_it() {
-        let minute = Duration::from_secs(60);
-        let (done, mut over) = oneshot::channel();
-        let waits = tokio::spawn(after(minute, done));
-        tokio::time::sleep(minute - Duration::from_secs(1)).await;
-        assert_eq!(over.try_recv(), Err(oneshot::error::TryRecvError::Empty));
-        waits.await.expect("it ends");
-        assert_eq!(over.try_recv(), Err(oneshot::error::TryRecvError::Closed));
-        let (done, over) = oneshot::channel();
-        drop(over);
-        tokio::time::timeout(minute, after(Duration::MAX, done)).await.expect("soon");
-    }
 
     /// A short wait ends to within a fraction of a millisecond, though the runtime's timers count whole ones.
     #[tokio::test]
