@@ -54,6 +54,12 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         limit: Duration,
     ) -> impl Future<Output = Result<Acquired, Failure>> + Send;
 
+    /// From how many leases on a batch goes out beside the call that is under way. A store that commits each call to a disk keeps this
+    /// default, because larger batches serve it better.
+    fn overlaps_from(&self) -> Option<usize> {
+        None
+    }
+
     /// Whether this store keeps queues (C17).
     fn keeps_queues(&self) -> bool {
         false
@@ -317,6 +323,9 @@ pub trait DynBackend: fmt::Debug + Send + Sync + 'static {
         names: &'a [LeaseName],
         limit: Duration,
     ) -> BoxFuture<'a, Result<Acquired, Failure>>;
+    fn overlaps_from(&self) -> Option<usize> {
+        None
+    }
     fn keeps_queues(&self) -> bool {
         false
     }
@@ -441,6 +450,9 @@ impl<B: Backend> DynBackend for B {
     }
     fn keeps_queues(&self) -> bool {
         Backend::keeps_queues(self)
+    }
+    fn overlaps_from(&self) -> Option<usize> {
+        Backend::overlaps_from(self)
     }
     fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
         Backend::turnstile(self)

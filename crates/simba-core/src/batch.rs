@@ -13,6 +13,9 @@
 //! holds the other lane back too, and releases go first. Then the groups merge into two. The store works for one while the program works
 //! for the other, and each commit serves twice as many leases.
 //!
+//! A store without commits gains little from larger batches, and is idle while a reply and the next call travel. There a batch may
+//! [overlap](Batches::overlapping) the call before it.
+//!
 //! The engine knows nothing of this. Each of its calls keeps its own id, the instant at which the engine sent it, and its own
 //! reply. That instant is earlier than the one at which the batch goes out, so no deadline becomes longer.
 //!
@@ -79,6 +82,13 @@ pub struct Batches {
 }
 
 impl Batches {
+    /// Batches that go out beside one other call, once they have so many leases.
+    #[must_use]
+    pub fn overlapping(from: usize) -> Self {
+        let lane = || Lane { overlaps_from: Some(from), ..Lane::default() };
+        Self { ready: VecDeque::new(), acquires: lane(), releases: lane() }
+    }
+
     /// Takes a call of the engine.
     pub fn add(&mut self, now: Instant, call: Call) {
         match call.request {
@@ -123,6 +133,7 @@ struct Lane {
     under_way: Vec<UnderWay>,
     /// How long a call holds the next one back.
     hold: Duration,
+    overlaps_from: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -147,7 +158,7 @@ struct Part {
 
 impl Default for Lane {
     fn default() -> Self {
-        Self { waiting: VecDeque::new(), under_way: Vec::new(), hold: LEAST }
+        Self { waiting: VecDeque::new(), under_way: Vec::new(), hold: LEAST, overlaps_from: None }
     }
 }
 
@@ -156,8 +167,17 @@ impl Lane {
         self.waiting.push_back(Waiting { call, since: now });
     }
 
+    fn may_overlap(&self, other: &Self) -> bool {
+        let leases = || self.waiting.iter().map(|waiting| waiting.call.request.leases()).sum::<usize>();
+        self.under_way.len() + other.under_way.len() == 1
+            && self.overlaps_from.is_some_and(|from| leases() >= from)
+    }
+
     fn next_wakeup(&self, other: &Self) -> Option<Instant> {
         let since = self.waiting.front()?.since;
+        if self.may_overlap(other) {
+            return Some(since);
+        }
         let own =
             self.under_way.last().map_or(since, |newest| newest.sent_at.saturating_add(self.hold).max(since));
         // A stream of batches on the other lane holds a call back no longer than one of them.

@@ -20,6 +20,9 @@ use crate::{
     watch::{self, CallChannel},
 };
 
+/// So many leases cost the server more than the call that carries them.
+const OVERLAPS_FROM: usize = 16;
+
 /// Leases on Redis. Clones share the connections, which belong to the Tokio runtime of the first call.
 #[derive(Clone)]
 pub struct RedisBackend(Arc<Inner>);
@@ -33,6 +36,8 @@ struct Inner {
     /// For opening, renewing and closing sessions, which never wait for a batch of acquires.
     sessions: ConnectionSlot,
     leases: ConnectionSlot,
+    /// For a batch that overlaps another call.
+    more_leases: ConnectionSlot,
     admin: ConnectionSlot,
     calls: Arc<CallChannel>,
 }
@@ -65,9 +70,20 @@ impl RedisBackend {
         let config = Arc::new(config);
         let line = Arc::new(Line::default());
         let slot = || ConnectionSlot::new(Arc::clone(&config), Arc::clone(&era), Arc::clone(&line));
-        let [sessions, leases, admin] = [(); 3].map(|()| slot());
+        let [sessions, leases, more_leases, admin] = [(); 4].map(|()| slot());
         let (prefix, scripts) = (config.prefix(), Scripts::new());
-        Ok(Self(Arc::new(Inner { config, prefix, scripts, era, line, sessions, leases, admin, calls })))
+        Ok(Self(Arc::new(Inner {
+            config,
+            prefix,
+            scripts,
+            era,
+            line,
+            sessions,
+            leases,
+            more_leases,
+            admin,
+            calls,
+        })))
     }
 
     /// The configuration.
@@ -78,6 +94,10 @@ impl RedisBackend {
     /// A call of a script, without arguments.
     fn call(&self, script: &Script) -> Cmd {
         script.call(&self.0.prefix)
+    }
+
+    fn slot_for(&self, leases: usize) -> &ConnectionSlot {
+        if leases >= OVERLAPS_FROM && self.0.leases.is_busy() { &self.0.more_leases } else { &self.0.leases }
     }
 
     async fn run<T: FromRedisValue + Send>(
@@ -163,6 +183,10 @@ impl Backend for RedisBackend {
         self.acquire_or_queue(session, names, names, limit).await
     }
 
+    fn overlaps_from(&self) -> Option<usize> {
+        Some(OVERLAPS_FROM)
+    }
+
     fn keeps_queues(&self) -> bool {
         self.0.config.broadcast
     }
@@ -187,7 +211,7 @@ impl Backend for RedisBackend {
         for name in once.iter().chain(names) {
             call.arg(name.as_str());
         }
-        let answer = self.run(&self.0.leases, script, &call, limit).await?;
+        let answer = self.run(self.slot_for(names.len()), script, &call, limit).await?;
         let answer = self.parsed(replies::acquired(answer))?;
         Ok(self.ends_era_if(answer == Acquired::Expired, answer))
     }
@@ -222,7 +246,7 @@ impl Backend for RedisBackend {
         for Grant { name, token } in grants {
             call.write_arg_fmt(format_args!("={name} {}", token.get()));
         }
-        let answer = self.repeatable(&self.0.leases, script, &call, limit).await?;
+        let answer = self.repeatable(self.slot_for(grants.len()), script, &call, limit).await?;
         let answer = self.parsed(replies::released(&answer, grants.len()))?;
         Ok(self.ends_era_if(answer.step.is_none(), answer))
     }

@@ -114,6 +114,10 @@ impl ConnectionSlot {
         Self::new(Arc::clone(&self.config), Arc::clone(&self.era), Arc::clone(&self.line))
     }
 
+    pub(crate) fn is_busy(&self) -> bool {
+        self.open.try_lock().is_err()
+    }
+
     /// Runs `act` on the connection, within `limit`.
     pub(crate) async fn call<T, F>(
         &self,

@@ -208,3 +208,15 @@ fn a_stream_of_releases_starves_no_acquire() {
         batches.answer(at(now + 1), joint.id, Err(failed()));
     }
 }
+
+#[test]
+fn a_large_batch_overlaps_one_call_and_no_more() {
+    let mut batches: Batches = Batches::overlapping(2);
+    let send = |call: Call| {
+        batches.add(at(0), call);
+        batches.next_call(at(0)).map(|call| names(&call).concat()).unwrap_or_default()
+    };
+    let sent: Vec<String> =
+        acquires(&mut Rig::live(), &["a", "b", "c", "d", "e"]).into_iter().map(send).collect();
+    assert_eq!(sent, ["a", "", "bc", "", ""]);
+}

@@ -62,6 +62,8 @@ pub(crate) struct Driver {
     backend: Arc<dyn DynBackend>,
     owner: Arc<Owner>,
     batches: Batches,
+    /// How many inputs of the queue a turn takes. If batches overlap, a short turn lets the store begin on a part of a burst.
+    most_inputs: usize,
     elections: HashMap<ElectionId, Box<dyn ElectionNews>>,
     held: HashMap<TermId, ElectionId>,
     tickets: HashMap<Ticket, Waiting>,
@@ -123,13 +125,15 @@ impl Driver {
                 }
             }));
         }
+        let overlaps_from: Option<usize> = backend.overlaps_from();
         let driver = Self {
             shared: Arc::clone(&shared),
             queue,
             backlog: Vec::new(),
             backend,
             owner: Arc::new(owner),
-            batches: Batches::default(),
+            batches: overlaps_from.map_or_else(Batches::default, Batches::overlapping),
+            most_inputs: overlaps_from.map_or(MOST_INPUTS, |from| 2 * from.clamp(1, MOST_INPUTS / 2) - 1),
             elections: HashMap::default(),
             held: HashMap::default(),
             tickets: HashMap::default(),
@@ -186,7 +190,7 @@ impl Driver {
         for input in std::mem::take(&mut self.backlog) {
             self.take(input);
         }
-        for _ in 0..MOST_INPUTS {
+        for _ in 0..self.most_inputs {
             let Ok(input) = self.queue.try_recv() else { break };
             self.take(input);
         }

@@ -180,6 +180,9 @@ impl World {
         let engine = Engine::new(timing, self.rng.next(), Instant::from_nanos(shown));
         let state = &mut self.nodes[node];
         state.die();
+        if self.options.lock_us > 0 && node % 2 == 1 {
+            state.batches = simba_core::batch::Batches::overlapping(2);
+        }
         state.elections = vec![None; self.names.len()];
         state.engine = Some(Box::new(engine));
         let boot = state.boot;

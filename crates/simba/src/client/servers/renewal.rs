@@ -196,6 +196,10 @@ impl<S: ServerStore> Backend for RenewableStore<S> {
         self.current().store.turnstile()
     }
 
+    fn overlaps_from(&self) -> Option<usize> {
+        self.current().store.overlaps_from()
+    }
+
     fn keeps_queues(&self) -> bool {
         self.current().store.keeps_queues()
     }
