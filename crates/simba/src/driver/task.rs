@@ -62,8 +62,7 @@ pub(crate) struct Driver {
     backend: Arc<dyn DynBackend>,
     owner: Arc<Owner>,
     batches: Batches,
-    /// How many inputs of the queue a turn takes. If batches overlap, a short turn lets the store begin on a part of a burst.
-    most_inputs: usize,
+    overlaps_from: Option<usize>,
     elections: HashMap<ElectionId, Box<dyn ElectionNews>>,
     held: HashMap<TermId, ElectionId>,
     tickets: HashMap<Ticket, Waiting>,
@@ -133,7 +132,7 @@ impl Driver {
             backend,
             owner: Arc::new(owner),
             batches: overlaps_from.map_or_else(Batches::default, Batches::overlapping),
-            most_inputs: overlaps_from.map_or(MOST_INPUTS, |from| 2 * from.clamp(1, MOST_INPUTS / 2) - 1),
+            overlaps_from,
             elections: HashMap::default(),
             held: HashMap::default(),
             tickets: HashMap::default(),
@@ -185,12 +184,19 @@ impl Driver {
         self.tickets.is_empty() && self.backlog.is_empty() && lock(&self.shared.engine).is_closed()
     }
 
+    /// If batches overlap, a turn takes about half of a burst, so that the store begins on that half.
+    fn most_inputs(&self) -> usize {
+        let half = |from: usize| (self.queue.len() / 2).max(from.saturating_mul(2)).clamp(2, MOST_INPUTS);
+        // One input has ended the wait.
+        self.overlaps_from.map_or(MOST_INPUTS, |from| half(from) - 1)
+    }
+
     /// One turn of the loop.
     fn turn(&mut self) {
         for input in std::mem::take(&mut self.backlog) {
             self.take(input);
         }
-        for _ in 0..self.most_inputs {
+        for _ in 0..self.most_inputs() {
             let Ok(input) = self.queue.try_recv() else { break };
             self.take(input);
         }

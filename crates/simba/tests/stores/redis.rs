@@ -67,3 +67,28 @@ fn an_inspector_works_on_a_plain_thread() {
         assert_eq!(simba::blocking::wait(inspector.who("job")), Ok(Ok(None)));
     }
 }
+
+/// Batches overlap on two connections, so the server may run them in another order.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_short_locks_get_rising_tokens_and_end_free() {
+    let server: Redis = Redis::start();
+    let simba: Simba = Simba::connect(&server.url()).await.unwrap();
+    let mut tasks: tokio::task::JoinSet<()> = tokio::task::JoinSet::new();
+    for number in 0..200 {
+        let lock: simba::Lock = simba.lock(&format!("order-{number}")).unwrap();
+        tasks.spawn(async move {
+            let mut last: u64 = 0;
+            for _ in 0..20 {
+                let token: u64 = lock.with(secs(60), |term| async move { term.token().get() }).await.unwrap();
+                assert!(token > last, "{token} after {last}");
+                last = token;
+            }
+        });
+    }
+    tasks.join_all().await;
+    let other: Simba = Simba::connect(&server.url()).await.unwrap();
+    for number in 0..200 {
+        assert!(other.lock(&format!("order-{number}")).unwrap().try_acquire().await.unwrap().is_some());
+    }
+    tokio::join!(simba.close(), other.close());
+}
