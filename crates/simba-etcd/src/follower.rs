@@ -150,6 +150,10 @@ impl Follower {
 
     /// The lease is free at this revision.
     fn call(&self, before: &[Neighbour], free_at: i64) {
+        // A follower ends a moment after its session has left.
+        if !self.places.all().contains(&self.place) {
+            return;
+        }
         let (wait, after) = if before.is_empty() {
             (Duration::ZERO, Duration::ZERO)
         } else {

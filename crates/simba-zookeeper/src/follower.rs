@@ -128,6 +128,10 @@ impl Follower {
     /// The lease is free in this state, which no release changes.
     fn call(&self, is_first: bool, lease: Option<LeaseState>, called: &mut Option<(i32, bool)>) {
         let Some(lease) = lease else { return };
+        // A follower ends a moment after its session has left.
+        if !self.places.all().contains(&self.place) {
+            return;
+        }
         if called.replace((lease.version, is_first)) == Some((lease.version, is_first)) {
             return;
         }
