@@ -166,23 +166,36 @@ begin
     ));
 end $$;
 
--- Takes those leases that were released and that nobody waits for. Returns their tokens in the order of the names, and their number. One
--- statement locks and changes them, which takes half the time of two. It may meet a lease that another transaction has locked. Then it
--- gives up after 1 ms, and takes none.
+-- Takes those leases that were released and that nobody waits for, and creates new ones. Returns their tokens in the order of the names, and
+-- their number. One statement locks and changes them, which takes half the time of two. It may meet a lease that another transaction has
+-- locked. Then it gives up after 1 ms, and takes none.
+--
+-- So afterwards all names exist, or the caller has locked no lease. It must not wait for a new name while it has one locked: the creator
+-- of that name may wait for this lease, which it also takes for new.
 create or replace function simba_take_released(p_session uuid, p_names text[], out tokens bigint[], out won bigint) language plpgsql
 set lock_timeout = 1 as $$
 declare
     instant bigint := simba_now();
 begin
-    with taken as (
+    with released as (
         update simba_lease l set token = l.token + 1, session = p_session, changed_us = instant
         where l.name = any(p_names) and l.session is null and l.token < 9223372036854775807
             and (select q.session from simba_queue q where q.name = l.name limit 1) is null
         returning l.name, l.token
+    ), created as (
+        insert into simba_lease (name, token, session, changed_us)
+        select g.name, 1, p_session, instant from unnest(p_names) as g (name)
+        where (select count(*) from released) < cardinality(p_names)
+            and (select l.token from simba_lease l where l.name = g.name) is null
+        on conflict do nothing
+        returning name, token
+    ), taken as (
+        select * from released union all select * from created
     )
     select array_agg(t.token order by g.place), (select count(*) from taken) into tokens, won
     from unnest(p_names) with ordinality as g (name, place) join taken t on t.name = g.name;
 exception when lock_not_available then
+    tokens := null;
     won := 0;
 end $$;
 
@@ -427,5 +440,5 @@ begin
     end loop;
 end $$;
 
-insert into simba_meta (key, value) values ('queues', '1'), ('queue_functions', '2')
+insert into simba_meta (key, value) values ('queues', '1'), ('queue_functions', '3')
 on conflict (key) do update set value = excluded.value;

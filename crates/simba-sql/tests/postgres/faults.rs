@@ -1,10 +1,10 @@
 //! One server: it restarts, stands still, cuts connections, is replaced by its standby.
 
-use std::net::TcpListener;
+use std::{net::TcpListener, thread};
 
-use simba_backend::{Acquired, Effect, FailureKind, Hint, KeepAlive, Owned};
-use simba_services::Postgres;
-use simba_sql::postgres::schema;
+use simba_backend::{Acquired, Effect, Failure, FailureKind, Hint, KeepAlive, LeaseName, Owned};
+use simba_services::{Postgres, wait_until};
+use simba_sql::postgres::{schema, tokio_postgres::Client};
 use simba_tck::{
     rig::{Node, PLENTY, SHORT, Watcher, again, fails, give_up_acquires, grant, name, rush, wait},
     trouble,
@@ -165,7 +165,7 @@ fn b08_rows_that_somebody_has_locked_hold_nobody_up() {
     assert!(matches!(failure.kind, FailureKind::Busy | FailureKind::TimedOut), "{failure:?}");
     assert_eq!(b.owned(PLENTY), Ok(Some(vec![grant("b", 1)])), "others go on");
     // The lost call waits no longer than its limit was.
-    simba_services::wait_until("the lost call is over", || {
+    wait_until("the lost call is over", || {
         let waiting = "select count(*) from pg_stat_activity \
                        where datname = current_database() and wait_event_type = 'Lock'";
         database.sql(waiting) == "0"
@@ -198,7 +198,7 @@ fn without_its_standby(schema: &str) -> (Postgres, Node) {
     let absent = "alter system set synchronous_standby_names = 'absent'";
     assert_eq!(server.sql("postgres", absent), "");
     assert_eq!(server.sql("postgres", "select pg_reload_conf()"), "t");
-    simba_services::wait_until("the server waits for the standby", || node.keep_alive(SHORT).is_err());
+    wait_until("the server waits for the standby", || node.keep_alive(SHORT).is_err());
     (server, node)
 }
 
@@ -206,8 +206,8 @@ fn without_its_standby(schema: &str) -> (Postgres, Node) {
 #[test]
 fn a_call_whose_wait_for_a_standby_is_cancelled_fails() {
     let (server, node) = without_its_standby(schema::sql());
-    let taken = std::thread::spawn(move || node.take("a", PLENTY));
-    simba_services::wait_until("the call has ended", || {
+    let taken = thread::spawn(move || node.take("a", PLENTY));
+    wait_until("the call has ended", || {
         let cancel =
             "select count(pg_cancel_backend(pid)) from pg_stat_activity where wait_event = 'SyncRep'";
         drop(server.sql("postgres", cancel));
@@ -238,7 +238,7 @@ fn calls_that_were_given_up_do_not_wait_for_a_standby() {
         let failure = fails(SHORT, |limit| node.keep_alive(limit));
         assert_eq!(failure.kind, FailureKind::TimedOut, "{failure:?}");
     }
-    simba_services::wait_until("no connection waits for the standby", || {
+    wait_until("no connection waits for the standby", || {
         server.sql("postgres", "select count(*) from pg_stat_activity where wait_event = 'SyncRep'") == "0"
     });
 }
@@ -252,10 +252,10 @@ fn a_new_connection_cancels_calls_whose_limits_have_passed() {
     let call_within = |millis: u32| {
         let client = connect(&url);
         let sql = format!("/* simba 0{millis} {millis} ms */ select pg_sleep(600)");
-        std::thread::spawn(move || wait(client.batch_execute(&sql)))
+        thread::spawn(move || wait(client.batch_execute(&sql)))
     };
     let (late, in_time) = (call_within(100), call_within(600_000));
-    simba_services::wait_until("the late call has ended", || {
+    wait_until("the late call has ended", || {
         drop(node(&url));
         late.is_finished()
     });
@@ -306,11 +306,11 @@ fn b16_dropped_calls_leave_no_lock_and_no_transaction() {
     give_up_acquires(&a, 300);
     let theirs = "select count(*) from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()";
     let busy = format!("{theirs} and state <> 'idle'");
-    simba_services::wait_until("no transaction is left", || database.sql(&busy) == "0");
+    wait_until("no transaction is left", || database.sql(&busy) == "0");
     let locks = "select count(*) from pg_locks where locktype = 'advisory' \
                  and database = (select oid from pg_database where datname = current_database())";
     assert_eq!(database.sql(locks), "0");
-    simba_services::wait_until("the connections of dropped calls are closed", || {
+    wait_until("the connections of dropped calls are closed", || {
         database.sql(theirs).parse::<u32>().is_ok_and(|count| count <= 4)
     });
     for held in again("a keep-alive", |limit| a.owned(limit)).expect("the session lives") {
@@ -329,6 +329,35 @@ fn b25_many_who_want_the_same_names_never_meet_in_a_deadlock() {
     assert_eq!(failures, [], "nobody was in the way");
     let met = "select deadlocks from pg_stat_database where datname = current_database()";
     assert_eq!(database.sql(met), "0");
+}
+
+/// The first node creates "a", and will create "c". Meanwhile "c" appears, and the second node wants both.
+#[test]
+fn a_batch_that_waits_for_a_new_name_has_locked_no_released_lease() {
+    let database: Database = Database::new();
+    let [first, second]: [Node; 2] = [(); 2].map(|()| node(&database.url()));
+    let acquire = |node: &Node, names: &[&str]| -> Option<Failure> {
+        let names: Vec<LeaseName> = names.iter().copied().map(name).collect();
+        wait(node.store.acquire(node.session, &names, PLENTY)).err()
+    };
+    let blocked: &str = "select count(*) from pg_stat_activity where datname = current_database() and wait_event = 'transactionid'";
+    let person: Client = connect(&database.url());
+    wait(person.batch_execute("begin; insert into simba_lease values ('b', 1)")).expect("a new name");
+
+    let failures: [Option<Failure>; 2] = thread::scope(|scope| {
+        let creating = scope.spawn(|| acquire(&first, &["a", "b", "c"]));
+        wait_until("the first node waits for b", || database.sql(blocked) == "1");
+        assert_eq!(second.take("c", PLENTY), Ok(1));
+        second.release("c", 1, PLENTY).expect("a release");
+        let taking = scope.spawn(|| acquire(&second, &["a", "c"]));
+        wait_until("the second node waits for a", || database.sql(blocked) == "2");
+        wait(person.batch_execute("rollback")).expect("a rollback");
+        [creating, taking].map(|call| call.join().expect("no panic"))
+    });
+
+    assert_eq!(failures, [None, None]);
+    assert_eq!(first.take("c", PLENTY), Ok(2));
+    assert_eq!(second.owned(PLENTY), Ok(Some(Vec::new())));
 }
 
 #[test]

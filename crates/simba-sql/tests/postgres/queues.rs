@@ -203,7 +203,7 @@ fn a_role_that_may_create_nothing_does_without_queues_until_the_owner_adds_them(
 #[test]
 fn the_owner_replaces_the_functions_of_an_earlier_version() {
     let database = Database::made_of(schema::sql());
-    let older = "delete from simba_meta where key = 'queue_functions'; \
+    let older = "update simba_meta set value = value::int - 1 where key = 'queue_functions'; \
                  create or replace function simba_take_released(p_session uuid, p_names text[], out tokens bigint[], out won bigint) \
                  language sql as 'select null::bigint[], 0::bigint'";
     assert_eq!(database.sql(older), "");
