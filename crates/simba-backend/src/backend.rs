@@ -54,8 +54,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         limit: Duration,
     ) -> impl Future<Output = Result<Acquired, Failure>> + Send;
 
-    /// From how many leases on a batch goes out beside the call that is under way. A store that commits each call to a disk keeps this
-    /// default, because larger batches serve it better.
+    /// The size from which a batch does not wait for the call before it. With `None`, the default, every batch waits and grows meanwhile.
+    /// That suits a store that commits each call to a disk.
     fn overlaps_from(&self) -> Option<usize> {
         None
     }

@@ -1,14 +1,9 @@
-//! Moves a queue on whose first two sessions are paused or killed.
-//!
-//! Nobody else watches the lease. But each waiting client still asks for it now and then. One that finds it free and kept looks again after
-//! [`STALLED`]. If no term has begun, it removes the first place, and repeats that until somebody takes the lease. The others keep their order.
-//!
-//! Several clients may do that at once. Each removes only a place that it saw first a whole wait ago.
+//! Removes silent sessions from the front of a queue: see [`end_stalls`].
 
 use std::convert::Infallible;
 
-use simba_store::STALLED;
-use tokio::{sync::watch, time::sleep};
+use simba_store::{STALLED, end_stalls};
+use tokio::time::sleep;
 use tonic::Status;
 
 use crate::{
@@ -22,21 +17,12 @@ use crate::{
 };
 
 impl Follower {
-    pub(crate) async fn end_stalls(mut self) -> Result<Infallible, Status> {
-        let mut changes: watch::Receiver<()> = self.places.changes();
-        loop {
-            while let Some(free_at) = self.places.take_kept(&self.place) {
-                sleep(STALLED).await;
-                while self.pass_first(free_at).await? {}
-            }
-            // The places live as long as this follower.
-            changes.changed().await.ok();
-        }
+    pub(crate) async fn end_stalls(self) -> Result<Infallible, Status> {
+        let take_kept = || self.places.take_kept(&self.place);
+        end_stalls(self.places.changes(), take_kept, |version| self.clone().pass_first(version)).await
     }
 
-    /// Gives the first place a turn, and removes it. Returns `false` if a term has begun after `free_at`, this place is the first, or
-    /// another client was quicker and goes on.
-    async fn pass_first(&mut self, free_at: i64) -> Result<bool, Status> {
+    async fn pass_first(mut self, free_at: i64) -> Result<bool, Status> {
         let record: String = self.layout.record(&self.place.name);
         let mut compare: Vec<Compare> = vec![not_written_after(&record, free_at)];
         let reads =

@@ -25,6 +25,8 @@ mod pace;
 mod queues;
 mod random;
 #[cfg(feature = "server")]
+mod stalls;
+#[cfg(feature = "server")]
 mod steps;
 #[cfg(feature = "server")]
 mod store_url;
@@ -49,8 +51,10 @@ pub use kept::{Kept, Stays, Turn};
 pub use line::{LastUse, Line, SIGNS_OF_LIFE};
 pub use pace::Pace;
 #[cfg(feature = "server")]
-pub use queues::{Followers, MOST_PLACES, PAUSES, STALLED};
+pub use queues::{Followers, MOST_PLACES, PAUSES};
 pub use random::{new_session_id, random};
+#[cfg(feature = "server")]
+pub use stalls::{STALLED, end_stalls};
 #[cfg(feature = "server")]
 pub use steps::Steps;
 #[cfg(feature = "server")]

@@ -22,10 +22,6 @@ const fn millis(count: u64) -> Duration {
 /// it within a few milliseconds. All pauses together are a little longer than a lease is kept ([`Turn::LASTS`](simba_backend::Turn)).
 pub const PAUSES: [Duration; 5] = [millis(5), millis(10), millis(20), millis(35), millis(35)];
 
-/// If a kept lease stays free for this long, the first two sessions of its queue have not come. It is a little longer than the second one
-/// waits ([`Turn::NEXT_AFTER`](simba_backend::Turn)).
-pub const STALLED: Duration = millis(150);
-
 /// Follows queues, with one task for each place.
 #[derive(Debug)]
 pub struct Followers<P, E> {

@@ -1,15 +1,10 @@
-//! Moves a queue on whose first two sessions are paused or killed.
-//!
-//! Nobody else watches the lease. But each waiting client still asks for it now and then. One that finds it free and kept looks again after
-//! [`STALLED`]. If no term has begun, it removes the first place, and repeats that until somebody takes the lease. The others keep their order.
-//!
-//! Several clients may do that at once. Each removes only a place that it saw first a whole wait ago.
+//! Removes silent sessions from the front of a queue: see [`end_stalls`].
 
 use std::convert::Infallible;
 
 use simba_backend::Effect;
-use simba_store::{Deadline, STALLED};
-use tokio::{sync::watch, time::sleep};
+use simba_store::{Deadline, STALLED, end_stalls};
+use tokio::time::sleep;
 
 use crate::{
     connection::{ANY, Op, Read},
@@ -21,19 +16,10 @@ use crate::{
 
 impl Follower {
     pub(crate) async fn end_stalls(&self) -> Result<Infallible, Fault> {
-        let mut changes: watch::Receiver<()> = self.places.changes();
-        loop {
-            while let Some(version) = self.places.take_kept(&self.place) {
-                sleep(STALLED).await;
-                while self.pass_first(version).await? {}
-            }
-            // The places live as long as this follower.
-            changes.changed().await.ok();
-        }
+        let take_kept = || self.places.take_kept(&self.place);
+        end_stalls(self.places.changes(), take_kept, |version| self.pass_first(version)).await
     }
 
-    /// Gives the first place a turn, and removes it. Returns `false` if a term has begun after this version of the lease, this place is
-    /// the first, or another client was quicker and goes on.
     async fn pass_first(&self, version: i32) -> Result<bool, Fault> {
         let (queue, deadline): (String, Deadline) =
             (self.layout.lease(&self.place.name), Deadline::after(STEP));

@@ -113,7 +113,8 @@ impl Lock {
             return Ok(None);
         }
         attempt.contend(Arc::new(place), None, Attempts::Once)?;
-        match attempt.next().await? {
+        let step: Step = self.client.shared().wakers.join(pin!(attempt.next())).await?;
+        match step {
             Step::Won(term) => Ok(Some(*term)),
             Step::Refused | Step::Overtaken => Ok(None),
             Step::Failed | Step::OutOfTime => Err(attempt.late()),
