@@ -27,6 +27,7 @@ use super::{
     config::PostgresConfig,
     failure::{before, during, keeps_connection},
     hosts::{Hosts, may_refuse_options},
+    late_login::LateLogin,
     schema,
     tls::RenewedFiles,
 };
@@ -113,8 +114,12 @@ impl Connector {
 
     /// Connects to the server that accepts writes.
     pub(crate) async fn connect(&self, deadline: Deadline) -> Result<NewConnection, Failure> {
-        let connected = self.hosts.connect(&self.config, &self.tls.now(&self.config), deadline).await;
-        match connected.map_err(|_| self.late())? {
+        tokio::time::timeout_at(deadline.0, self.log_in(deadline.left())).await.map_err(|_| self.late())?
+    }
+
+    /// Tries each host within `limit`. The caller decides how long it waits for them.
+    async fn log_in(&self, limit: Duration) -> Result<NewConnection, Failure> {
+        match self.hosts.connect(&self.config, &self.tls.now(&self.config), limit).await {
             Ok((client, wire)) => Ok(NewConnection { client: MarkedClient::new(client)?, wire }),
             Err(error) => Err(error.map_or_else(|| self.late(), |error| self.not_connected(&error))),
         }
@@ -143,14 +148,13 @@ impl Connector {
         failure
     }
 
-    /// Connects, and checks that the functions are those of this version.
-    pub(crate) async fn connect_to_tables(
+    /// Checks that the functions are those of this version.
+    async fn find_tables(
         self: &Arc<Self>,
+        mut open: OpenConnection,
         create: bool,
         deadline: Deadline,
-        notify: impl FnMut(String) + Send + 'static,
     ) -> Result<OpenConnection, Failure> {
-        let mut open = self.connect(deadline).await?.driven(notify);
         // The server gets both at once.
         let ask =
             |client: Arc<MarkedClient>| async move { tokio::join!(version(&client), find_queues(&client)) };
@@ -253,11 +257,30 @@ pub(crate) async fn apply(client: &MarkedClient) -> Result<u32, Error> {
 pub(crate) struct ConnectionSlot {
     pub(crate) connector: Arc<Connector>,
     kept: Kept<OpenConnection>,
+    late_login: LateLogin<NewConnection>,
 }
 
 impl ConnectionSlot {
     pub(crate) fn new(connector: &Arc<Connector>, stays: Stays) -> Self {
-        Self { connector: Arc::clone(connector), kept: Kept::new(&connector.line, stays) }
+        Self {
+            connector: Arc::clone(connector),
+            kept: Kept::new(&connector.line, stays),
+            late_login: LateLogin::new(),
+        }
+    }
+
+    /// Opens a connection for this slot, and checks its tables.
+    pub(crate) async fn connect_to_tables(
+        &self,
+        create: bool,
+        deadline: Deadline,
+        notify: impl FnMut(String) + Send + 'static,
+    ) -> Result<OpenConnection, Failure> {
+        let connector: Arc<Connector> = Arc::clone(&self.connector);
+        let login = self.late_login.or(Box::pin(async move { connector.log_in(deadline.left()).await }));
+        let new: NewConnection =
+            tokio::time::timeout_at(deadline.0, login).await.map_err(|_| self.connector.late())??;
+        self.connector.find_tables(new.driven(notify), create, deadline).await
     }
 
     /// Whether no call runs on the connection.
@@ -304,7 +327,7 @@ impl ConnectionSlot {
         // A connection that the server has ended is replaced before the call is sent.
         let open = match turn.take().filter(|open| !open.client.is_closed()) {
             Some(open) => open,
-            None => self.connector.connect_to_tables(create, deadline, drop).await?,
+            None => self.connect_to_tables(create, deadline, drop).await?,
         };
         match self.connector.run(&open, deadline, act).await {
             Ok(Ok(answer)) => {

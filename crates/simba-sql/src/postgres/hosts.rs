@@ -15,12 +15,7 @@ use std::{
     time::Duration,
 };
 
-use simba_store::Deadline;
-use tokio::{
-    net::lookup_host,
-    task::JoinSet,
-    time::{error::Elapsed, timeout, timeout_at},
-};
+use tokio::{net::lookup_host, task::JoinSet, time::timeout};
 use tokio_postgres::{
     Client, Config, Error,
     config::{Host, SslMode},
@@ -63,16 +58,17 @@ impl Hosts {
         self.last().1.pooled
     }
 
+    /// Has started an attempt on each host within `limit`, and then waits for ever.
     pub(crate) async fn connect(
         &self,
         config: &PostgresConfig,
         tls: &MakeRustlsConnect,
-        deadline: Deadline,
-    ) -> Result<Result<(Client, Wire), NotConnected>, Elapsed> {
+        limit: Duration,
+    ) -> Result<(Client, Wire), NotConnected> {
         let server = &config.server;
         let count = server.get_hosts().len();
         let (first, manner) = *self.last();
-        let patience = patience(server, deadline.left(), count);
+        let patience = patience(server, limit, count);
         let attempts = (0..count).map(|offset| {
             let index = (first + offset) % count;
             let mut server = server.clone();
@@ -83,11 +79,9 @@ impl Hosts {
             let way = Way { manner, if_refused: config.tls.if_refused, tls: tls.clone() };
             async move { connect_host(&server, index, &way, patience).await.map(|new| (index, new)) }
         });
-        let connected = timeout_at(deadline.0, first_success(attempts, patience)).await?;
-        Ok(connected.map(|(index, (client, wire, manner))| {
-            *self.last() = (index, manner);
-            (client, wire)
-        }))
+        let (index, (client, wire, manner)) = first_success(attempts, patience).await?;
+        *self.last() = (index, manner);
+        Ok((client, wire))
     }
 }
 

@@ -45,6 +45,7 @@ mod failure;
 pub mod fence;
 mod hosts;
 mod identity;
+mod late_login;
 mod leases;
 mod parameters;
 mod passfile;

@@ -76,7 +76,7 @@ async fn listen<'a>(
         // It fails only after the watch was dropped.
         sender.send(word).ok();
     };
-    let open = sessions.connector.connect_to_tables(false, Deadline::after(STEP), notify).await?;
+    let open = sessions.connect_to_tables(false, Deadline::after(STEP), notify).await?;
     let listening = tokio::time::timeout(STEP, open.client.run_short("listen simba_freed")).await;
     listening
         .map_err(|_| no_answer(config.shown(), Effect::None))?

@@ -1,12 +1,16 @@
 //! How many connections a client needs, and who waits for whom.
 
-use std::{sync::mpsc, thread, time::Duration};
+use std::{
+    sync::{Arc, mpsc},
+    thread,
+    time::Duration,
+};
 
-use simba_backend::{Hint, HintSink, InspectQuery};
-use simba_services::wait_until;
-use simba_tck::rig::{PLENTY, SHORT, Watcher, name, wait};
+use simba_backend::{DynBackend, Hint, HintSink, InspectQuery};
+use simba_services::{Postgres, wait_until};
+use simba_tck::rig::{PLENTY, SHORT, Watcher, again, name, owner, wait};
 
-use crate::{Database, connect, node};
+use crate::{Database, connect, node, store};
 
 /// Otherwise a slow call for one lease would cost the others.
 #[test]
@@ -72,4 +76,19 @@ fn a_server_that_ends_quiet_connections_fails_nothing() {
         node.keep_alive(PLENTY).expect("a renewal");
     }
     assert!(!watch.is_finished());
+}
+
+/// As when hundreds of clients log in at once. The server delays each login by real seconds.
+#[test]
+fn a_login_that_takes_longer_than_a_call_serves_the_next_one() {
+    let server: Postgres = Postgres::start_with(&["fsync=off"]);
+    drop(node(&server.url("postgres")));
+    assert_eq!(server.sql("postgres", "alter system set pre_auth_delay = 2"), "");
+    assert_eq!(server.sql("postgres", "select pg_reload_conf()"), "t");
+    wait_until("logins are slow", || server.sql("postgres", "show pre_auth_delay") == "2s");
+    let store: Arc<dyn DynBackend> = store(&server.url("postgres"));
+    let open = |limit: Duration| wait(store.open(PLENTY, &owner(), limit.min(Duration::from_millis(1_800))));
+
+    assert!(open(PLENTY).is_err());
+    again("a session", open);
 }
