@@ -24,6 +24,12 @@ const MOST: Duration = Duration::from_millis(2_500);
 /// How much later a guess is for each lease that the client waits for, because a call for many takes longer.
 const FOR_EACH: Duration = Duration::from_micros(250);
 
+/// If an attempt takes longer, the guesses of a crowd may be overloading the store.
+const SLOW: Duration = Duration::from_millis(50);
+
+/// The next guess then waits so many times what the attempt took too long.
+const RELIEF: u32 = 8;
+
 #[derive(Debug)]
 pub(super) struct Guesses {
     /// From here on the engine's own pace is quicker.
@@ -37,6 +43,8 @@ pub(super) struct Guesses {
 struct Known {
     token: Option<FencingToken>,
     since: Instant,
+    /// When a guess has caused the attempt that is under way.
+    asked: Option<Instant>,
 }
 
 impl Guesses {
@@ -46,13 +54,15 @@ impl Guesses {
 
     /// Another client has the lease, under this token if the store knows it.
     pub(super) fn refused(&mut self, now: Instant, name: &LeaseName, token: Option<FencingToken>) {
-        let known = self.terms.entry(name.clone()).or_insert(Known { token, since: now });
+        let known = self.terms.entry(name.clone()).or_insert(Known { token, since: now, asked: None });
+        let took: Duration = known.asked.take().map_or(Duration::ZERO, |asked| now.saturating_since(asked));
+        let relief: Duration = took.saturating_sub(SLOW).saturating_mul(RELIEF);
         if known.token != token {
-            *known = Known { token, since: now };
+            *known = Known { token, since: now, asked: None };
         }
         let age = now.saturating_since(known.since);
         let others = u32::try_from(self.terms.len()).unwrap_or(u32::MAX);
-        let wait = (age / 4).max(LEAST).max(FOR_EACH.saturating_mul(others));
+        let wait = (age / 4).max(LEAST).max(relief).max(FOR_EACH.saturating_mul(others));
         if wait < self.most {
             self.planned.entry(now.saturating_add(wait)).or_default().push(name.clone());
         }
@@ -68,6 +78,11 @@ impl Guesses {
         let mut due = Vec::new();
         while let Some(first) = self.planned.first_entry().filter(|first| *first.key() <= now) {
             due.extend(first.remove());
+        }
+        for name in &due {
+            if let Some(known) = self.terms.get_mut(name) {
+                known.asked.get_or_insert(now);
+            }
         }
         due
     }
@@ -106,6 +121,21 @@ mod tests {
         assert!((2_000..=2_400).contains(&short), "{short}");
         let long = attempts(Duration::from_secs(3_600));
         assert!((15..=35).contains(&long), "{long}");
+    }
+
+    #[test]
+    fn a_slow_store_is_asked_less_often_until_it_is_quick_again() {
+        let mut guesses: Guesses = Guesses::new(&Timing::default());
+        let name: LeaseName = LeaseName::new("job").unwrap();
+        guesses.refused(Instant::from_nanos(1), &name, None);
+        for (token, took, wait) in [(1, 40, Some(25)), (2, 150, Some(800)), (3, 1, Some(25)), (4, 900, None)]
+        {
+            let asked: Instant = guesses.next_wakeup().unwrap();
+            guesses.due(asked);
+            let now: Instant = asked.saturating_add(Duration::from_millis(took));
+            guesses.refused(now, &name, FencingToken::new(token));
+            assert_eq!(guesses.next_wakeup().map(|at| at.saturating_since(now).as_millis()), wait);
+        }
     }
 
     #[test]

@@ -8,6 +8,7 @@ mod crowds;
 mod event_name;
 mod events;
 mod guesses;
+mod hints;
 mod identity;
 mod input;
 mod lockout;

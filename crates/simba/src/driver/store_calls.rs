@@ -1,22 +1,11 @@
 //! Calls to the store. Each is a task that reports exactly once, whatever becomes of the backend's code.
 
 use simba_backend::{
-    Claimed, DynBackend, Effect, Exactly, Failure, FailureKind, FencingToken, Hint, HintSink, LeaseName,
-    Owner, SessionId,
+    Claimed, DynBackend, Effect, Exactly, Failure, FailureKind, FencingToken, LeaseName, Owner, SessionId,
 };
 use simba_core::{CallId, Reply, Request, batch::Call};
-use std::{
-    future::Future,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
-use tokio::{
-    sync::oneshot,
-    task::{AbortHandle, JoinHandle},
-};
+use std::{future::Future, sync::Arc, time::Duration};
+use tokio::{sync::oneshot, task::JoinHandle};
 
 use super::{
     events::Event,
@@ -25,7 +14,7 @@ use super::{
     measured::Measured,
     shared::Shared,
 };
-use crate::user_code::{caught, caught_call, of_store};
+use crate::user_code::caught_call;
 
 /// Reports the result of one call. Dropped without one, it reports that the call's effect is unknown.
 struct Report {
@@ -203,60 +192,4 @@ pub(super) fn ledger(
         // The caller may have gone.
         drop(reply.send(result));
     });
-}
-
-/// Keeps the store's notifications running for as long as the client lives. Some may be missed before each start.
-pub(super) fn watch(shared: &Arc<Shared>, backend: &Arc<dyn DynBackend>) -> AbortHandle {
-    const FIRST: Duration = Duration::from_millis(100);
-    let (shared, backend) = (Arc::clone(shared), Arc::clone(backend));
-    let longest = shared.timing.renew().max(FIRST);
-    let begun = Arc::new(AtomicBool::new(false));
-    let sink = {
-        let shared = Arc::clone(&shared);
-        let (hears, begun) = (Arc::clone(&shared), Arc::clone(&begun));
-        HintSink::new(move |hint| {
-            begun.fetch_or(hint == Hint::Missed, Ordering::Relaxed);
-            hears.report(Input::Hint(hint));
-        })
-        .with_turns(move |turn| shared.report(Input::Turn(turn)))
-    };
-    tokio::spawn(async move {
-        let mut wait = FIRST;
-        loop {
-            let started = shared.clock.now();
-            let failure = one_watch(&shared, &*backend, &sink, &begun).await;
-            if shared.clock.now().saturating_since(started) > longest {
-                wait = FIRST;
-            }
-            shared.events.publish(Event::WatchEnded { failure, retry_in: wait });
-            tokio::time::sleep(wait).await;
-            wait = (wait * 2).min(longest);
-        }
-    })
-    .abort_handle()
-}
-
-async fn one_watch(
-    shared: &Shared,
-    backend: &dyn DynBackend,
-    sink: &HintSink,
-    begun: &AtomicBool,
-) -> Failure {
-    begun.store(false, Ordering::Relaxed);
-    let watch = async {
-        let ended = caught(backend.watch(sink.clone())).await;
-        ended.unwrap_or_else(|panic| of_store(&panic))
-    };
-    // What was freed before the watch began was not heard of. The stores say when that was. Others may not, and get a second.
-    let begins = async {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        if !begun.load(Ordering::Relaxed) {
-            shared.send(Input::Hint(Hint::Missed));
-        }
-        std::future::pending().await
-    };
-    tokio::select! {
-        ended = watch => ended,
-        never = begins => never,
-    }
 }

@@ -21,6 +21,7 @@ use super::{
     crowds::Crowds,
     events::{Event, Publisher},
     guesses::Guesses,
+    hints,
     identity::KnownStore,
     input::{ElectionNews, FailedAttempt, Input, LateId},
     lockout::Lockout,
@@ -70,6 +71,7 @@ pub(crate) struct Driver {
     sleepers: BTreeMap<Instant, Vec<oneshot::Sender<()>>>,
     timers: Timers,
     watch: Option<AbortHandle>,
+    seed: u64,
     places: Places,
     guesses: Guesses,
     low_tokens: LowTokens,
@@ -139,6 +141,7 @@ impl Driver {
             sleepers: BTreeMap::new(),
             timers: Timers::default(),
             watch: None,
+            seed,
             places: Places::default(),
             guesses: Guesses::new(&timing),
             low_tokens: LowTokens::default(),
@@ -507,7 +510,7 @@ impl Driver {
         if !self.backend.capabilities().broadcast {
             self.guesses.refused(self.shared.clock.now(), name, held.token);
         } else if self.watch.is_none() {
-            self.watch = Some(store_calls::watch(&self.shared, &self.backend));
+            self.watch = Some(hints::watch(&self.shared, &self.backend, self.seed));
         }
     }
 

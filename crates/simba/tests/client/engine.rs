@@ -152,6 +152,30 @@ async fn a_watch_begins_with_a_refusal_and_is_started_again() {
     }
 }
 
+#[tokio::test]
+async fn a_store_that_renews_but_has_no_time_for_a_watch_gets_a_long_pause() {
+    for renews in [true, false] {
+        let lab: Lab = Lab::new();
+        let (holder, simba): (Simba, Simba) = (lab.node("a"), lab.node("b"));
+        let mut events: simba::Events = simba.events();
+        let leads: simba::Election = holder.election("job").unwrap().start().unwrap();
+        led(&leads).await;
+        lab.store.stalls_watches.store(true, Ordering::SeqCst);
+        let _waits: simba::Election = simba.election("job").unwrap().start().unwrap();
+        until("the first watch", || lab.store.watches.load(Ordering::SeqCst) == 1).await;
+        if renews {
+            lab.run_for(simba.timing().renew() * 2).await;
+        }
+        lab.store.stalls_watches.store(false, Ordering::SeqCst);
+        let pause: Duration = loop {
+            if let Event::WatchEnded { retry_in, .. } = soon("an event", events.next()).await.unwrap() {
+                break retry_in;
+            }
+        };
+        assert_eq!(pause >= simba.timing().renew(), renews, "{pause:?}");
+    }
+}
+
 /// What was released while there was no watch is noticed when there is one again: long before the next poll.
 #[tokio::test]
 async fn a_release_that_no_watch_told_of_is_found_when_the_watch_is_back() {

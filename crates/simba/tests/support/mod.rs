@@ -235,6 +235,8 @@ pub(crate) struct FaultStore {
     pub(crate) watches: Arc<AtomicU64>,
     pub(crate) watching: Arc<AtomicU64>,
     cut: Arc<AtomicBool>,
+    /// A new watch hangs while this is set, and then times out.
+    pub(crate) stalls_watches: Arc<AtomicBool>,
     /// Whether claims are answered as if the lease were another's, of which nothing else tells.
     pub(crate) disowns: Arc<AtomicBool>,
     /// The longest lease that is granted, in milliseconds.
@@ -255,6 +257,7 @@ impl FaultStore {
             watches,
             watching,
             cut,
+            stalls_watches: Arc::default(),
             disowns,
             longest,
         }
@@ -384,7 +387,14 @@ impl Backend for FaultStore {
         self.inner.examine(limit).await
     }
     async fn watch(&self, sink: HintSink) -> Failure {
+        let stalls: bool = self.stalls_watches.load(Ordering::SeqCst);
         self.watches.fetch_add(1, Ordering::SeqCst);
+        if stalls {
+            while self.stalls_watches.load(Ordering::SeqCst) {
+                tokio::time::sleep(millis(1)).await;
+            }
+            return Failure::new(FailureKind::TimedOut, Effect::None, "the store is overloaded");
+        }
         self.watching.fetch_add(1, Ordering::SeqCst);
         let cut = async {
             while self.mode.load(Ordering::SeqCst) == Mode::Pass as u8 && !self.cut.load(Ordering::SeqCst) {
