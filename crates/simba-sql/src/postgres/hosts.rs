@@ -58,7 +58,7 @@ impl Hosts {
         self.last().1.pooled
     }
 
-    /// Has started an attempt on each host within `limit`, and then waits for ever.
+    /// Spreads the attempts on the hosts over `limit`. It never times out.
     pub(crate) async fn connect(
         &self,
         config: &PostgresConfig,

@@ -5,10 +5,13 @@
 //! longer than a call may take. If each client then gives up and starts another one, the server serves only logins that were given up.
 //!
 //! # The idea
-//! The oldest login goes on. Later calls still start their own, because its way to the server may be cut, and take the first that succeeds.
+//! The oldest login goes on. Later calls still start their own, because its way to the server may be cut, and take the first result.
+//!
+//! # Limits
+//! The server may fail while a late connection waits for a call. Then that call fails, and the next one logs in again.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     time::Duration,
 };
 
@@ -36,7 +39,7 @@ pub(super) struct LateLogin<C> {
 
 impl<C: Send + 'static> LateLogin<C> {
     pub(super) fn new() -> Self {
-        let arrival: Arrival<C> = Arrival { connection: Mutex::new(None), came: Notify::new() };
+        let arrival: Arrival<C> = Arrival { offered: Mutex::default(), came: Notify::new() };
         Self { task: Mutex::default(), arrival: Arc::new(arrival) }
     }
 
@@ -50,8 +53,9 @@ impl<C: Send + 'static> LateLogin<C> {
             result = running.login.insert(login) => result,
         };
         running.login = None;
-        *lock(&self.task) = JoinSet::new();
-        drop(self.arrival.take());
+        if first.is_ok() {
+            *lock(&self.task) = JoinSet::new();
+        }
         first
     }
 
@@ -78,9 +82,12 @@ impl<C: Send + 'static> Drop for RunningLogin<'_, C> {
     }
 }
 
+type Offered<C> = Mutex<Option<C>>;
+
 /// Where a late connection waits for a call.
 struct Arrival<C> {
-    connection: Mutex<Option<C>>,
+    /// Weak, so that the connection ends with the task that offers it.
+    offered: Mutex<Weak<Offered<C>>>,
     came: Notify,
 }
 
@@ -88,10 +95,10 @@ impl<C> Arrival<C> {
     async fn offer(self: Arc<Self>, login: Login<C>) {
         // The next call learns of a failure from its own login.
         let Ok(Ok(connection)) = timeout(GOES_ON, login).await else { return };
-        *lock(&self.connection) = Some(connection);
+        let offered: Arc<Offered<C>> = Arc::new(Mutex::new(Some(connection)));
+        *lock(&self.offered) = Arc::downgrade(&offered);
         self.came.notify_one();
         sleep(WAITS).await;
-        drop(self.take());
     }
 
     async fn next(&self) -> C {
@@ -104,7 +111,8 @@ impl<C> Arrival<C> {
     }
 
     fn take(&self) -> Option<C> {
-        lock(&self.connection).take()
+        let offered: Arc<Offered<C>> = lock(&self.offered).upgrade()?;
+        lock(&offered).take()
     }
 }
 
@@ -115,6 +123,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use simba_backend::{Effect, FailureKind};
 
     /// A call of 5 s whose own login takes so many seconds. That number also stands for the connection.
     async fn call(late: &LateLogin<u64>, seconds: u64) -> Option<u64> {
@@ -143,6 +152,16 @@ mod tests {
             [call(&late, 8).await, call(&late, 1).await, call(&late, 4).await],
             [None, Some(1), Some(4)]
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refused_login_leaves_the_late_one() {
+        let late: LateLogin<u64> = LateLogin::new();
+        assert_eq!(call(&late, 6).await, None);
+        let full: Failure = Failure::new(FailureKind::Busy, Effect::None, "too many clients");
+        assert!(late.or(Box::pin(async { Err(full) })).await.is_err());
+        sleep(WAITS / 2).await;
+        assert_eq!(call(&late, 7).await, Some(6));
     }
 
     #[tokio::test(start_paused = true)]

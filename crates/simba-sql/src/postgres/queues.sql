@@ -171,7 +171,7 @@ end $$;
 -- locked. Then it gives up after 1 ms, and takes none.
 --
 -- So afterwards all names exist, or the caller has locked no lease. It must not wait for a new name while it has one locked: the creator
--- of that name may wait for this lease, which it also takes for new.
+-- of that name may try to create this lease too, and wait for it.
 create or replace function simba_take_released(p_session uuid, p_names text[], out tokens bigint[], out won bigint) language plpgsql
 set lock_timeout = 1 as $$
 declare

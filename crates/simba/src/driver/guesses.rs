@@ -34,6 +34,8 @@ const RELIEF: u32 = 8;
 pub(super) struct Guesses {
     /// From here on the engine's own pace is quicker.
     most: Duration,
+    /// [`SLOW`], and the time for which the engine may delay an attempt.
+    slow: Duration,
     terms: BTreeMap<LeaseName, Known>,
     planned: BTreeMap<Instant, Vec<LeaseName>>,
 }
@@ -49,14 +51,19 @@ struct Known {
 
 impl Guesses {
     pub(super) fn new(timing: &Timing) -> Self {
-        Self { most: MOST.min(timing.renew() / 2), terms: BTreeMap::new(), planned: BTreeMap::new() }
+        Self {
+            most: MOST.min(timing.renew() / 2),
+            slow: SLOW.saturating_add(timing.spread()),
+            terms: BTreeMap::new(),
+            planned: BTreeMap::new(),
+        }
     }
 
     /// Another client has the lease, under this token if the store knows it.
     pub(super) fn refused(&mut self, now: Instant, name: &LeaseName, token: Option<FencingToken>) {
         let known = self.terms.entry(name.clone()).or_insert(Known { token, since: now, asked: None });
         let took: Duration = known.asked.take().map_or(Duration::ZERO, |asked| now.saturating_since(asked));
-        let relief: Duration = took.saturating_sub(SLOW).saturating_mul(RELIEF);
+        let relief: Duration = took.saturating_sub(self.slow).saturating_mul(RELIEF);
         if known.token != token {
             *known = Known { token, since: now, asked: None };
         }
@@ -128,7 +135,7 @@ mod tests {
         let mut guesses: Guesses = Guesses::new(&Timing::default());
         let name: LeaseName = LeaseName::new("job").unwrap();
         guesses.refused(Instant::from_nanos(1), &name, None);
-        for (token, took, wait) in [(1, 40, Some(25)), (2, 150, Some(800)), (3, 1, Some(25)), (4, 900, None)]
+        for (token, took, wait) in [(1, 40, Some(25)), (2, 154, Some(800)), (3, 1, Some(25)), (4, 900, None)]
         {
             let asked: Instant = guesses.next_wakeup().unwrap();
             guesses.due(asked);

@@ -35,10 +35,12 @@ pub(super) fn watch(shared: &Arc<Shared>, backend: &Arc<dyn DynBackend>, seed: u
     tokio::spawn(async move {
         loop {
             let started = shared.clock.now();
+            let was_in_reach: bool = !shared.renewals.are_failing();
             let failure = one_watch(&shared, &*backend, &sink, &begun).await;
-            // The store is in reach, and had no time to begin the watch.
+            // The store was in reach before and meanwhile, and had no time to begin the watch.
             let is_overloaded: bool = failure.kind == FailureKind::TimedOut
                 && !begun.load(Ordering::Relaxed)
+                && was_in_reach
                 && shared.renewals.has_counted_since(started);
             let lasted: Duration = shared.clock.now().saturating_since(started);
             let retry_in: Duration = if is_overloaded { pauses.overloaded } else { pauses.after(lasted) };

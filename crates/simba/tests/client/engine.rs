@@ -157,7 +157,6 @@ async fn a_store_that_renews_but_has_no_time_for_a_watch_gets_a_long_pause() {
     for renews in [true, false] {
         let lab: Lab = Lab::new();
         let (holder, simba): (Simba, Simba) = (lab.node("a"), lab.node("b"));
-        let mut events: simba::Events = simba.events();
         let leads: simba::Election = holder.election("job").unwrap().start().unwrap();
         led(&leads).await;
         lab.store.stalls_watches.store(true, Ordering::SeqCst);
@@ -166,13 +165,43 @@ async fn a_store_that_renews_but_has_no_time_for_a_watch_gets_a_long_pause() {
         if renews {
             lab.run_for(simba.timing().renew() * 2).await;
         }
-        lab.store.stalls_watches.store(false, Ordering::SeqCst);
-        let pause: Duration = loop {
-            if let Event::WatchEnded { retry_in, .. } = soon("an event", events.next()).await.unwrap() {
-                break retry_in;
-            }
-        };
+        let pause: Duration = pause_after_stall(&lab, &simba).await;
         assert_eq!(pause >= simba.timing().renew(), renews, "{pause:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_watch_that_times_out_at_the_end_of_an_outage_gets_a_short_pause() {
+    let lab: Lab = Lab::new();
+    let (holder, simba): (Simba, Simba) = (lab.node("a"), lab.node("b"));
+    let watches = || lab.store.watches.load(Ordering::SeqCst);
+    let leads: simba::Election = holder.election("job").unwrap().start().unwrap();
+    led(&leads).await;
+    let _waits: simba::Election = simba.election("job").unwrap().start().unwrap();
+    until("the first watch", || watches() == 1).await;
+    lab.store.set(Mode::Fail);
+    lab.run_until("a failed renewal", || simba.status() != SessionStatus::Live).await;
+    // A watch that is just starting may have seen no failure.
+    let before: u64 = watches();
+    until("a watch within the outage", || watches() > before).await;
+    lab.store.stalls_watches.store(true, Ordering::SeqCst);
+    until("a stalled watch", || lab.store.has_stalled.load(Ordering::SeqCst)).await;
+    lab.run_for(millis(10)).await;
+    lab.store.set(Mode::Pass);
+    lab.run_until("a renewal", || simba.status() == SessionStatus::Live).await;
+
+    let pause: Duration = pause_after_stall(&lab, &simba).await;
+    assert!(pause <= simba.timing().renew(), "{pause:?}");
+}
+
+/// Lets a stalled watch time out. Returns the pause before the next one.
+async fn pause_after_stall(lab: &Lab, simba: &Simba) -> Duration {
+    let mut events: simba::Events = simba.events();
+    lab.store.stalls_watches.store(false, Ordering::SeqCst);
+    loop {
+        if let Event::WatchEnded { retry_in, .. } = soon("an event", events.next()).await.unwrap() {
+            return retry_in;
+        }
     }
 }
 

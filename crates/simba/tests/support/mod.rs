@@ -237,6 +237,7 @@ pub(crate) struct FaultStore {
     cut: Arc<AtomicBool>,
     /// A new watch hangs while this is set, and then times out.
     pub(crate) stalls_watches: Arc<AtomicBool>,
+    pub(crate) has_stalled: Arc<AtomicBool>,
     /// Whether claims are answered as if the lease were another's, of which nothing else tells.
     pub(crate) disowns: Arc<AtomicBool>,
     /// The longest lease that is granted, in milliseconds.
@@ -258,6 +259,7 @@ impl FaultStore {
             watching,
             cut,
             stalls_watches: Arc::default(),
+            has_stalled: Arc::default(),
             disowns,
             longest,
         }
@@ -390,6 +392,7 @@ impl Backend for FaultStore {
         let stalls: bool = self.stalls_watches.load(Ordering::SeqCst);
         self.watches.fetch_add(1, Ordering::SeqCst);
         if stalls {
+            self.has_stalled.store(true, Ordering::SeqCst);
             while self.stalls_watches.load(Ordering::SeqCst) {
                 tokio::time::sleep(millis(1)).await;
             }
