@@ -5,38 +5,59 @@ use crate::faults::{Scene, on_a_scene};
 use crate::machine::{wait, within};
 use crate::stage::Server;
 use crate::support::secs;
-use simba::Election;
 use simba::backend::Effect;
+use simba::{Completion, Election};
 use simba_proxy::Reply;
 use std::sync::Arc;
 use std::thread;
 
-/// A new election on a node, with the reply of its acquire lost in this way.
-fn lose_an_acquire<S: Server>(scene: &Scene<S>, name: &str, how: Reply) -> Result<Election, String> {
+/// A new election and its name, with the reply of its acquire lost in this way.
+fn lose_an_acquire<S: Server>(
+    scene: &Scene<S>,
+    prefix: &str,
+    how: Reply,
+) -> Result<(String, Election), String> {
+    for name in (0..10).map(|number: u8| format!("{prefix}-{number}")) {
+        if let Some(election) = lose_the_next_reply(scene, &name, how)? {
+            return Ok((name, election));
+        }
+    }
+    Err("no reply of an acquire was lost in ten tries".to_owned())
+}
+
+/// Returns `None` if another call lost its reply instead: a keep-alive, a login, or the ping of a quiet connection.
+fn lose_the_next_reply<S: Server>(
+    scene: &Scene<S>,
+    name: &str,
+    how: Reply,
+) -> Result<Option<Election>, String> {
     // Its connection for acquires is open, and nobody else calls through the proxy of its own.
     let node = &scene.crowd.nodes[0];
     let (proxy, calls) = (Arc::clone(&scene.proxy), Arc::clone(&node.calls));
     if S::LOOKS_FIRST {
         // Then it is one call, too, and its reply is the one that is lost.
-        let first = node.simba.election(name).unwrap().start().unwrap();
-        within(AGAIN, "a term before", || leads(&first))?;
-        let stop = first.stop();
-        within(AGAIN, "its end", || stop.is_complete())?;
+        lead_and_stop(&node.simba.election(name).unwrap().start().unwrap())?;
     }
     let before = calls.failed_acquires().len();
     let lose = Arc::clone(&proxy);
     calls.before_acquire(move || lose.lose_reply(how));
     let election = node.simba.election(name).unwrap().start().unwrap();
     within(AGAIN, "the call whose reply is lost", || !proxy.is_waiting_for_a_call())?;
-    within(AGAIN, "the failure of an acquire", || calls.failed_acquires().len() > before)?;
-    // If the connection was made anew, or the lease looked at, it was that which was lost, and nothing was sent.
-    match calls.failed_acquires()[before] {
-        Effect::Unknown => Ok(election),
-        Effect::None => {
-            within(AGAIN, "it leads, and so the connection is there for the next try", || leads(&election))?;
-            Err("the acquire was not sent".to_owned())
-        }
+    let failure = || calls.failed_acquires().get(before).copied();
+    within(AGAIN, "the end of the acquire", || failure().is_some() || leads(&election))?;
+    if failure() == Some(Effect::Unknown) {
+        return Ok(Some(election));
     }
+    scene.proxy.release_replies();
+    lead_and_stop(&election)?;
+    Ok(None)
+}
+
+/// Leaves the connection open and just used, so that the next acquire needs neither a login nor a ping.
+fn lead_and_stop(election: &Election) -> Result<(), String> {
+    within(AGAIN, "a term before", || leads(election))?;
+    let stop: Completion = election.stop();
+    within(AGAIN, "its end", || stop.is_complete())
 }
 
 /// One node alone, so that the next call is its acquire. It gets the very lease that it has without knowing; or a
@@ -46,9 +67,7 @@ pub(crate) fn the_lost_reply_of_an_acquire<S: Server>() {
         only_the_first_node(scene)?;
         let mut elections = Vec::new();
         for (name, how) in [("dropped", Reply::Drop), ("reset", Reply::Reset), ("held", Reply::Hold)] {
-            // A keep-alive may have come in between, and lost its reply instead: then the next name is tried.
-            let lost = (0..10).find_map(|n| lose_an_acquire(scene, &format!("{name}-{n}"), how).ok());
-            let election = lost.ok_or("no reply of an acquire was lost in ten tries")?;
+            let (_, election) = lose_an_acquire(scene, name, how)?;
             within(AGAIN, "it leads in the end", || leads(&election))?;
             scene.proxy.release_replies();
             let term = election.leadership().term().cloned();
@@ -73,11 +92,7 @@ pub(crate) fn the_lost_reply_of_an_acquire_that_nobody_wants_any_more<S: Server>
     on_a_scene::<S>(|scene| {
         only_the_first_node(scene)?;
         for (name, how) in [("dropped", Reply::Drop), ("reset", Reply::Reset), ("held", Reply::Hold)] {
-            let lost = (0..10).find_map(|n| {
-                let name = format!("{name}-{n}");
-                lose_an_acquire(scene, &name, how).ok().map(|election| (name, election))
-            });
-            let (name, election) = lost.ok_or("no reply of an acquire was lost in ten tries")?;
+            let (name, election) = lose_an_acquire(scene, name, how)?;
             let stop = election.stop();
             within(AGAIN, "the stop", || stop.is_complete())?;
             scene.proxy.release_replies();
@@ -93,7 +108,7 @@ pub(crate) fn the_lost_reply_of_an_acquire_that_nobody_wants_any_more<S: Server>
 /// Ends all nodes but one.
 fn only_the_first_node<S: Server>(scene: &mut Scene<S>) -> Result<(), String> {
     let others: Vec<_> = scene.crowd.nodes.drain(1..).map(|node| node.simba.close()).collect();
-    within(AGAIN, "the others end", || others.iter().all(simba::Completion::is_complete))?;
+    within(AGAIN, "the others end", || others.iter().all(Completion::is_complete))?;
     let node = &scene.crowd.nodes[0];
     within(AGAIN, "the first one leads", || leads(&node.job) && leads(&node.own))
 }
