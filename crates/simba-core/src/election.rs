@@ -4,17 +4,13 @@
 //! ([`Phase::wakes_at`]). The table keeps an ordered index of these times, and
 //! [`Engine::check`](crate::Engine::check) compares the index with the phases.
 
-use alloc::{
-    boxed::Box,
-    collections::{BTreeMap, BTreeSet},
-    string::ToString,
-    vec::Vec,
-};
+use alloc::{boxed::Box, collections::BTreeSet, string::ToString, vec::Vec};
 use core::fmt;
 use simba_backend::{FencingToken, LeaseName};
 
 use crate::{
     call::CallId,
+    name_index::NameIndex,
     seen::SeenTokens,
     term::{EndedTerm, LiveTerm},
     time::Instant,
@@ -209,11 +205,11 @@ impl Election {
 }
 
 /// The table of elections.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Elections {
     slots: Vec<Option<Election>>,
     free: Vec<u32>,
-    index: BTreeMap<LeaseName, u32>,
+    index: NameIndex,
     wake: BTreeSet<(Instant, u32)>,
     generation: u32,
     /// What elections that are over had seen.
@@ -221,8 +217,19 @@ pub(crate) struct Elections {
 }
 
 impl Elections {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self {
+            slots: Vec::new(),
+            free: Vec::new(),
+            index: NameIndex::new(seed),
+            wake: BTreeSet::new(),
+            generation: 0,
+            seen: SeenTokens::default(),
+        }
+    }
+
     pub(crate) fn start(&mut self, name: LeaseName, options: StartOptions) -> Result<ElectionId, StartError> {
-        if self.index.contains_key(&name) {
+        if self.by_name(&name).is_some() {
             return Err(StartError::AlreadyStarted(name));
         }
         self.generation = self.generation.wrapping_add(1);
@@ -248,7 +255,7 @@ impl Elections {
                 slot
             }
         };
-        self.index.insert(name, slot);
+        self.index.insert(&name, slot);
         Ok(ElectionId { slot, generation: self.generation })
     }
 
@@ -257,7 +264,7 @@ impl Elections {
             if let Some(at) = election.phase.wakes_at() {
                 self.wake.remove(&(at, slot));
             }
-            self.index.remove(&election.name);
+            self.index.remove(&election.name, slot);
             self.free.push(slot);
             if let Some(highest) = election.highest {
                 self.seen.keep(&election.name, highest);
@@ -280,7 +287,7 @@ impl Elections {
     }
 
     pub(crate) fn by_name(&self, name: &LeaseName) -> Option<u32> {
-        self.index.get(name).copied()
+        self.index.similar(name).find(|&slot| self.get(slot).is_some_and(|e| e.name == *name))
     }
 
     pub(crate) fn id(&self, slot: u32) -> ElectionId {
@@ -327,11 +334,17 @@ impl Elections {
 
     /// The slots in the order of their names.
     pub(crate) fn in_name_order(&self) -> Vec<u32> {
-        self.index.values().copied().collect()
+        let mut named: Vec<(&LeaseName, u32)> = self.occupied().map(|(slot, e)| (&e.name, slot)).collect();
+        named.sort_unstable();
+        named.into_iter().map(|(_, slot)| slot).collect()
+    }
+
+    fn occupied(&self) -> impl Iterator<Item = (u32, &Election)> {
+        (0_u32..).zip(&self.slots).filter_map(|(slot, e)| e.as_ref().map(|e| (slot, e)))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.index.is_empty()
+        self.len() == 0
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -340,17 +353,46 @@ impl Elections {
 
     /// Compares the indexes with the table itself.
     pub(crate) fn check(&self) -> Result<(), alloc::string::String> {
-        let occupied = || (0u32..).zip(&self.slots).filter_map(|(slot, e)| e.as_ref().map(|e| (slot, e)));
         let fold: BTreeSet<_> =
-            occupied().filter_map(|(s, e)| e.phase.wakes_at().map(|at| (at, s))).collect();
+            self.occupied().filter_map(|(s, e)| e.phase.wakes_at().map(|at| (at, s))).collect();
         if fold != self.wake {
             return Err("the index of wake-ups differs from the phases".to_string());
         }
-        if occupied().count() != self.index.len()
-            || occupied().any(|(slot, e)| self.index.get(&e.name) != Some(&slot))
+        if self.occupied().count() != self.index.len()
+            || self.occupied().any(|(slot, e)| self.by_name(&e.name) != Some(slot))
         {
             return Err("the index of names differs from the table".to_string());
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::format;
+
+    /// Two names with the same hash.
+    fn twins(seed: u64) -> [LeaseName; 2] {
+        let name = |number: u32| LeaseName::new(&format!("order-{number}")).unwrap();
+        let mut index: NameIndex = NameIndex::new(seed);
+        let meets = |number: u32| {
+            let twin: Option<u32> = index.similar(&name(number)).next();
+            index.insert(&name(number), number);
+            twin.map(|twin| [name(twin), name(number)])
+        };
+        (0..1_000_000).find_map(meets).unwrap()
+    }
+
+    #[test]
+    fn names_with_the_same_hash_are_different_elections() {
+        let [first, second] = twins(1);
+        let mut elections: Elections = Elections::new(1);
+        let earlier: u32 = elections.start(first.clone(), StartOptions::default()).unwrap().slot;
+        assert_eq!(elections.by_name(&second), None);
+        let later: u32 = elections.start(second.clone(), StartOptions::default()).unwrap().slot;
+        assert_eq!([elections.by_name(&first), elections.by_name(&second)], [Some(earlier), Some(later)]);
+        elections.remove(earlier);
+        assert_eq!([elections.by_name(&first), elections.by_name(&second)], [None, Some(later)]);
     }
 }

@@ -88,7 +88,7 @@ impl Engine {
             rng: Rng::new(seed),
             now,
             session: Session::Opening(Opening { call: None, retry_at: now, failures: 0 }),
-            elections: Elections::default(),
+            elections: Elections::new(seed),
             calls: Calls::default(),
             floors: Floors::default(),
             queued: Vec::new(),

@@ -48,6 +48,7 @@ pub mod group;
 mod handover;
 mod last_run;
 mod mark;
+mod name_index;
 mod name_key;
 mod notice;
 mod output;
