@@ -17,6 +17,7 @@ use super::{
     config::SqliteConfig,
     failure::{at_commit, before, denied, timed_out, unsuitable},
     file::check_file,
+    gate::Inside,
     log::{self, FileConnection},
     pauses::Pauses,
     schema,
@@ -75,6 +76,7 @@ impl ConnectionSlot {
                 set_durability(&open.conn, durability).map_err(|e| before(path, &e))?;
                 open.durability = durability;
             }
+            let _inside: Option<Inside> = open.conn.wait_for_writers(limit);
             let tx = begin(&open.conn, path, limit)?;
             // Checked again under the lock, for which the call may have waited long.
             check_reached(&config, &open.conn)?;

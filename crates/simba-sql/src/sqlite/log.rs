@@ -43,6 +43,7 @@ use super::{
     config::SqliteConfig,
     failure::{before, denied, timed_out, unsuitable},
     file::{FileId, beside, identity, wake_path},
+    gate::{Gate, Inside},
     pauses::Pauses,
 };
 
@@ -57,9 +58,14 @@ fn log_files(path: &Path) -> Option<LogFiles> {
     Some([log?, index?])
 }
 
-/// How this process uses one file. Opening or closing a connection locks it.
+/// How this process uses one file.
 #[derive(Debug, Default)]
-struct FileUse(Mutex<Usage>);
+struct FileUse {
+    /// Opening or closing a connection locks it.
+    usage: Mutex<Usage>,
+    openers: Arc<Gate>,
+    writers: Arc<Gate>,
+}
 
 #[derive(Debug, Default)]
 struct Usage {
@@ -84,7 +90,7 @@ impl FileUse {
     }
 
     fn lock(&self, path: &Path, limit: Limit) -> Result<MutexGuard<'_, Usage>, Failure> {
-        retry_until(path, limit, || match self.0.try_lock() {
+        retry_until(path, limit, || match self.usage.try_lock() {
             Ok(usage) => Some(usage),
             Err(TryLockError::Poisoned(usage)) => Some(usage.into_inner()),
             Err(TryLockError::WouldBlock) => None,
@@ -153,6 +159,7 @@ impl FileConnection {
         let file =
             identity(path).ok_or_else(|| unsuitable(format!("{} was deleted again", path.display())))?;
         let file_use = FileUse::of(file);
+        let _inside: Option<Inside> = file_use.openers.enter(limit);
         let mut usage = file_use.lock(path, limit)?;
         usage.check(path)?;
         let mut conn = created.map_or_else(open, Ok)?;
@@ -162,6 +169,11 @@ impl FileConnection {
         *usage = Usage { connections: usage.connections + 1, process: process::id(), log };
         drop(usage);
         Ok((Self { conn: Some(conn), config: config.clone(), file, log, file_use }, found))
+    }
+
+    /// Waits until no other connection of this process writes to the file, or until the limit.
+    pub(crate) fn wait_for_writers(&self, limit: Limit) -> Option<Inside> {
+        self.file_use.writers.enter(limit)
     }
 
     /// Whether a process that opens the store now gets this file, by the same name. The name matters because the log lies beside it,
@@ -187,7 +199,7 @@ impl Deref for FileConnection {
 
 impl Drop for FileConnection {
     fn drop(&mut self) {
-        let mut usage = self.file_use.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut usage = self.file_use.usage.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(conn) = self.conn.take() {
             // If only the file was moved and a link replaces it, the new log lies beside the file.
             let path = self.config.leads_to();

@@ -46,6 +46,7 @@ mod doctor;
 mod failure;
 pub mod fence;
 mod file;
+mod gate;
 mod identity;
 mod ledger;
 mod log;

@@ -31,6 +31,9 @@ use crate::names::StoredNames;
 /// How often a watch reads the table without a touch.
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// The limit for opening the file. The clients of one process open it one after the other.
+const OPENING: Duration = Duration::from_secs(5);
+
 /// Announces new rows in `simba_freed`. An error costs other processes only time, so the call succeeds all the same.
 pub(crate) fn touch(path: &Path) {
     let touched = OpenOptions::new().create(true).append(true).open(wake_path(path)).and_then(|mut file| {
@@ -111,7 +114,7 @@ impl<'a> ReleaseWatch<'a> {
         inotify::add_watch(&inotify, &wake, changes).map_err(|error| no_watch(&error))?;
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let newest = |conn: &mut Connection| newest(conn).map_err(|error| no_watch(&error));
-        let (conn, last) = FileConnection::open(&followed, flags, Limit::after(INTERVAL), newest)?;
+        let (conn, last) = FileConnection::open(&followed, flags, Limit::after(OPENING), newest)?;
         // Releases before this moment were not heard.
         sink.send(Hint::Missed);
         Ok(Self { config, names, conn, inotify, sink, last })
