@@ -201,6 +201,26 @@ const QUEUE_MISTAKES: &[Mistake] = &[
         "C2_a_session_that_had_released_stays_dead",
     ),
     (
+        "a refusal joins no queue",
+        &[("perform simba_join(p_session, array[p_name], p_listener);", "null;")],
+        "C17_the_first_in_the_queue_is_called_and_gets_the_lease",
+    ),
+    (
+        "a refusal overlooks a step back",
+        &[("s.expires_us - instant between 1 and s.lease_us", "s.expires_us > instant")],
+        "C2_after_a_step_back_a_dead_owner_is_over_within_a_lease",
+    ),
+    (
+        "a refusal names a dead owner",
+        &[("s.expires_us - instant between 1 and s.lease_us", "s.expires_us - instant <= s.lease_us")],
+        "C6_tokens_rise_over_release_expiry_and_close",
+    ),
+    (
+        "the owner is refused its own lease",
+        &[("where l.name = p_name and s.id <> p_session and", "where l.name = p_name and")],
+        "C7_acquiring_again_answers_the_same_token",
+    ),
+    (
         "a batch ignores the queues",
         &[("and (select q.session from simba_queue q where q.name = l.name limit 1) is null", "")],
         "C17_the_first_in_the_queue_is_called_and_gets_the_lease",

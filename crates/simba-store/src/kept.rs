@@ -107,6 +107,13 @@ impl<C: Send + 'static> Turn<C> {
         self.seat.idle.take().filter(|(_, last)| self.line.is_fresh(*last)).map(|(connection, _)| connection)
     }
 
+    /// Announces that the next call comes within this time. [`put`](Self::put) then keeps the connection for it, unless the time is long.
+    pub fn expect_call(&mut self, within: Duration) {
+        if within < QUIET {
+            self.seat.stays = self.seat.stays.max(Stays::Briefly.after(within));
+        }
+    }
+
     /// The time since the call before.
     #[must_use]
     pub fn pause(&self) -> Duration {
@@ -169,6 +176,18 @@ mod tests {
         }
         assert!(call(&kept, 5).await);
         assert!(!call(&kept, 11).await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_stays_open_for_a_call_that_is_expected_soon() {
+        for (within, pause, is_open) in [(5, 5, true), (5, 11, false), (3_600, 5, false)] {
+            let kept: Kept<u32> = Kept::new(&Arc::default(), Stays::Briefly);
+            let mut turn: Turn<u32> = kept.turn().await;
+            turn.expect_call(Duration::from_secs(within));
+            turn.put(1);
+            drop(turn);
+            assert_eq!(call(&kept, pause).await, is_open, "{pause} s of {within} s");
+        }
     }
 
     #[tokio::test(start_paused = true)]

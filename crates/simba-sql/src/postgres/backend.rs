@@ -8,8 +8,8 @@ use std::{
 
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Forced, Grant,
-    HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant,
-    Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
+    HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner,
+    PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_store::{LastUse, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
 use tokio_postgres::{Row, types::Type};
@@ -113,6 +113,11 @@ pub(super) fn lock_wait(limit: Duration) -> i32 {
     i32::try_from(limit.as_millis()).unwrap_or(i32::MAX).max(1)
 }
 
+fn has_refusal(acquired: &Acquired) -> bool {
+    let is_refusal = |outcome: &Outcome| matches!(outcome, Outcome::Held(_));
+    matches!(acquired, Acquired::Judged { outcomes, .. } if outcomes.iter().any(is_refusal))
+}
+
 impl Backend for PostgresBackend {
     fn capabilities(&self) -> Capabilities {
         Capabilities {
@@ -190,11 +195,19 @@ impl Backend for PostgresBackend {
         once: &[LeaseName],
         limit: Duration,
     ) -> Result<Acquired, Failure> {
-        let listener = self.0.calls.get().copied().filter(|_| once.len() < names.len());
+        let waits: bool = once.len() < names.len();
+        let listener = self.0.calls.get().copied().filter(|_| waits);
         // A session that joins no queue need not say which names it tries once.
         let once = if listener.is_some() { self.keys(once.iter()) } else { Vec::new() };
         let places = Places { listener, once };
-        parts::acquire(names, limit, |part, limit| self.acquire_part(session, part, &places, limit)).await
+        let acquired: Acquired =
+            parts::acquire(names, limit, |part, limit| self.acquire_part(session, part, &places, limit))
+                .await?;
+        if waits && has_refusal(&acquired) {
+            // A candidate retries within a renew interval, which is also the limit of its calls. A crowd must not log in for that.
+            self.0.leases.expect_call(limit);
+        }
+        Ok(acquired)
     }
 
     async fn leave_queues(

@@ -107,7 +107,7 @@ impl Drop for RunningCall {
 async fn cancel(connector: &Connector, id: SessionId) -> Result<(), Failure> {
     // One after another, because a server that answers late may have too many connections.
     let _turn = connector.cancelling.lock().await;
-    let open = connector.connect(Deadline::after(CANCELLING)).await?.driven(drop);
+    let open = connector.connect(Deadline::after(CANCELLING)).await?.driven();
     let sql = "select pg_cancel_backend(pid) from pg_stat_activity \
                where usename = current_user and state = 'active' and starts_with(query, $1)";
     let cancelled = open.client.query_typed(sql, &[(&format!("/* simba {id} "), Type::TEXT)]).await;

@@ -10,15 +10,22 @@
 use std::{
     future::{Future, poll_fn},
     sync::{
-        Arc,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Deadline, Kept, Line, Stays, no_answer};
-use tokio::{sync::Mutex, task::JoinHandle, time::error::Elapsed};
+use simba_store::{Deadline, Kept, Line, Stays, Turn, no_answer};
+use tokio::{
+    sync::{
+        Mutex,
+        mpsc::{self, UnboundedReceiver, UnboundedSender},
+    },
+    task::JoinHandle,
+    time::error::Elapsed,
+};
 use tokio_postgres::{AsyncMessage, Error, Socket, error::DbError, tls::MakeTlsConnect};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
@@ -49,6 +56,20 @@ pub(crate) struct Connector {
 pub(crate) struct OpenConnection {
     pub(crate) client: MarkedClient,
     driver: JoinHandle<()>,
+    /// Where the driver sends notifications. It ends with the driver.
+    listener: Weak<OnceLock<UnboundedSender<String>>>,
+}
+
+/// A connection's client, and its notifications until it ends.
+pub(crate) type Listening = (MarkedClient, UnboundedReceiver<String>);
+
+impl OpenConnection {
+    /// Returns `None` if the connection has ended, or if somebody has listened before.
+    pub(crate) fn listen(&self, limit: Duration) -> Option<Listening> {
+        let (sender, heard) = mpsc::unbounded_channel::<String>();
+        self.listener.upgrade()?.set(sender).ok()?;
+        Some((self.client.within(limit), heard))
+    }
 }
 
 impl Drop for OpenConnection {
@@ -67,20 +88,25 @@ pub(crate) type Wire =
     tokio_postgres::Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
 
 impl NewConnection {
-    /// Starts a task for the wire, which passes notifications to `notify`.
-    pub(crate) fn driven(self, mut notify: impl FnMut(String) + Send + 'static) -> OpenConnection {
+    /// Starts a task for the wire.
+    pub(crate) fn driven(self) -> OpenConnection {
         let Self { client, mut wire } = self;
+        let hears: Arc<OnceLock<UnboundedSender<String>>> = Arc::default();
+        let listener: Weak<OnceLock<UnboundedSender<String>>> = Arc::downgrade(&hears);
         let driver = tokio::spawn(async move {
             // The running call gets the error that ends the connection.
             while let Some(Ok(message)) = poll_fn(|context| wire.poll_message(context)).await {
                 match message {
-                    AsyncMessage::Notification(notification) => notify(notification.payload().to_owned()),
+                    AsyncMessage::Notification(notification) => {
+                        // Sending fails only after the watch was dropped.
+                        drop(hears.get().map(|sender| sender.send(notification.payload().to_owned())));
+                    }
                     AsyncMessage::Notice(notice) if lacks_the_standby(&notice) => break,
                     _ => {}
                 }
             }
         });
-        OpenConnection { client, driver }
+        OpenConnection { client, driver, listener }
     }
 }
 
@@ -274,13 +300,12 @@ impl ConnectionSlot {
         &self,
         create: bool,
         deadline: Deadline,
-        notify: impl FnMut(String) + Send + 'static,
     ) -> Result<OpenConnection, Failure> {
         let connector: Arc<Connector> = Arc::clone(&self.connector);
         let login = self.late_login.or(Box::pin(async move { connector.log_in(deadline.left()).await }));
         let new: NewConnection =
             tokio::time::timeout_at(deadline.0, login).await.map_err(|_| self.connector.late())??;
-        self.connector.find_tables(new.driven(notify), create, deadline).await
+        self.connector.find_tables(new.driven(), create, deadline).await
     }
 
     /// Whether no call runs on the connection.
@@ -298,13 +323,23 @@ impl ConnectionSlot {
         self.kept.inherit(&from.kept);
     }
 
-    /// Keeps the connection open although no call uses it.
-    pub(crate) fn refresh(&self) {
+    /// Keeps the connection open for a call that comes within this time.
+    pub(crate) fn expect_call(&self, within: Duration) {
         if let Some(mut turn) = self.kept.try_turn()
             && let Some(open) = turn.take()
         {
+            turn.expect_call(within);
             turn.put(open);
         }
+    }
+
+    /// Listens on the connection, if it is open, idle and knows the queues. A new connection may find queues that were added meanwhile.
+    pub(crate) fn listen(&self, limit: Duration) -> Option<Listening> {
+        let mut turn: Turn<OpenConnection> = self.kept.try_turn()?;
+        let open: OpenConnection = turn.take()?;
+        let listening: Option<Listening> = if open.client.has_queues { open.listen(limit) } else { None };
+        turn.put(open);
+        listening
     }
 
     /// Runs `act` on the connection, within `limit`. `create` says whether a new connection may create missing tables.
@@ -327,7 +362,7 @@ impl ConnectionSlot {
         // A connection that the server has ended is replaced before the call is sent.
         let open = match turn.take().filter(|open| !open.client.is_closed()) {
             Some(open) => open,
-            None => self.connect_to_tables(create, deadline, drop).await?,
+            None => self.connect_to_tables(create, deadline).await?,
         };
         match self.connector.run(&open, deadline, act).await {
             Ok(Ok(answer)) => {

@@ -18,7 +18,7 @@ use crate::server::{Facts, clock_findings, examine_schema, reachable, unread_set
 
 pub(crate) async fn find_schema(connector: &Connector, limit: Duration) -> Result<SchemaState, Failure> {
     let deadline = Deadline::after(limit);
-    let open = connector.connect(deadline).await?.driven(drop);
+    let open = connector.connect(deadline).await?.driven();
     let found = tokio::time::timeout(deadline.left(), version(&open.client)).await;
     let found = found.map_err(|_| no_answer(connector.config.shown(), Effect::None))?;
     Ok(match found.map_err(|error| before(&connector.config, &error))? {

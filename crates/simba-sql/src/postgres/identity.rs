@@ -100,7 +100,7 @@ fn each_host(config: &PostgresConfig) -> impl Iterator<Item = PostgresConfig> {
 
 async fn of_host(config: PostgresConfig, limit: Duration) -> Result<Option<StoreId>, Failure> {
     let connector = Connector::new(config)?;
-    let open = connector.connect(Deadline::after(limit)).await?.driven(drop);
+    let open = connector.connect(Deadline::after(limit)).await?.driven();
     match id(&open.client).await {
         Ok(id) => Ok(id),
         // The host has no tables.

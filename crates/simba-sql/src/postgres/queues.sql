@@ -19,8 +19,10 @@ create table if not exists simba_queue (
 );
 
 -- Plans use the indexes, whatever the statistics say. `simba_begin` does not see to that in tables that earlier programs have made.
+-- A connection plans each statement once. Otherwise it plans it for each of its first five calls, which doubles their time.
 create or replace function simba_steady() returns text language sql as $$
     select set_config('enable_seqscan', 'off', true) || set_config('jit', 'off', true)
+        || set_config('plan_cache_mode', 'force_generic_plan', true)
 $$;
 
 -- Whether a turn still lasts. If more than a whole one is left, the clock has stepped back.
@@ -222,7 +224,6 @@ returns table (
 ) language plpgsql as $$
 declare
     begun text := simba_begin(p_limit_ms) || simba_steady();
-    planned text := set_config('plan_cache_mode', 'force_generic_plan', true);
     queued text[];
     asked text[] := p_names;
     refused text[];
@@ -292,8 +293,8 @@ begin
     return next;
 end $$;
 
--- Like `simba_acquire_one`: the fast path for a released lease, for which nobody waits or this session is the first. Without a token, the
--- lease is kept for another session.
+-- Like `simba_acquire_one`: the fast path for a released lease, for which nobody waits or this session is the first. It is also the fast path
+-- for a refusal, which each waiting client gets every few seconds. Without a token, the lease is kept for another session.
 create or replace function simba_queue_acquire_one(p_session uuid, p_name text, p_listener bigint, p_limit_ms int)
 returns text[] language plpgsql as $$
 declare
@@ -302,11 +303,12 @@ declare
     ends_us bigint;
     instant bigint;
     first uuid;
+    first_kept_us bigint;
     raised bigint;
     answer text[];
 begin
     select version, expires_us into counted, ends_us from simba_session where id = p_session for update;
-    select q.session into first from simba_queue q where q.name = p_name order by q.place_us limit 1;
+    select q.session, q.kept_us into first, first_kept_us from simba_queue q where q.name = p_name order by q.place_us limit 1;
     instant := simba_now();
     if ends_us > instant and coalesce(first = p_session, true) then
         update simba_lease set token = token + 1, session = p_session, changed_us = instant
@@ -324,6 +326,23 @@ begin
             return array[counted, counted + 1, raised, 0];
         end if;
     end if;
+    if first <> p_session and simba_lasts(first_kept_us) then
+        select array[counted, counted] into answer from simba_session s where s.id = first and s.expires_us > instant;
+    else
+        -- A holder with more time left than its lease time needs the other path: the clock has stepped back.
+        select array[
+            counted::text, counted::text, l.token::text, '1', s.node, s.host, s.pid::text, s.client, (s.expires_us - instant)::text
+        ] into answer
+        from simba_lease l, lateral (select * from simba_session s where s.id = l.session offset 0) s
+        where l.name = p_name and s.id <> p_session and s.expires_us - instant between 1 and s.lease_us;
+    end if;
+    if ends_us > instant and answer is not null then
+        perform simba_hurry();
+        if p_listener is not null then
+            perform simba_join(p_session, array[p_name], p_listener);
+        end if;
+        return answer;
+    end if;
     select array[
         a.before::text, a.after::text, a.tokens[1]::text, a.holders[1]::text,
         a.nodes[1], a.hosts[1], a.pids[1]::text, a.clients[1], a.left_us[1]::text
@@ -337,7 +356,6 @@ create or replace function simba_queue_release(p_session uuid, p_names text[], p
 returns table (before bigint, after bigint, busy bigint) language plpgsql as $$
 declare
     begun text := simba_begin(p_limit_ms) || simba_steady();
-    planned text := set_config('plan_cache_mode', 'force_generic_plan', true);
     counted bigint;
     ends_us bigint;
     freed bigint := 0;
@@ -379,8 +397,8 @@ end $$;
 create or replace function simba_queue_release_one(p_session uuid, p_name text, p_token bigint, p_limit_ms int)
 returns bigint[] language plpgsql as $$
 declare
-    answer bigint[] := simba_release_one(p_session, p_name, p_token, false, p_limit_ms);
     steady text := simba_steady();
+    answer bigint[] := simba_release_one(p_session, p_name, p_token, false, p_limit_ms);
 begin
     if answer is null then
         perform simba_call_heirs(p_session);
@@ -440,5 +458,5 @@ begin
     end loop;
 end $$;
 
-insert into simba_meta (key, value) values ('queues', '1'), ('queue_functions', '3')
+insert into simba_meta (key, value) values ('queues', '1'), ('queue_functions', '4')
 on conflict (key) do update set value = excluded.value;

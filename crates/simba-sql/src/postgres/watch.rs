@@ -1,7 +1,7 @@
 //! Learns of releases through `LISTEN`.
 //!
-//! The connection of the sessions listens, because a server counts each connection. The watch opens it, and gives it to the sessions, so
-//! no renewal waits for the watch. When the connection has ended, the watch opens the next one.
+//! The connection of the sessions listens, because a server counts each connection. The first watch uses the open one, because a login
+//! costs the server as much as dozens of calls. A later watch opens a new one and gives it to the sessions, so no renewal waits for that.
 //!
 //! A connection that was lost without notice looks like a quiet store. Renewals notice that, and after a quiet time the watch pings
 //! the server.
@@ -9,19 +9,19 @@
 //! # Poolers
 //! Behind a pooler in transaction mode `LISTEN` succeeds, but no notification arrives, because the pooler gives the listening
 //! server connection to other clients. So a watch first sends itself a notification from another connection, and fails if it does
-//! not arrive.
+//! not arrive. It skips that on a direct connection, because each notification wakes the server processes of all listeners.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use simba_backend::{Effect, Failure, FailureKind, Hint, HintSink};
 use simba_store::{CallAddress, Deadline, Listener, new_session_id, no_answer, read_turn};
-use tokio::sync::mpsc::{self, UnboundedReceiver};
-use tokio_postgres::types::Type;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio_postgres::{Error, Row, types::Type};
 
 use super::{
     calls::MarkedClient,
     config::PostgresConfig,
-    connection::ConnectionSlot,
+    connection::{ConnectionSlot, Listening, OpenConnection},
     failure::{before, during},
 };
 use crate::names::StoredNames;
@@ -34,6 +34,9 @@ const QUIET: Duration = Duration::from_secs(20);
 const SOON: Duration = Duration::from_secs(1);
 /// The prefix of the first notification. No lease name has this character.
 const HELLO: &str = "?";
+/// Selects a row if the options of this client's login have reached the server process. A pooler logs in with its own.
+const DIRECT: &str =
+    "select from pg_settings where name = 'default_transaction_isolation' and source = 'client'";
 
 /// The number of the channel on which the store calls this client from queues.
 pub(crate) type CallNumber = CallAddress<i64>;
@@ -71,21 +74,18 @@ async fn listen<'a>(
     sink: &HintSink,
 ) -> Result<(), Failure> {
     let config = &sessions.connector.config;
-    let (sender, mut heard) = mpsc::unbounded_channel();
-    let notify = move |word| {
-        // It fails only after the watch was dropped.
-        sender.send(word).ok();
-    };
-    let open = sessions.connect_to_tables(false, Deadline::after(STEP), notify).await?;
-    let listening = tokio::time::timeout(STEP, open.client.run_short("listen simba_freed")).await;
-    listening
-        .map_err(|_| no_answer(config.shown(), Effect::None))?
-        .map_err(|error| before(config, &error))?;
-    check_listening(config, spare(), &mut heard).await?;
-    let client = Arc::new(open.client.within(STEP));
+    let Some(((client, mut heard), new)) = connection(sessions).await? else { return Ok(()) };
+    let begin =
+        async { tokio::try_join!(client.run_short("listen simba_freed"), client.query_typed(DIRECT, &[])) };
+    let ((), direct): ((), Vec<Row>) = step(config, begin).await?;
+    if direct.is_empty() {
+        check_listening(config, spare(), &mut heard).await?;
+    }
     let _listener =
         if client.has_queues { Some(listen_for_calls(config, &client, calls).await?) } else { None };
-    sessions.replace(open).await;
+    if let Some(new) = new {
+        sessions.replace(new).await;
+    }
     // Releases before this moment were not heard.
     sink.send(Hint::Missed);
     loop {
@@ -93,12 +93,32 @@ async fn listen<'a>(
             Ok(Some(word)) => pass_on(&word, names, sink),
             Ok(None) => return Ok(()),
             Err(_) => match ping(config, &client).await {
-                Ok(()) => sessions.refresh(),
+                Ok(()) => sessions.expect_call(QUIET),
                 Err(_) if client.is_closed() => return Ok(()),
                 Err(failure) => return Err(failure),
             },
         }
     }
+}
+
+/// Returns the connection to listen on, and the connection itself if it is a new one. Returns `None` if that has ended at once.
+async fn connection(
+    sessions: &ConnectionSlot,
+) -> Result<Option<(Listening, Option<OpenConnection>)>, Failure> {
+    if let Some(listening) = sessions.listen(STEP) {
+        return Ok(Some((listening, None)));
+    }
+    let new: OpenConnection = sessions.connect_to_tables(false, Deadline::after(STEP)).await?;
+    Ok(new.listen(STEP).map(|listening| (listening, Some(new))))
+}
+
+async fn step<T>(
+    config: &PostgresConfig,
+    call: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Failure> {
+    let result =
+        tokio::time::timeout(STEP, call).await.map_err(|_| no_answer(config.shown(), Effect::None))?;
+    result.map_err(|error| before(config, &error))
 }
 
 /// Listens to a channel of its own. `queues.sql` says what the lock and the setting are for.
@@ -114,10 +134,7 @@ async fn listen_for_calls<'a>(
         "listen simba_turn_{number}; \
          select pg_advisory_lock_shared({number}), set_config('simba.listener', '{number}', false)"
     );
-    let listening = tokio::time::timeout(STEP, client.run_short(&sql)).await;
-    listening
-        .map_err(|_| no_answer(config.shown(), Effect::None))?
-        .map_err(|error| before(config, &error))?;
+    step(config, client.run_short(&sql)).await?;
     Ok(calls.listen())
 }
 

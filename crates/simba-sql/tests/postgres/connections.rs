@@ -55,6 +55,43 @@ fn a_client_at_rest_keeps_one_connection() {
     }
 }
 
+/// The server processes of all clients.
+fn processes(database: &Database) -> String {
+    database.sql(
+        "select string_agg(pid::text, ' ' order by pid) from pg_stat_activity \
+         where datname = current_database() and application_name = 'simba'",
+    )
+}
+
+/// A crowd of new candidates would otherwise log in again, and each would wake all listeners.
+#[test]
+fn a_watch_begins_without_another_connection() {
+    let database = Database::new();
+    let node = node(&database.url());
+    let before: String = processes(&database);
+    let watcher = Watcher::start(node.store.clone());
+    watcher.waits_for(&Hint::Missed, "at its beginning");
+    assert_eq!(processes(&database), before);
+    assert_eq!(node.take("a", PLENTY), Ok(1));
+    node.release("a", 1, PLENTY).expect("a release");
+    watcher.waits_for(&Hint::Freed(name("a")), "on the connection of the session");
+}
+
+/// The test waits until another client has closed its idle connection.
+#[test]
+fn a_refused_candidate_keeps_its_connection_for_the_next_attempt() {
+    let database = Database::new();
+    let holder = node(&format!("{}?application_name=holder", database.url()));
+    assert_eq!(holder.take("a", PLENTY), Ok(1));
+    let candidate = node(&database.url());
+    wait(candidate.store.acquire_or_queue(candidate.session, &[name("a")], &[], PLENTY)).expect("a refusal");
+    let before: String = processes(&database);
+    assert_eq!(holder.take("b", PLENTY), Ok(1));
+    let of_holder = "select count(*) from pg_stat_activity where datname = current_database() and application_name = 'holder'";
+    wait_until("the holder has one connection", || database.sql(of_holder) == "1");
+    assert_eq!(processes(&database), before);
+}
+
 /// Servers and poolers do so after a quiet time, which the test waits for. No call and no watch may report that as an outage.
 #[test]
 fn a_server_that_ends_quiet_connections_fails_nothing() {
