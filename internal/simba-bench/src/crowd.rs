@@ -52,9 +52,11 @@ fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
         ("**Simba**", Box::new(|count| take_turns(runtime, url, count))),
         ("floor, the store alone", Box::new(|_| two_calls(url))),
     ];
-    if let Stage::Redis(_) = stage {
+    if !matches!(stage, Stage::MariaDb(_)) {
         loads
             .push(("floor, the queue alone", Box::new(|count| queue_alone::take_turns(runtime, url, count))));
+    }
+    if let Stage::Redis(_) = stage {
         let rslock = Program::rslock(url)?;
         loads.push(("rslock", Box::new(move |count| rslock.run("crowd", count))));
     } else if let Stage::Postgres(_) = stage {
@@ -71,7 +73,7 @@ fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-fn clients(runtime: &Runtime, url: &str, count: usize) -> Result<Vec<Simba>> {
+pub(crate) fn clients(runtime: &Runtime, url: &str, count: usize) -> Result<Vec<Simba>> {
     let connect = |_| {
         let client = Simba::builder_from_url(url)?.build()?;
         runtime.block_on(client.ready(Duration::from_secs(60)))?;
@@ -137,7 +139,7 @@ async fn notify(url: &str, count: usize) -> Result<String> {
     Ok(format!("{:.2} ms", median(&mut times)))
 }
 
-async fn closed(clients: &[Simba]) {
+pub(crate) async fn closed(clients: &[Simba]) {
     let mut closing = JoinSet::new();
     for client in clients {
         closing.spawn(client.close());

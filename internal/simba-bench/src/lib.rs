@@ -16,6 +16,7 @@ mod peers;
 mod processes;
 mod queue_alone;
 mod quorum;
+mod rush;
 mod servers;
 mod short;
 mod sqlite;
@@ -62,6 +63,7 @@ pub const ENGINE_SECTIONS: &[Section] = &[Section("Engine and clock", engine)];
 pub const STORE_SECTIONS: &[Section] = &[
     Section("Short locks", short::all),
     Section("Many clients on one name", crowd::all),
+    Section("A crowd at the same instant", rush::all),
     Section("Closing in a crowd", crowd::close_all),
     Section("Calls to the stores", stores),
     Section("Waiting for many leases", contended::all),
@@ -88,7 +90,7 @@ fn stores(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 
 const FILE: &str = "docs/contributing/benchmarks.md";
 const STORES: [&str; 7] = ["memory", "sqlite", "redis", "postgres", "mariadb", "zookeeper", "etcd"];
-const PARTS: [&str; 4] = ["engine", "calls", "locks", "crowd"];
+const PARTS: [&str; 5] = ["engine", "calls", "locks", "crowd", "rush"];
 
 /// What is to be measured: all, or what was named.
 struct Wanted(Vec<String>);

@@ -1,0 +1,67 @@
+//! A crowd whose clients ask for one lock at the same instant.
+
+use std::{sync::Arc, time::Duration};
+
+use simba::{Lock, Simba};
+use tokio::{runtime::Runtime, sync::Semaphore, task::JoinSet};
+
+use crate::{
+    STORES, Wanted,
+    clock::wall,
+    crowd::{clients, closed},
+    load::{HOLD, Rival, runtime},
+    stage::Stage,
+    table::{Result, Row},
+};
+
+const CLIENTS: [usize; 3] = [40, 200, 1_000];
+/// How long a crowd may take.
+const LONGEST: Duration = Duration::from_secs(60);
+
+pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
+    for store in STORES.into_iter().filter(|&store| store != "memory" && wanted.has_on("rush", store)) {
+        let (runtime, stage): (Runtime, Stage) = (runtime()?, Stage::start(store)?);
+        let cell = |count: usize| measure(&runtime, &stage.url(), count);
+        let cells: Vec<String> = CLIENTS.into_iter().map(cell).collect::<Result<_>>()?;
+        rows.push(Row::new(stage.name(), cells));
+    }
+    Ok(())
+}
+
+fn measure(runtime: &Runtime, url: &str, count: usize) -> Result<String> {
+    let clients: Vec<Simba> = clients(runtime, url, count)?;
+    let lock = |client: &Simba| Ok(client.lock(&format!("rush-{count}"))?);
+    let locks: Vec<Lock> = clients.iter().map(lock).collect::<Result<_>>()?;
+    let cell: String = runtime.block_on(rush(locks));
+    runtime.block_on(closed(&clients));
+    Ok(cell)
+}
+
+/// Returns the time until each client has had the lock. Those that have had it ask again.
+async fn rush(locks: Vec<Lock>) -> String {
+    let (count, served): (usize, Arc<Semaphore>) = (locks.len(), Arc::new(Semaphore::new(0)));
+    let begun = wall();
+    let mut running: JoinSet<()> = JoinSet::new();
+    for lock in locks {
+        running.spawn(take_turns(lock, Arc::clone(&served)));
+    }
+    let all = served.acquire_many(u32::try_from(count).expect("a small crowd"));
+    let is_in_time: bool = tokio::time::timeout(LONGEST, all).await.is_ok();
+    let took: Duration = begun.elapsed();
+    running.shutdown().await;
+    if is_in_time {
+        format!("{:.2} s", took.as_secs_f64())
+    } else {
+        format!("{} served in {} s", served.available_permits(), LONGEST.as_secs())
+    }
+}
+
+async fn take_turns(lock: Lock, served: Arc<Semaphore>) {
+    for turn in 0_u64.. {
+        let held = Rival::acquire(&lock).await;
+        served.add_permits(usize::from(turn == 0));
+        tokio::time::sleep(HOLD).await;
+        // An overloaded store may have let the session expire.
+        drop(held.release().await);
+    }
+}
