@@ -81,7 +81,7 @@ fn a_process_whose_command_runs_outlasts_refusals() {
     let mut member = simba(&owner.replace("postgres@", "simba@"), &args);
     member.until_it_says("running partition 0");
     let revoke = "do $$ declare f regprocedure; begin
-            for f in select oid from pg_proc where proname like 'simba_acquire%' loop
+            for f in select oid from pg_proc where proname like 'simba%acquire%' loop
                 execute format('revoke execute on function %s from public, simba', f);
             end loop;
         end $$";

@@ -16,7 +16,7 @@ use std::time::Duration;
 use simba_backend::{Effect, Failure, FailureKind, Hint, HintSink};
 use simba_store::{CallAddress, Deadline, Listener, new_session_id, no_answer, read_turn};
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio_postgres::{Error, Row, types::Type};
+use tokio_postgres::{Error, types::Type};
 
 use super::{
     calls::MarkedClient,
@@ -34,9 +34,6 @@ const QUIET: Duration = Duration::from_secs(20);
 const SOON: Duration = Duration::from_secs(1);
 /// The prefix of the first notification. No lease name has this character.
 const HELLO: &str = "?";
-/// Selects a row if the options of this client's login have reached the server process. A pooler logs in with its own.
-const DIRECT: &str =
-    "select from pg_settings where name = 'default_transaction_isolation' and source = 'client'";
 
 /// The number of the channel on which the store calls this client from queues.
 pub(crate) type CallNumber = CallAddress<i64>;
@@ -75,10 +72,8 @@ async fn listen<'a>(
 ) -> Result<(), Failure> {
     let config = &sessions.connector.config;
     let Some(((client, mut heard), new)) = connection(sessions).await? else { return Ok(()) };
-    let begin =
-        async { tokio::try_join!(client.run_short("listen simba_freed"), client.query_typed(DIRECT, &[])) };
-    let ((), direct): ((), Vec<Row>) = step(config, begin).await?;
-    if direct.is_empty() {
+    step(config, client.run_short("listen simba_freed")).await?;
+    if !is_direct(config, &client).await {
         check_listening(config, spare(), &mut heard).await?;
     }
     let _listener =
@@ -119,6 +114,13 @@ async fn step<T>(
     let result =
         tokio::time::timeout(STEP, call).await.map_err(|_| no_answer(config.shown(), Effect::None))?;
     result.map_err(|error| before(config, &error))
+}
+
+/// Whether the options of this client's login have reached the server process. A pooler logs in with its own.
+async fn is_direct(config: &PostgresConfig, client: &MarkedClient) -> bool {
+    let sql = "select from pg_settings where name = 'default_transaction_isolation' and source = 'client'";
+    // The user may lack the right to this view.
+    step(config, client.query_typed(sql, &[])).await.is_ok_and(|rows| !rows.is_empty())
 }
 
 /// Listens to a channel of its own. `queues.sql` says what the lock and the setting are for.

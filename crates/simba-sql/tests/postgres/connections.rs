@@ -10,7 +10,7 @@ use simba_backend::{DynBackend, Hint, HintSink, InspectQuery};
 use simba_services::{Postgres, wait_until};
 use simba_tck::rig::{PLENTY, SHORT, Watcher, again, name, owner, wait};
 
-use crate::{Database, connect, node, store};
+use crate::{Database, as_user, connect, node, store};
 
 /// Otherwise a slow call for one lease would cost the others.
 #[test]
@@ -75,6 +75,19 @@ fn a_watch_begins_without_another_connection() {
     assert_eq!(node.take("a", PLENTY), Ok(1));
     node.release("a", 1, PLENTY).expect("a release");
     watcher.waits_for(&Hint::Freed(name("a")), "on the connection of the session");
+}
+
+#[test]
+fn a_watch_needs_no_right_to_the_settings() {
+    let database = Database::new();
+    node(&database.url());
+    let user: String = format!("user_{}", database.name);
+    let rights: String = format!(
+        "create role {user} login; grant all on all tables in schema public to {user}; revoke all on pg_settings from public"
+    );
+    assert_eq!(database.sql(&rights), "");
+    let node = node(&as_user(&database, &user));
+    Watcher::start(node.store.clone()).waits_for(&Hint::Missed, "at its beginning");
 }
 
 /// The test waits until another client has closed its idle connection.
