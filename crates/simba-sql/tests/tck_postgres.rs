@@ -213,7 +213,7 @@ const QUEUE_MISTAKES: &[Mistake] = &[
     (
         "a refusal names a dead owner",
         &[("s.expires_us - instant between 1 and s.lease_us", "s.expires_us - instant <= s.lease_us")],
-        "C6_tokens_rise_over_release_expiry_and_close",
+        "C2_after_a_step_back_a_dead_owner_is_over_within_a_lease",
     ),
     (
         "the owner is refused its own lease",
