@@ -226,6 +226,15 @@ impl PgBouncer {
         Self::launch(server, "auth_type=any", Folder::new(USER))
     }
 
+    /// Starts one that accepts the `options` of a login, and drops them.
+    ///
+    /// # Panics
+    /// If it does not come up.
+    #[must_use]
+    pub fn start_dropping_options(server: &Postgres) -> Self {
+        Self::launch(server, "auth_type=any\nignore_startup_parameters=options", Folder::new(USER))
+    }
+
     /// Starts one before a server, for one user with a password.
     ///
     /// # Panics
@@ -238,12 +247,12 @@ impl PgBouncer {
         Self::launch(server, &auth, folder)
     }
 
-    fn launch(server: &Postgres, auth: &str, folder: Folder) -> Self {
+    fn launch(server: &Postgres, settings: &str, folder: Folder) -> Self {
         let port = free_port();
         let ini = format!(
             "[databases]\n* = host=127.0.0.1 port={} user=postgres\n[pgbouncer]\nlisten_addr=127.0.0.1\n\
-             listen_port={port}\n{auth}\npool_mode=transaction\ndefault_pool_size=4\nunix_socket_dir =\n\
-             logfile={}\npidfile={}\nignore_startup_parameters=extra_float_digits\n",
+             listen_port={port}\npool_mode=transaction\ndefault_pool_size=4\nunix_socket_dir =\n\
+             logfile={}\npidfile={}\nignore_startup_parameters=extra_float_digits\n{settings}\n",
             server.port,
             folder.text("log"),
             folder.text("pid")

@@ -133,11 +133,6 @@ impl Connector {
         self.config.broadcast && !self.lacks_queues.load(Ordering::Relaxed)
     }
 
-    /// Whether there is a pooler, behind which `LISTEN` may not work.
-    pub(crate) fn pooled(&self) -> bool {
-        self.hosts.pooled()
-    }
-
     /// Connects to the server that accepts writes.
     pub(crate) async fn connect(&self, deadline: Deadline) -> Result<NewConnection, Failure> {
         tokio::time::timeout_at(deadline.0, self.log_in(deadline.left())).await.map_err(|_| self.late())?

@@ -45,9 +45,7 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
     let mut findings = reachable(&config.shown(), median, schema::VERSION);
     let facts = slot.call(false, deadline.left(), |client| async move { facts(&client).await }).await;
     match &facts {
-        Ok(facts) => {
-            findings.extend(judge(facts, slot.connector.pooled(), slot.connector.keeps_queues(), config))
-        }
+        Ok(facts) => findings.extend(judge(facts, slot.connector.keeps_queues(), config)),
         Err(failure) => findings.push(unread_settings(failure)),
     }
     findings.extend(split(config, Need::All, deadline.left()).await);
@@ -60,6 +58,7 @@ select name, setting from pg_settings where name in ('server_version', 'server_v
     'synchronous_standby_names', 'fsync', 'full_page_writes', 'statement_timeout', 'lock_timeout', 'max_connections', \
     'track_activities') \
 union all select 'isolation', current_setting('transaction_isolation') \
+union all select 'isolation_source', source from pg_settings where name = 'default_transaction_isolation' \
 union all select 'standby', pg_is_in_recovery()::text \
 union all select 'read_only', current_setting('transaction_read_only') \
 union all select 'clock_us', simba_now()::text \
@@ -86,7 +85,7 @@ async fn facts(client: &MarkedClient) -> Result<Facts, tokio_postgres::Error> {
     pairs.collect::<Result<_, tokio_postgres::Error>>().map(Facts)
 }
 
-fn judge(facts: &Facts, pooled: bool, has_queues: bool, config: &PostgresConfig) -> Vec<Finding> {
+fn judge(facts: &Facts, has_queues: bool, config: &PostgresConfig) -> Vec<Finding> {
     let mut findings = Vec::new();
     findings.push(if facts.number("server_version_num") < 140_000 {
         Finding::fail(format!("server version {}", facts.get("server_version")), "use PostgreSQL 14 or later")
@@ -137,6 +136,8 @@ fn judge(facts: &Facts, pooled: bool, has_queues: bool, config: &PostgresConfig)
         }
     }
     findings.extend(connections(facts));
+    // A pooler refuses or drops the options of the client's login.
+    let pooled: bool = !facts.is("isolation_source", "client");
     findings.push(match (config.broadcast, pooled) {
         (true, true) => Finding::new(
             Level::Warn,

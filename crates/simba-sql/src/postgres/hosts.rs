@@ -54,10 +54,6 @@ impl Hosts {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn pooled(&self) -> bool {
-        self.last().1.pooled
-    }
-
     /// Spreads the attempts on the hosts over `limit`. It never times out.
     pub(crate) async fn connect(
         &self,

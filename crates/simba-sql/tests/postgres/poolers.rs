@@ -14,13 +14,15 @@ use crate::{Database, node, store};
 #[test]
 fn behind_a_pooler_a_watch_says_that_it_hears_nothing() {
     let database = Database::new();
-    let pooler = PgBouncer::start(&database.server);
-    let node = node(&pooler.url(&database.name));
-    let failure = wait(node.store.watch(simba_backend::HintSink::new(drop)));
-    assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure:?}");
-    assert!(failure.message.contains("broadcast=off"), "{failure}");
-    let examined = format!("{:?}", wait(node.store.examine(PLENTY)));
-    assert!(examined.contains("there is a pooler"), "{examined}");
+    for start in [PgBouncer::start, PgBouncer::start_dropping_options] {
+        let pooler: PgBouncer = start(&database.server);
+        let node = node(&pooler.url(&database.name));
+        let failure = wait(node.store.watch(simba_backend::HintSink::new(drop)));
+        assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure:?}");
+        assert!(failure.message.contains("broadcast=off"), "{failure}");
+        let examined = format!("{:?}", wait(node.store.examine(PLENTY)));
+        assert!(examined.contains("there is a pooler"), "{examined}");
+    }
 }
 
 /// A way to a server that refuses options with this code.
