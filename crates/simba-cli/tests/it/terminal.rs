@@ -55,7 +55,7 @@ fn an_interrupt_from_the_terminal_ends_a_script_too() {
     let line = run("echo run >> runs; exec sleep 60");
     fs::write(stage.path("loop"), format!("for n in 1 2; do {line}; done")).expect("a script");
     let (looping, mut keyboard) = at_a_terminal(&stage, "bash loop");
-    stage.until_there("runs");
+    until("the first run", || (!stage.read("runs").is_empty()).then_some(()));
     keyboard.write_all(&[3]).expect("a keyboard");
     assert_eq!(looping.wait().code, Some(130));
     assert_eq!(stage.read("runs"), "run\n");
