@@ -394,7 +394,8 @@ fn commands(server: &Redis, calls: impl FnOnce()) -> u64 {
     calls();
     let stats = server.cli(&["info", "commandstats"]);
     let stats = stats.lines().filter_map(|line| line.strip_prefix("cmdstat_")?.split_once(":calls="));
-    let inner = stats.filter(|(name, _)| !name.starts_with("config") && *name != "evalsha");
+    // After a pause a call begins with a ping.
+    let inner = stats.filter(|(name, _)| !name.starts_with("config") && !["evalsha", "ping"].contains(name));
     inner.map(|(_, rest)| rest.split(',').next().unwrap().parse::<u64>().unwrap()).sum()
 }
 
