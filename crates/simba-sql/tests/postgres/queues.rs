@@ -1,13 +1,10 @@
 //! Queues: what only PostgreSQL can get wrong, beside clients and tables that have none.
 
-use std::{sync::Arc, time::Duration};
-
-use simba_backend::{Acquired, DynBackend, Hint, Outcome};
-use simba_services::wait_until;
+use simba_backend::{Acquired, Hint, LeaseName, Outcome};
 use simba_sql::postgres::schema;
-use simba_tck::rig::{Node, PLENTY, Watcher, name, owner, wait};
+use simba_tck::rig::{Node, PLENTY, Watcher, name, wait};
 
-use crate::{Database, as_user, node, store};
+use crate::{Database, as_user, node};
 
 /// A session that can be called.
 struct Waiter {
@@ -42,14 +39,6 @@ fn outcomes(answer: Result<Acquired, simba_backend::Failure>) -> Vec<Outcome> {
     }
 }
 
-/// A session that owns "job" and another lease, and expires soon.
-fn dies_soon(store: &Arc<dyn DynBackend>) {
-    let lease = Duration::from_secs(1);
-    let session = wait(store.open(lease, &owner(), PLENTY)).expect("a session").session;
-    let won = outcomes(wait(store.acquire(session, &[name("job"), name("other")], PLENTY)));
-    assert!(won.iter().all(|outcome| matches!(outcome, Outcome::Won { .. })), "{won:?}");
-}
-
 fn queue(database: &Database) -> String {
     database.sql("select count(*) from simba_queue")
 }
@@ -81,17 +70,16 @@ fn a_release_reaches_the_first_in_the_queue_alone() {
 
 /// The first one to notice ends the session. That one stands behind those who came before.
 fn heirs_come_in_order(database: &Database) {
-    let store = store(&database.url());
-    // It makes the tables.
-    let newcomer = node(&database.url());
-    dies_soon(&store);
+    let [dead, newcomer]: [Node; 2] = [(); 2].map(|()| node(&database.url()));
+    let names: [LeaseName; 2] = [name("job"), name("other")];
+    let won: Vec<Outcome> = outcomes(wait(dead.store.acquire(dead.session, &names, PLENTY)));
+    assert!(matches!(won[..], [Outcome::Won { .. }, Outcome::Won { .. }]), "{won:?}");
     let waiter = Waiter::new(&database.url());
     waiter.waits();
     waiter.hears.forget();
-    wait_until("the owner has expired", || {
-        database.sql("select count(*) from simba_session where expires_us <= simba_now()") != "0"
-    });
-    let names = [name("job"), name("other")];
+    let expire =
+        "update simba_session set expires_us = simba_now() - 1 where id in (select session from simba_lease)";
+    assert_eq!(database.sql(expire), "");
     let got = outcomes(wait(newcomer.store.acquire(newcomer.session, &names, PLENTY)));
     assert!(matches!(got[..], [Outcome::Held(_), Outcome::Won { .. }]), "{got:?}");
     waiter.is_called("after the end of the owner");

@@ -62,7 +62,7 @@ fn is_flat<S: Server>() {
         });
         let (one, many) = (one?, many?);
         // The event and the count are not taken at one instant: a keep-alive may slip in at either end.
-        let flat = |one: u64, many: u64| one.abs_diff(many) * 20 <= one;
+        let flat = |one: u64, many: u64| one.abs_diff(many) <= one / 20 + PERIODS * S::PING_BYTES;
         let right = |calls| (PERIODS * S::CALLS.0..=PERIODS * S::CALLS.1).contains(&calls);
         if right(one.calls) && right(many.calls) && one.connections == 0 && many.connections == 0 {
             // Decimal numbers differ by a digit or two.

@@ -9,11 +9,6 @@ pub(crate) trait Stage: Sized + Send + Sync + 'static {
     fn start() -> Self;
 
     fn url(&self) -> String;
-
-    /// Whether whoever waits is told of a release.
-    fn tells(&self) -> bool {
-        true
-    }
 }
 
 /// A server of one process, for the tests that break it.
@@ -40,6 +35,9 @@ pub(crate) trait Server: Stage {
 
     /// How many calls a keep-alive is, at least and at most.
     const CALLS: (u64, u64) = (1, 1);
+
+    /// The size of a ping that only some keep-alives begin with, depending on the pause before them.
+    const PING_BYTES: u64 = 0;
 
     /// How long a way to the server a lease of two seconds bears.
     const WAY: Duration = Duration::from_millis(150);
@@ -110,6 +108,8 @@ mod with_redis {
     }
 
     impl Server for Redis {
+        const PING_BYTES: u64 = b"*1\r\n$4\r\nPING\r\n".len() as u64;
+
         fn port(&self) -> u16 {
             self.0.port()
         }
@@ -312,10 +312,6 @@ mod with_postgres {
         fn url(&self) -> String {
             format!("{}?broadcast=off", self.0.url(DATABASE))
         }
-
-        fn tells(&self) -> bool {
-            false
-        }
     }
 }
 
@@ -343,10 +339,6 @@ mod with_mysql {
 
         fn url(&self) -> String {
             self.0.url(DATABASE)
-        }
-
-        fn tells(&self) -> bool {
-            false
         }
     }
 

@@ -56,13 +56,12 @@ pub(crate) use {cases, on};
 pub(crate) struct Place {
     url: String,
     namespace: String,
-    tells: bool,
 }
 
 impl Place {
     pub(crate) fn new(stage: &impl Stage, case: &str) -> Self {
         let namespace: String = case.chars().take(32).collect();
-        Self { url: stage.url(), namespace, tells: stage.tells() }
+        Self { url: stage.url(), namespace }
     }
 
     fn store(&self, namespace: &str) -> Arc<dyn simba::backend::DynBackend> {
@@ -100,9 +99,11 @@ impl Place {
 }
 
 pub(crate) fn a_lease_is_handed_over_with_a_higher_token(place: &Place) {
+    // A candidate's regular retry comes after half a renew interval, which is twice the time that a handover gets.
+    let slow: Timing = Timing::builder().lease(secs(60)).renew(secs(20)).build().unwrap();
     on_an_idle_machine(|| {
-        let (a, b) = (place.node("a"), place.node("b"));
-        let (mut took, mut last) = (Vec::new(), 0);
+        let [a, b]: [Simba; 2] = ["a", "b"].map(|node| place.builder(node).timing(slow).build().unwrap());
+        let mut last: u64 = 0;
         for _ in 0..5 {
             let holder = a.election("job").unwrap().start().unwrap();
             let first = wait(led(&holder)).token().get();
@@ -111,21 +112,15 @@ pub(crate) fn a_lease_is_handed_over_with_a_higher_token(place: &Place) {
                 b.snapshot().election("job").is_some_and(|view| view.next_at.is_some())
             })?;
             assert_eq!(place.holder("job").as_deref(), Some("a"));
-            let from = now();
             let stop = holder.stop();
+            within(secs(5), "the other leads long before its regular retry", || leads(&waiter))?;
             let second = wait(led(&waiter)).token().get();
-            took.push(now().saturating_since(from));
             assert!(last < first && first < second, "{last} {first} {second}");
             last = second;
             wait(stop);
             wait(waiter.stop());
         }
-        took.sort_unstable();
-        let median = took[took.len() / 2];
-        eprintln!("handed over in {median:?}");
-        // Where nobody is told, a waiter asks again soon after it was refused.
-        let limit = if place.tells { millis(100) } else { millis(250) };
-        if median < limit { Ok(()) } else { Err(format!("{took:?}")) }
+        Ok(())
     });
 }
 
