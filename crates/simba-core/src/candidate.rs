@@ -138,7 +138,7 @@ impl Engine {
                 }
             }
             Hint::Missed => {
-                for slot in self.elections.in_name_order() {
+                for slot in self.elections.in_any_order() {
                     self.hint_election(slot);
                 }
             }

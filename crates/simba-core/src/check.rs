@@ -15,7 +15,7 @@ impl Engine {
     /// Describes the first broken invariant. Any error is a fault of this crate.
     pub fn check(&self) -> Result<(), String> {
         self.elections.check()?;
-        for slot in self.elections.in_name_order() {
+        for slot in self.elections.in_any_order() {
             let Some(election) = self.elections.get(slot) else { continue };
             let (name, phase) = (&election.name, election.phase());
             let needs_session = match phase {

@@ -332,7 +332,12 @@ impl Elections {
             .map(|(at, _)| at)
     }
 
-    /// The slots in the order of their names.
+    /// The slots, for work whose results have no order.
+    pub(crate) fn in_any_order(&self) -> Vec<u32> {
+        self.occupied().map(|(slot, _)| slot).collect()
+    }
+
+    /// The slots in the order of their names. It sorts them on each call.
     pub(crate) fn in_name_order(&self) -> Vec<u32> {
         let mut named: Vec<(&LeaseName, u32)> = self.occupied().map(|(slot, e)| (&e.name, slot)).collect();
         named.sort_unstable();

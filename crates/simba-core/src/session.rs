@@ -199,7 +199,7 @@ impl Engine {
             let granted = opened.granted;
             self.push(Output::Notice(Notice::LeaseShortened { session, requested, granted, period }));
         }
-        for slot in self.elections.in_name_order() {
+        for slot in self.elections.in_any_order() {
             if matches!(self.elections.get(slot).map(|e| e.phase()), Some(Phase::Parked)) {
                 self.contend(slot);
             }
