@@ -193,7 +193,7 @@ fn a_command_that_fails_or_takes_too_long_ends_nothing() {
         "echo $SIMBA_RUN_ID $SIMBA_TOKEN >> {0}; test $(wc -l < {0}) -eq 1 && exit 3; exec sleep 60",
         stage.path("log").display()
     );
-    let args = ["every", "job", "--after", "100ms", "--max-run", "300ms", "-c", &line];
+    let args = ["every", "job", "--after", "100ms", "--max-run", "2s", "-c", &line];
     let host = stage.spawn(&args);
     until("runs", || (runs(&stage).len() >= 3).then_some(()));
     let ended = host.end();

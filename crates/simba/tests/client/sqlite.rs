@@ -32,7 +32,8 @@ async fn two_clients_hand_a_lease_over_on_one_file() {
         waiter.stop().await;
     }
     took.sort_unstable();
-    assert!(took[took.len() / 2] < millis(50), "{took:?}");
+    // Without a notification the waiter would retry after half a renew interval.
+    assert!(took[took.len() / 2] < b.timing().renew() / 10, "{took:?}");
     soon("closed", a.close()).await;
     soon("closed", b.close()).await;
 }
