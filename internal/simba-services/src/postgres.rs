@@ -208,7 +208,7 @@ impl Standby {
     }
 }
 
-/// PgBouncer in transaction mode.
+/// PgBouncer, by default in transaction mode.
 #[derive(Debug)]
 pub struct PgBouncer {
     port: u16,
@@ -233,6 +233,15 @@ impl PgBouncer {
     #[must_use]
     pub fn start_dropping_options(server: &Postgres) -> Self {
         Self::launch(server, "auth_type=any\nignore_startup_parameters=options", Folder::new(USER))
+    }
+
+    /// Starts one in session mode: each client keeps its connection to the server.
+    ///
+    /// # Panics
+    /// If it does not come up.
+    #[must_use]
+    pub fn start_in_session_mode(server: &Postgres) -> Self {
+        Self::launch(server, "auth_type=any\npool_mode=session\ndefault_pool_size=20", Folder::new(USER))
     }
 
     /// Starts one before a server, for one user with a password.

@@ -9,12 +9,17 @@ use tokio_postgres::config::Host;
 use super::{
     calls::MarkedClient,
     config::PostgresConfig,
-    connection::{ConnectionSlot, Connector, version},
+    connection::{ConnectionSlot, Connector, Listening, OpenConnection, version},
     failure::before,
     identity::split,
+    pooler::{is_direct, notification_arrives},
     schema,
+    watch::LISTEN,
 };
 use crate::server::{Facts, clock_findings, examine_schema, reachable, unread_settings};
+
+/// How long the doctor waits for its own notification.
+const NOTIFICATION: Duration = Duration::from_secs(3);
 
 pub(crate) async fn find_schema(connector: &Connector, limit: Duration) -> Result<SchemaState, Failure> {
     let deadline = Deadline::after(limit);
@@ -45,7 +50,7 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
     let mut findings = reachable(&config.shown(), median, schema::VERSION);
     let facts = slot.call(false, deadline.left(), |client| async move { facts(&client).await }).await;
     match &facts {
-        Ok(facts) => findings.extend(judge(facts, slot.connector.keeps_queues(), config)),
+        Ok(facts) => findings.extend(judge(facts, releases(slot, deadline).await, config)),
         Err(failure) => findings.push(unread_settings(failure)),
     }
     findings.extend(split(config, Need::All, deadline.left()).await);
@@ -58,7 +63,6 @@ select name, setting from pg_settings where name in ('server_version', 'server_v
     'synchronous_standby_names', 'fsync', 'full_page_writes', 'statement_timeout', 'lock_timeout', 'max_connections', \
     'track_activities') \
 union all select 'isolation', current_setting('transaction_isolation') \
-union all select 'isolation_source', source from pg_settings where name = 'default_transaction_isolation' \
 union all select 'standby', pg_is_in_recovery()::text \
 union all select 'read_only', current_setting('transaction_read_only') \
 union all select 'clock_us', simba_now()::text \
@@ -85,7 +89,7 @@ async fn facts(client: &MarkedClient) -> Result<Facts, tokio_postgres::Error> {
     pairs.collect::<Result<_, tokio_postgres::Error>>().map(Facts)
 }
 
-fn judge(facts: &Facts, has_queues: bool, config: &PostgresConfig) -> Vec<Finding> {
+fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Finding> {
     let mut findings = Vec::new();
     findings.push(if facts.number("server_version_num") < 140_000 {
         Finding::fail(format!("server version {}", facts.get("server_version")), "use PostgreSQL 14 or later")
@@ -136,26 +140,57 @@ fn judge(facts: &Facts, has_queues: bool, config: &PostgresConfig) -> Vec<Findin
         }
     }
     findings.extend(connections(facts));
-    // A pooler refuses or drops the options of the client's login.
-    let pooled: bool = !facts.is("isolation_source", "client");
-    findings.push(match (config.broadcast, pooled) {
-        (true, true) => Finding::new(
-            Level::Warn,
-            "there is a pooler, behind which waiting clients cannot learn of releases",
-            "add ?broadcast=off to the URL",
-        ),
-        (true, false) if !has_queues => Finding::new(
+    findings.push(releases);
+    findings.extend(encryption(config, facts.is("encrypted", "true")));
+    findings
+}
+
+/// How waiting clients learn of releases.
+async fn releases(slot: &ConnectionSlot, deadline: Deadline) -> Finding {
+    if !slot.connector.config.broadcast {
+        return Finding::new(
+            Level::Note,
+            "waiting clients find released leases by polling (broadcast=off)",
+            "",
+        );
+    }
+    match hears_releases(slot, deadline).await {
+        Ok(true) if slot.connector.keeps_queues() => {
+            Finding::ok("waiting clients learn of a release at once")
+        }
+        Ok(true) => Finding::new(
             Level::Note,
             "the tables have no queues that this user may use, so all waiting clients try after each release",
             "run `simba schema apply` as the owner of the tables",
         ),
-        (true, false) => Finding::ok("waiting clients learn of a release at once"),
-        (false, _) => {
-            Finding::new(Level::Note, "waiting clients find released leases by polling (broadcast=off)", "")
-        }
-    });
-    findings.extend(encryption(config, facts.is("encrypted", "true")));
-    findings
+        Ok(false) => Finding::new(
+            Level::Warn,
+            "there is a pooler, behind which waiting clients cannot learn of releases",
+            "add ?broadcast=off to the URL",
+        ),
+        Err(failure) => Finding::new(
+            Level::Warn,
+            format!("cannot listen for releases: {}", failure.message),
+            "if that lasts, add ?broadcast=off to the URL",
+        ),
+    }
+}
+
+/// Tries what a watch does. A pooler in session mode passes notifications on.
+async fn hears_releases(slot: &ConnectionSlot, deadline: Deadline) -> Result<bool, Failure> {
+    let config: &PostgresConfig = &slot.connector.config;
+    // The other examinations need time too.
+    let limit: Duration = deadline.left() / 4;
+    if slot.call(false, limit, |client| async move { Ok(is_direct(&client, limit).await) }).await? {
+        return Ok(true);
+    }
+    let late = || no_answer(config.shown(), Effect::None);
+    let step: Deadline = Deadline::after(limit);
+    let open: OpenConnection = slot.connector.connect(step).await?.driven();
+    let (client, mut heard): Listening = open.listen(limit).ok_or_else(late)?;
+    let listens = tokio::time::timeout_at(step.0, client.run_short(LISTEN)).await;
+    listens.map_err(|_| late())?.map_err(|error| before(config, &error))?;
+    notification_arrives(slot, &mut heard, limit.min(NOTIFICATION)).await
 }
 
 /// Each process needs one or two.

@@ -49,6 +49,7 @@ mod late_login;
 mod leases;
 mod parameters;
 mod passfile;
+mod pooler;
 mod replies;
 pub mod schema;
 mod tls;

@@ -5,24 +5,19 @@
 //!
 //! A connection that was lost without notice looks like a quiet store. Renewals notice that, and after a quiet time the watch pings
 //! the server.
-//!
-//! # Poolers
-//! Behind a pooler in transaction mode `LISTEN` succeeds, but no notification arrives, because the pooler gives the listening
-//! server connection to other clients. So a watch first sends itself a notification from another connection, and fails if it does
-//! not arrive. It skips that on a direct connection, because each notification wakes the server processes of all listeners.
 
 use std::time::Duration;
 
 use simba_backend::{Effect, Failure, FailureKind, Hint, HintSink};
 use simba_store::{CallAddress, Deadline, Listener, new_session_id, no_answer, read_turn};
-use tokio::sync::mpsc::UnboundedReceiver;
-use tokio_postgres::{Error, types::Type};
+use tokio_postgres::Error;
 
 use super::{
     calls::MarkedClient,
     config::PostgresConfig,
     connection::{ConnectionSlot, Listening, OpenConnection},
     failure::{before, during},
+    pooler::{is_direct, notification_arrives},
 };
 use crate::names::StoredNames;
 
@@ -32,8 +27,8 @@ const STEP: Duration = Duration::from_secs(5);
 const QUIET: Duration = Duration::from_secs(20);
 /// A server that ends the connection sooner has another reason than a quiet time.
 const SOON: Duration = Duration::from_secs(1);
-/// The prefix of the first notification. No lease name has this character.
-const HELLO: &str = "?";
+/// Subscribes a connection to the releases of all leases.
+pub(crate) const LISTEN: &str = "listen simba_freed";
 
 /// The number of the channel on which the store calls this client from queues.
 pub(crate) type CallNumber = CallAddress<i64>;
@@ -72,9 +67,9 @@ async fn listen<'a>(
 ) -> Result<(), Failure> {
     let config = &sessions.connector.config;
     let Some(((client, mut heard), new)) = connection(sessions).await? else { return Ok(()) };
-    step(config, client.run_short("listen simba_freed")).await?;
-    if !is_direct(config, &client).await {
-        check_listening(config, spare(), &mut heard).await?;
+    step(config, client.run_short(LISTEN)).await?;
+    if !is_direct(&client, STEP).await && !notification_arrives(spare(), &mut heard, STEP).await? {
+        return Err(behind_a_pooler(config));
     }
     let _listener =
         if client.has_queues { Some(listen_for_calls(config, &client, calls).await?) } else { None };
@@ -116,13 +111,6 @@ async fn step<T>(
     result.map_err(|error| before(config, &error))
 }
 
-/// Whether the options of this client's login have reached the server process. A pooler logs in with its own.
-async fn is_direct(config: &PostgresConfig, client: &MarkedClient) -> bool {
-    let sql = "select from pg_settings where name = 'default_transaction_isolation' and source = 'client'";
-    // The user may lack the right to this view.
-    step(config, client.query_typed(sql, &[])).await.is_ok_and(|rows| !rows.is_empty())
-}
-
 /// Listens to a channel of its own. `queues.sql` says what the lock and the setting are for.
 async fn listen_for_calls<'a>(
     config: &PostgresConfig,
@@ -150,38 +138,13 @@ fn pass_on(word: &str, names: &StoredNames, sink: &HintSink) {
     }
 }
 
-async fn check_listening(
-    config: &PostgresConfig,
-    spare: &ConnectionSlot,
-    heard: &mut UnboundedReceiver<String>,
-) -> Result<(), Failure> {
-    let hello = format!("{HELLO}{}", new_session_id()?);
-    let word = hello.clone();
-    spare
-        .call(false, STEP, |client| async move {
-            client.query_typed("select pg_notify('simba_freed', $1)", &[(&word, Type::TEXT)]).await.map(drop)
-        })
-        .await?;
-    let arrives = async {
-        while let Some(word) = heard.recv().await {
-            if word == hello {
-                return true;
-            }
-        }
-        false
-    };
-    match tokio::time::timeout(STEP, arrives).await {
-        Ok(true) => Ok(()),
-        Ok(false) => Err(no_answer(config.shown(), Effect::None)),
-        Err(_) => {
-            let text = format!(
-                "{}: notifications do not arrive, as behind a pooler; add ?broadcast=off to the URL, and waiting clients find free \
-                 leases by polling",
-                config.shown()
-            );
-            Err(Failure::new(FailureKind::Unsuitable, Effect::None, text))
-        }
-    }
+fn behind_a_pooler(config: &PostgresConfig) -> Failure {
+    let text: String = format!(
+        "{}: notifications do not arrive, as behind a pooler; add ?broadcast=off to the URL, and waiting clients find free \
+         leases by polling",
+        config.shown()
+    );
+    Failure::new(FailureKind::Unsuitable, Effect::None, text)
 }
 
 /// Renewals use the same connection meanwhile, and do not wait for this.

@@ -5,9 +5,9 @@ use std::{
     net::{TcpListener, TcpStream},
 };
 
-use simba_backend::FailureKind;
+use simba_backend::{FailureKind, Hint};
 use simba_services::PgBouncer;
-use simba_tck::rig::{Node, PLENTY, again, grant, wait};
+use simba_tck::rig::{Node, PLENTY, Watcher, again, grant, name, wait};
 
 use crate::{Database, node, store};
 
@@ -23,6 +23,20 @@ fn behind_a_pooler_a_watch_says_that_it_hears_nothing() {
         let examined = format!("{:?}", wait(node.store.examine(PLENTY)));
         assert!(examined.contains("there is a pooler"), "{examined}");
     }
+}
+
+#[test]
+fn a_pooler_in_session_mode_passes_releases_on() {
+    let database: Database = Database::new();
+    let pooler: PgBouncer = PgBouncer::start_in_session_mode(&database.server);
+    let node: Node = node(&pooler.url(&database.name));
+    let examined: String = format!("{:?}", wait(node.store.examine(PLENTY)));
+    assert!(examined.contains("learn of a release at once"), "{examined}");
+    let hears: Watcher = Watcher::start(node.store.clone());
+    hears.waits_for(&Hint::Missed, "at its beginning");
+    let token: u64 = node.take("job", PLENTY).expect("the lease");
+    node.release("job", token, PLENTY).expect("a release");
+    hears.waits_for(&Hint::Freed(name("job")), "through the pooler");
 }
 
 /// A way to a server that refuses options with this code.
