@@ -69,6 +69,7 @@ pub(crate) async fn connect(
     // One function, since each has a thread of its own.
     let (mut outage, mut held_up) = (Outage::default(), String::new());
     let mut lost = LostLeases::default();
+    let mut warned_of_watch: bool = false;
     builder = builder.on_event(move |event| {
         if log::style().verbose {
             log::warn(format!("{event:?}"));
@@ -84,6 +85,13 @@ pub(crate) async fn connect(
             }
             Event::Undrainable { why } if is_service => {
                 log::warn(format!("`simba step-down` and `simba drain` cannot reach this process: {why}"));
+            }
+            Event::WatchEnded { failure, .. }
+                if is_service && is_lasting(failure) && !std::mem::replace(&mut warned_of_watch, true) =>
+            {
+                log::warn(format!(
+                    "cannot listen for releases, so a handover may take a renew interval: {failure}"
+                ));
             }
             _ => {}
         }
@@ -184,6 +192,11 @@ impl Outage {
     }
 }
 
+/// Whether a failure lasts until an operator changes something.
+fn is_lasting(failure: &Failure) -> bool {
+    matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable)
+}
+
 /// Waits for the session. Fails at once where waiting does not help, as with a wrong password.
 async fn session(client: &Simba, settings: &Settings, patience: Patience) -> Result<(), Exit> {
     let (first, total) = match patience {
@@ -195,7 +208,7 @@ async fn session(client: &Simba, settings: &Settings, patience: Patience) -> Res
     let hopeless = async {
         while let Some(event) = events.next().await {
             if let Event::OpenFailed { failure, .. } = event
-                && matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable)
+                && is_lasting(&failure)
             {
                 return Exit::from(&failure);
             }

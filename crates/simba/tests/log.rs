@@ -7,7 +7,7 @@ mod support;
 
 use capture::Capture;
 use simba::SessionStatus;
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 use support::*;
 
 #[tokio::test]
@@ -42,10 +42,13 @@ async fn the_log_warns_once_of_each_thing_and_names_lease_and_token() {
     lab.store.set(Mode::Pass);
     lab.run_until("leads again", || election.leadership().is_leader()).await;
     // A server may have a limit of its own.
-    lab.store.longest.store(9_000, std::sync::atomic::Ordering::SeqCst);
+    lab.store.longest.store(9_000, Ordering::SeqCst);
     let other = lab.node("b");
     lab.run_until("live", || other.status() == SessionStatus::Live).await;
+    lab.store.denies_watches.store(true, Ordering::SeqCst);
+    let _waits: simba::Election = other.election("job").unwrap().start().unwrap();
     lab.run_for(secs(20)).await;
+    until("two denied watches", || lab.store.watches.load(Ordering::SeqCst) > 2).await;
     soon("closed", other.close()).await;
     soon("stopped", election.stop()).await;
     soon("closed", simba.close()).await;
@@ -70,4 +73,6 @@ async fn the_log_warns_once_of_each_thing_and_names_lease_and_token() {
     assert!(has(&["WARN", "a keep-alive failed", "the wire is cut"]), "{log:#?}");
     assert!(has(&["WARN", "shorter lease", "requested=15s", "granted=9s"]), "{log:#?}");
     assert_eq!(log.iter().filter(|line| line.contains("shorter lease")).count(), 1, "{log:#?}");
+    assert!(has(&["WARN", "cannot listen for releases", "the user may not listen"]), "{log:#?}");
+    assert_eq!(log.iter().filter(|line| line.contains("cannot listen")).count(), 1, "{log:#?}");
 }

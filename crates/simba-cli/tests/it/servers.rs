@@ -253,8 +253,8 @@ fn an_incident<S: Server>(server: &S, number: u32) {
     let other = format!("is held with token {two}, not {one}");
     console.expect(&["force-release", "job", "--token", &one, "--yes"], 1, &other);
     console.expect(&["force-release", "job", "--token", &two], 64, "--yes");
-    let from = now_ns();
     let freed = console.run(&["force-release", "job", "--token", &two, "--yes"]);
+    let from = now_ns();
     assert_eq!(freed.code, Some(0), "{freed:?}");
     let raised = freed.err.split_once("raised to ").or_else(|| freed.out.split_once("raised to "));
     let raised = number(raised.expect("what it was raised to").1.lines().next().unwrap_or_default());
@@ -428,10 +428,32 @@ fn zookeeper() {
 }
 
 mod thorough {
+    use simba_services::PgBouncer;
+
+    use super::*;
+
     /// The client is that of MariaDB.
     #[test]
     fn on_mysql() {
-        super::the_verbs_work_on::<super::MySql>();
+        the_verbs_work_on::<MySql>();
+    }
+
+    /// Each watch waits 5 s for its notification.
+    #[test]
+    fn a_service_behind_a_pooler_warns_once_that_it_hears_of_no_release() {
+        let server: Postgres = <Postgres as Server>::start();
+        let pooler: PgBouncer = PgBouncer::start(&server);
+        let mut console: Console = Console::at(pooler.url("postgres"));
+        let _holder: Running = console.holder("job");
+        let waiter: Running = console.spawn(&["lead", "job", "-v", "--", "true"]);
+        let ended = |watches: usize| {
+            until("a watch to end", || (waiter.err().matches("WatchEnded").count() >= watches).then_some(()))
+        };
+        ended(1);
+        ended(2);
+        waiter.signal(Signal::TERM);
+        let ran: Ran = console.ends(waiter);
+        assert_eq!(ran.err.matches("cannot listen for releases").count(), 1, "{ran:?}");
     }
 }
 

@@ -3,6 +3,7 @@
 //! A subscriber or a hook may block, for example on a full pipe. So none runs on the engine's thread, and each reads its own
 //! stream of events, on a thread of its own where the engine has one. It delays and loses only its own events.
 
+use simba_backend::FailureKind;
 use simba_core::{SessionEnd, Timing};
 use std::{future::poll_fn, sync::Arc, task::Poll, thread, time::Duration};
 use tracing::{Dispatch, debug, error, info, warn};
@@ -36,7 +37,7 @@ impl Observer {
         let observer = |hook| Self {
             events: shared.events.subscribe(),
             subscriber: subscriber.clone(),
-            log: Log { node: shared.node.as_str().into(), warned: false },
+            log: Log { node: shared.node.as_str().into(), warned: false, warned_of_watch: false },
             hook,
             timing: shared.timing,
         };
@@ -98,6 +99,7 @@ struct Log {
     node: Arc<str>,
     /// An outage has been warned of.
     warned: bool,
+    warned_of_watch: bool,
 }
 
 impl Log {
@@ -241,6 +243,12 @@ impl Log {
             }
             Event::DeliveryRefused { name, token } => {
                 warn!(node, lease = %name, %token, "gave up a term: the runtime of its listener or work is gone");
+            }
+            Event::WatchEnded { failure, .. }
+                if matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable)
+                    && !std::mem::replace(&mut self.warned_of_watch, true) =>
+            {
+                warn!(node, %failure, "cannot listen for releases, so a handover may take a renew interval");
             }
             Event::WatchEnded { failure, retry_in } => {
                 debug!(node, %failure, ?retry_in, "notifications of released leases stopped; polling until they restart");

@@ -238,6 +238,8 @@ pub(crate) struct FaultStore {
     /// A new watch hangs while this is set, and then times out.
     pub(crate) stalls_watches: Arc<AtomicBool>,
     pub(crate) has_stalled: Arc<AtomicBool>,
+    /// A new watch fails while this is set, as for a user without the right to listen.
+    pub(crate) denies_watches: Arc<AtomicBool>,
     /// Whether claims are answered as if the lease were another's, of which nothing else tells.
     pub(crate) disowns: Arc<AtomicBool>,
     /// The longest lease that is granted, in milliseconds.
@@ -260,6 +262,7 @@ impl FaultStore {
             cut,
             stalls_watches: Arc::default(),
             has_stalled: Arc::default(),
+            denies_watches: Arc::default(),
             disowns,
             longest,
         }
@@ -391,6 +394,9 @@ impl Backend for FaultStore {
     async fn watch(&self, sink: HintSink) -> Failure {
         let stalls: bool = self.stalls_watches.load(Ordering::SeqCst);
         self.watches.fetch_add(1, Ordering::SeqCst);
+        if self.denies_watches.load(Ordering::SeqCst) {
+            return Failure::new(FailureKind::Denied, Effect::None, "the user may not listen");
+        }
         if stalls {
             self.has_stalled.store(true, Ordering::SeqCst);
             while self.stalls_watches.load(Ordering::SeqCst) {
