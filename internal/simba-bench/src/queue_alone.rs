@@ -1,8 +1,15 @@
 //! What limits a handover: the calls of a crowd to the store's queue, without engines or terms.
+//!
+//! Each session renews and retries as often as a client does. A thousand of them give the store more work that way than their turns do.
 
-use std::{slice, sync::Arc};
+use std::{slice, sync::Arc, time::Duration};
 
-use simba::backend::{Acquired, DynBackend, Grant, Hint, HintSink, LeaseName, Outcome, SessionId};
+use simba::{
+    Timing,
+    backend::{
+        Acquired, DynBackend, Grant, Hint, HintSink, KeepAlive, LeaseName, Outcome, Owned, SessionId, Version,
+    },
+};
 use tokio::{
     runtime::{Builder, Handle, Runtime},
     sync::Notify,
@@ -50,10 +57,13 @@ impl Waiter {
         });
         thread.spawn(async move { watched.watch(sink).await });
         thread.block_on(called.notified());
+        thread.spawn(renew(Arc::clone(&store), session));
         Ok(Self { thread: thread.handle().clone(), store, session, name: name.clone(), called })
     }
 
     async fn wait(self) -> (Self, Grant) {
+        let timing: Timing = Timing::default();
+        let mean_retry: Duration = (timing.renew() + timing.retry_jitter()) / 2;
         loop {
             let reply =
                 self.store.acquire_or_queue(self.session, slice::from_ref(&self.name), &[], LIMIT).await;
@@ -63,7 +73,18 @@ impl Waiter {
                 let grant: Grant = Grant { name: self.name.clone(), token };
                 return (self, grant);
             }
-            self.called.notified().await;
+            drop(tokio::time::timeout(mean_retry, self.called.notified()).await);
+        }
+    }
+}
+
+async fn renew(store: Arc<dyn DynBackend>, session: SessionId) {
+    let mut known: Version = Version::default();
+    loop {
+        tokio::time::sleep(Timing::default().renew()).await;
+        let reply = store.keep_alive(session, Some(known), LIMIT).await;
+        if let Ok(KeepAlive::Alive { owned: Owned::Listed { version, .. }, .. }) = reply {
+            known = version;
         }
     }
 }

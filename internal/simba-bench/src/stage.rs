@@ -5,6 +5,9 @@ use tempfile::TempDir;
 
 use crate::table::Result;
 
+/// The `tickTime` of ZooKeeper's sample configuration. Each session writes once a tick, so the short one of the tests would overload a server.
+const USUAL_TICK: u64 = 2_000;
+
 pub(crate) enum Stage {
     Memory,
     Sqlite(TempDir),
@@ -28,7 +31,7 @@ impl Stage {
                 server.create_database("bench");
                 Self::MariaDb(server)
             }
-            "zookeeper" => Self::ZooKeeper(ZooKeeper::start()),
+            "zookeeper" => Self::ZooKeeper(ZooKeeper::start_with(&format!("tickTime={USUAL_TICK}"))),
             "etcd" => Self::Etcd(Etcd::start()),
             other => return Err(format!("there is no store {other:?}").into()),
         })
@@ -53,7 +56,7 @@ impl Stage {
             Self::Redis(server) => server.url(),
             Self::Postgres(server) => server.url("postgres"),
             Self::MariaDb(server) => server.url("bench"),
-            Self::ZooKeeper(server) => server.url(),
+            Self::ZooKeeper(server) => format!("zk://{}/simba?tick={USUAL_TICK}", server.addr()),
             Self::Etcd(server) => server.url(),
         }
     }
