@@ -1,6 +1,7 @@
 //! The two loads, the same for Simba and its peers: tasks with a name each, and a crowd on one name.
 
 use std::{
+    collections::HashSet,
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
@@ -79,7 +80,13 @@ pub(crate) async fn crowd<R: Rival>(rivals: Vec<R>, attempts: impl Fn() -> Optio
         running.spawn(take_turns(number, rival, Arc::clone(&shared)));
         after_turns(2, APART).await;
     }
-    after_turns(clients.max(200), LONGEST).await;
+    // Newcomers may pass those who wait, so a round can have more turns than clients.
+    let (joined, begun): (usize, Instant) = (turns().taken.len(), wall());
+    let served = || turns().taken[joined..].iter().map(|turn| turn.0).collect::<HashSet<usize>>().len();
+    while served() < clients && begun.elapsed() < LONGEST {
+        after_turns(100, LONGEST.saturating_sub(begun.elapsed())).await;
+    }
+    after_turns(200, LONGEST.saturating_sub(begun.elapsed())).await;
     let (before, from) = (attempts(), turns().taken.len());
     after_turns((2 * clients).max(600), LONGEST).await;
     let (after, to) = (attempts(), turns().taken.len());

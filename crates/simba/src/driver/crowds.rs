@@ -19,8 +19,15 @@ const AVOIDED: Duration = Duration::from_secs(10);
 pub(crate) struct Crowds {
     /// Weak, so that the connections end with the driver.
     backend: Weak<dyn DynBackend>,
-    crowded_until: Mutex<HashMap<LeaseName, Instant>>,
+    crowded: Mutex<HashMap<LeaseName, Crowd>>,
     avoided_until: Mutex<Option<Instant>>,
+}
+
+#[derive(Clone, Copy)]
+struct Crowd {
+    until: Instant,
+    /// How long this client has waited for its last admission.
+    waited: Duration,
 }
 
 impl Crowds {
@@ -28,30 +35,35 @@ impl Crowds {
     pub(super) fn on(backend: &Arc<dyn DynBackend>) -> Option<Self> {
         backend.turnstile().map(|_| Self {
             backend: Arc::downgrade(backend),
-            crowded_until: Mutex::default(),
+            crowded: Mutex::default(),
             avoided_until: Mutex::default(),
         })
     }
 
-    /// Records that another client wants this lock too.
-    pub(crate) fn met(&self, now: Instant, name: &LeaseName) {
-        let mut crowded = lock(&self.crowded_until);
+    /// Records that another client wants this lock too. `waited` is the time until the admission, if they have met at the turnstile.
+    pub(crate) fn met(&self, now: Instant, name: &LeaseName, waited: Option<Duration>) {
+        let mut crowded = lock(&self.crowded);
+        let waited: Duration = waited.or_else(|| Some(crowded.get(name)?.waited)).unwrap_or_default();
         if crowded.len() == crowded.capacity() {
-            crowded.retain(|_, until| now < *until);
+            crowded.retain(|_, crowd| now < crowd.until);
         }
-        crowded.insert(name.clone(), now.saturating_add(CROWDED));
+        crowded.insert(name.clone(), Crowd { until: now.saturating_add(CROWDED), waited });
     }
 
     pub(crate) fn avoid_turnstile(&self, now: Instant) {
         *lock(&self.avoided_until) = Some(now.saturating_add(AVOIDED));
     }
 
-    /// Returns the turnstile if the lock is crowded.
-    pub(crate) fn turnstile_for(&self, now: Instant, name: &LeaseName) -> Option<Arc<dyn Turnstile>> {
-        let is_crowded = lock(&self.crowded_until).get(name).is_some_and(|until| now < *until);
-        if !is_crowded || lock(&self.avoided_until).is_some_and(|until| now < until) {
+    /// If the lock is crowded: returns the turnstile, and how long this client has waited there for its last admission.
+    pub(crate) fn turnstile_for(
+        &self,
+        now: Instant,
+        name: &LeaseName,
+    ) -> Option<(Arc<dyn Turnstile>, Duration)> {
+        let crowd: Crowd = lock(&self.crowded).get(name).copied().filter(|crowd| now < crowd.until)?;
+        if lock(&self.avoided_until).is_some_and(|until| now < until) {
             return None;
         }
-        self.backend.upgrade()?.turnstile()
+        Some((self.backend.upgrade()?.turnstile()?, crowd.waited))
     }
 }

@@ -298,7 +298,7 @@ impl<'a> Attempt<'a> {
     fn met_a_crowd(&self) {
         let shared = self.lock.client.shared();
         if let Some(crowds) = shared.crowds.as_ref().filter(|_| !self.lock.is_note) {
-            crowds.met(shared.clock.now(), &self.lock.name);
+            crowds.met(shared.clock.now(), &self.lock.name, None);
         }
     }
 

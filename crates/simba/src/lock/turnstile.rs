@@ -9,20 +9,22 @@
 //!
 //! # Limits
 //! A turnstile may be stuck while the lock is free. So a task waits there for a part of its time, and then asks for the lease. If the
-//! lock has moved on, the line is only long: the task returns at once, and waits twice as long.
+//! lock has moved on, the line is only long: the task returns at once, and waits twice as long. It has lost its place then. So the next
+//! task allows for twice the time that the last admission took.
 
 use simba_backend::{Admission, Hint, LeaseName, Turnstile};
+use simba_core::Instant;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::driver::{Input, Shared};
 
-/// The longest first wait at a turnstile.
+/// The longest first wait at a turnstile whose line was short.
 const FIRST: Duration = Duration::from_secs(10);
 
-/// How often that wait doubles.
-const DOUBLINGS: u32 = 2;
+/// The longest wait at any turnstile.
+const LONGEST: Duration = Duration::from_secs(40);
 
 /// How often the admitted client asks while the owner is one that has not come through the turnstile.
 const POLL: Duration = Duration::from_millis(10);
@@ -44,8 +46,8 @@ impl Visit {
         left: Option<Duration>,
         missed: u32,
     ) -> Option<Self> {
-        let turnstile = shared.crowds.as_ref()?.turnstile_for(shared.clock.now(), name)?;
-        let longest: Duration = FIRST * 2_u32.pow(missed.min(DOUBLINGS));
+        let (turnstile, waited) = shared.crowds.as_ref()?.turnstile_for(shared.clock.now(), name)?;
+        let longest: Duration = longest_wait(waited, missed);
         let wait = left.map_or(longest, |left| longest.min(left / 2));
         // A drained client would stand in the way.
         shared.drained().is_none().then(|| Self {
@@ -77,11 +79,12 @@ impl Visit {
     }
 
     async fn admission(&self) -> Option<Admission> {
+        let begun: Instant = self.shared.clock.now();
         let entered = self.turnstile.enter(&self.name, self.wait).await;
         let (crowds, now) = (self.shared.crowds.as_ref()?, self.shared.clock.now());
         let admission = entered.inspect_err(|_| crowds.avoid_turnstile(now)).ok()??;
         if admission.has_waited {
-            crowds.met(now, &self.name);
+            crowds.met(now, &self.name, Some(now.saturating_since(begun)));
         }
         Some(admission)
     }
@@ -92,5 +95,22 @@ impl Visit {
             tokio::time::sleep(POLL).await;
             self.shared.send(Input::Hint(Hint::Freed(self.name.clone())));
         }
+    }
+}
+
+/// `waited` is the time that the last admission took, and `missed` counts the task's visits without one.
+fn longest_wait(waited: Duration, missed: u32) -> Duration {
+    FIRST.max(waited.saturating_mul(2)).saturating_mul(2_u32.saturating_pow(missed)).min(LONGEST)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_task_waits_longer_in_a_line_that_was_long() {
+        let wait = |(waited, missed): (u64, u32)| longest_wait(Duration::from_secs(waited), missed).as_secs();
+        assert_eq!([(0, 0), (0, 1), (0, 2), (0, 99)].map(wait), [10, 20, 40, 40]);
+        assert_eq!([(5, 0), (9, 0), (9, 1), (39, 0)].map(wait), [10, 18, 36, 40]);
     }
 }

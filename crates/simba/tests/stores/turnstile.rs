@@ -1,15 +1,14 @@
 //! Crowded locks on MariaDB, which announces no releases.
 
 use crate::machine::wait;
-use crate::support::{millis, secs};
+use crate::support::secs;
 use simba::Simba;
 use simba::mysql::mysql_async::{Conn, prelude::Queryable};
 use simba_services::MariaDb;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::task::JoinSet;
-
-const CLIENTS: usize = 5;
 
 fn database() -> (MariaDb, String) {
     let server = MariaDb::start();
@@ -18,21 +17,37 @@ fn database() -> (MariaDb, String) {
     (server, url)
 }
 
+/// How many clients there are, how long each holds the lock, and how long it waits for it.
+#[derive(Clone, Copy)]
+struct Crowd {
+    clients: usize,
+    holds: Duration,
+    waits: Duration,
+}
+
+const QUICK: Crowd = Crowd { clients: 5, holds: Duration::from_millis(5), waits: Duration::from_secs(12) };
+
+/// Whether there are so many rounds in a row, in each of which every client has one turn.
+fn has_fair_rounds(owners: &[usize], clients: usize, rounds: usize) -> bool {
+    let is_round = |round: &[usize]| (0..clients).all(|client| round.contains(&client));
+    owners.windows(rounds * clients).any(|turns| turns.windows(clients).all(is_round))
+}
+
 /// Each client takes the lock again and again, until `has_enough` says so for its number and the owners so far.
-async fn compete(url: &str, has_enough: fn(usize, &[usize]) -> bool) {
+async fn compete(url: &str, crowd: Crowd, has_enough: fn(usize, &[usize]) -> bool) {
     let (owners, is_held) = (Arc::<Mutex<Vec<usize>>>::default(), Arc::<AtomicBool>::default());
     let mut clients: JoinSet<()> = JoinSet::new();
-    for number in 0..CLIENTS {
+    for number in 0..crowd.clients {
         let simba = Simba::connect(url).await.unwrap();
         simba.ready(secs(30)).await.unwrap();
         let (owners, is_held) = (Arc::clone(&owners), Arc::clone(&is_held));
         clients.spawn(async move {
             let lock = simba.lock("job").unwrap();
             while !has_enough(number, &owners.lock().unwrap()) {
-                let held = lock.acquire().wait(secs(12)).await.unwrap();
+                let held = lock.acquire().wait(crowd.waits).await.unwrap();
                 assert!(!is_held.swap(true, Ordering::SeqCst), "two owners");
                 owners.lock().unwrap().push(number);
-                tokio::time::sleep(millis(5)).await;
+                tokio::time::sleep(crowd.holds).await;
                 is_held.store(false, Ordering::SeqCst);
                 held.release().await.unwrap();
             }
@@ -45,10 +60,8 @@ async fn compete(url: &str, has_enough: fn(usize, &[usize]) -> bool) {
 #[test]
 fn clients_take_turns_at_a_crowded_lock() {
     let (_server, url) = database();
-    // Ten rounds in a row, in each of which every client has one turn.
-    wait(compete(&url, |_, owners| {
-        let is_round = |round: &[usize]| (0..CLIENTS).all(|client| round.contains(&client));
-        let is_fair = owners.windows(10 * CLIENTS).any(|turns| turns.windows(CLIENTS).all(is_round));
+    wait(compete(&url, QUICK, |_, owners| {
+        let is_fair: bool = has_fair_rounds(owners, QUICK.clients, 10);
         assert!(is_fair || owners.len() < 2_000, "{owners:?}");
         is_fair
     }));
@@ -64,8 +77,27 @@ fn a_stuck_turnstile_keeps_no_client_from_a_free_lock() {
         // The first client goes on until the others have met it.
         compete(
             &url,
+            QUICK,
             |client, owners| if client == 0 { owners.len() > 150 } else { owners.contains(&client) },
         )
         .await;
     });
+}
+
+mod thorough {
+    use super::*;
+
+    /// A round takes 13 s, which is longer than a first wait at the turnstile.
+    #[tokio::test]
+    async fn clients_keep_their_places_in_a_long_line() {
+        const SLOW: Crowd =
+            Crowd { clients: 26, holds: Duration::from_millis(500), waits: Duration::from_secs(600) };
+        let (_server, url) = database();
+        compete(&url, SLOW, |_, owners| {
+            let is_fair: bool = has_fair_rounds(owners, SLOW.clients, 2);
+            assert!(is_fair || owners.len() < 12 * SLOW.clients, "{owners:?}");
+            is_fair
+        })
+        .await;
+    }
 }
