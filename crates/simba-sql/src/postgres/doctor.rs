@@ -48,9 +48,11 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
         Err(failure) => return Examination::failed(failure.message, ""),
     };
     let mut findings = reachable(&config.shown(), median, schema::VERSION);
+    // Before the facts, whose time is compared with this host's clock.
+    let releases: Finding = releases(slot, deadline).await;
     let facts = slot.call(false, deadline.left(), |client| async move { facts(&client).await }).await;
     match &facts {
-        Ok(facts) => findings.extend(judge(facts, releases(slot, deadline).await, config)),
+        Ok(facts) => findings.extend(judge(facts, releases, config)),
         Err(failure) => findings.push(unread_settings(failure)),
     }
     findings.extend(split(config, Need::All, deadline.left()).await);

@@ -140,8 +140,8 @@ fn pass_on(word: &str, names: &StoredNames, sink: &HintSink) {
 
 fn behind_a_pooler(config: &PostgresConfig) -> Failure {
     let text: String = format!(
-        "{}: notifications do not arrive, as behind a pooler; add ?broadcast=off to the URL, and waiting clients find free \
-         leases by polling",
+        "{}: notifications do not arrive, as behind a pooler; use a direct connection, or add ?broadcast=off to the URL \
+         to stop listening",
         config.shown()
     );
     Failure::new(FailureKind::Unsuitable, Effect::None, text)

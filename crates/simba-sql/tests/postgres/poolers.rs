@@ -22,6 +22,7 @@ fn behind_a_pooler_a_watch_says_that_it_hears_nothing() {
         assert!(failure.message.contains("broadcast=off"), "{failure}");
         let examined = format!("{:?}", wait(node.store.examine(PLENTY)));
         assert!(examined.contains("there is a pooler"), "{examined}");
+        assert!(!examined.contains("check the time service"), "the wait is no offset of a clock: {examined}");
     }
 }
 
