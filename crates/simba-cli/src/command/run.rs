@@ -195,13 +195,15 @@ async fn take(args: &RunArgs, waited: Duration, mut terms: Terms, mut events: Ev
 fn busy(name: &LeaseName, held: &Held) -> String {
     let name = name.as_str();
     let Some(owner) = &held.holder else {
-        let used_up = held.token.is_none_or(|token| token.next().is_none());
-        let advice = if used_up {
-            ", or its tokens are used up; `simba who` shows which, and another name helps"
-        } else {
-            ""
+        return match held.token {
+            None => format!(
+                "another process holds {name:?}, or is ahead in its queue; `simba who` shows the owner or the last token"
+            ),
+            Some(token) if token.next().is_none() => {
+                format!("the tokens of {name:?} are used up; use another name")
+            }
+            Some(_) => format!("another process holds {name:?}"),
         };
-        return format!("another process holds {name:?}{advice}");
     };
     let token = held.token.map_or_else(String::new, |token| format!(", token {token}"));
     let left = held

@@ -1,7 +1,7 @@
 //! Calls to the store. Each is a task that reports exactly once, whatever becomes of the backend's code.
 
 use simba_backend::{
-    Claimed, DynBackend, Effect, Exactly, Failure, FailureKind, FencingToken, LeaseName, Owner, SessionId,
+    Claimed, DynBackend, Effect, Failure, FailureKind, FencingToken, LeaseName, Owner, Roughly, SessionId,
 };
 use simba_core::{CallId, Reply, Request, batch::Call};
 use std::{future::Future, sync::Arc, time::Duration};
@@ -77,7 +77,7 @@ async fn call_store(
             }
             if shared.clock.now().saturating_since(begun) >= limit {
                 // The engine has given this call up, and the next one finds the connection open.
-                let text = format!("connecting took longer than {}; trying again", Exactly(limit));
+                let text = format!("connecting took longer than {}; trying again", Roughly(limit));
                 return Err(Failure::new(FailureKind::TimedOut, Effect::None, text));
             }
             shared.store.use_answer();
@@ -107,7 +107,7 @@ pub(super) async fn bounded<T>(
     match tokio::time::timeout(limit, caught_call(call)).await {
         Ok(result) => result,
         Err(_) => {
-            let text = format!("no reply within {}", Exactly(limit));
+            let text = format!("no reply within {}", Roughly(limit));
             Err(Failure::new(FailureKind::TimedOut, Effect::Unknown, text))
         }
     }
