@@ -1,9 +1,9 @@
 //! What a keep-alive costs on the wire: the same for one lease and for hundreds.
 
-use crate::machine::{now, within};
+use crate::machine::within;
 use crate::stage::Server;
 use crate::support::{millis, secs};
-use simba::{Event, Simba, Timing};
+use simba::{Election, Event, Simba, Timing};
 use simba_proxy::{Counts, Proxy};
 use simba_services::on_an_idle_machine;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -14,6 +14,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const PERIODS: u64 = 4;
 /// Many leases: a keep-alive that named each of them would be much longer.
 const MANY: usize = 300;
+/// So many are acquired together. On a busy machine a call for all of them takes longer than its limit.
+const AT_ONCE: usize = 30;
 
 /// What `PERIODS` keep-alives of a node cost that holds so many leases.
 fn cost<S: Server>(server: &S, leases: usize) -> Result<Counts, String> {
@@ -33,25 +35,35 @@ fn cost<S: Server>(server: &S, leases: usize) -> Result<Counts, String> {
         .build()
         .unwrap();
     let name = |n| format!("cost-{leases:04}-{n:04}");
-    let elections: Vec<_> = (0..leases).map(|n| simba.election(&name(n)).unwrap().start().unwrap()).collect();
-    within(secs(20), "all are led", || elections.iter().all(crate::crowd::leads))?;
+    let mut elections: Vec<Election> = Vec::new();
+    for n in 0..leases {
+        elections.push(simba.election(&name(n)).unwrap().start().unwrap());
+        if elections.len().is_multiple_of(AT_ONCE) || elections.len() == leases {
+            within(secs(20), "all are led", || elections.iter().all(crate::crowd::leads))?;
+        }
+    }
     let until = |wanted: u64| {
         within(secs(20), "a keep-alive", || renewed.load(Ordering::SeqCst) >= wanted)?;
         Ok::<_, String>(proxy.counts())
     };
     // The first ones after a change may carry what has changed.
-    let first = renewed.load(Ordering::SeqCst) + 3;
-    let before = until(first)?;
-    let after = until(first + PERIODS)?;
-    let from = now();
-    let closed = simba.close();
-    within(secs(20), "closed", || closed.is_complete())?;
-    eprintln!("{leases} leases: {:?}; closed in {:?}", after.since(&before), now().saturating_since(from));
-    Ok(after.since(&before))
+    until(renewed.load(Ordering::SeqCst) + 2)?;
+    let mut disturbed: Vec<Counts> = Vec::new();
+    while disturbed.len() < 4 {
+        let first: u64 = renewed.load(Ordering::SeqCst) + 1;
+        let before: Counts = until(first)?;
+        let counts: Counts = until(first + PERIODS)?.since(&before);
+        // A renewal that takes half a period is sent again on a new connection.
+        if counts.connections == 0 && (PERIODS * S::CALLS.0..=PERIODS * S::CALLS.1).contains(&counts.calls) {
+            let closed = simba.close();
+            return within(secs(20), "closed", || closed.is_complete()).map(|()| counts);
+        }
+        disturbed.push(counts);
+    }
+    Err(format!("{leases} leases: not as many calls a period as there should be: {disturbed:?}"))
 }
 
 fn is_flat<S: Server>() {
-    // A renewal that takes half a period is sent again on a new connection.
     on_an_idle_machine(millis(20), || {
         let server = S::start();
         // Beside each other: each node has a proxy of its own.
@@ -61,16 +73,11 @@ fn is_flat<S: Server>() {
             (one.join().unwrap(), many)
         });
         let (one, many) = (one?, many?);
-        // The event and the count are not taken at one instant: a keep-alive may slip in at either end.
+        // Decimal numbers differ by a digit or two.
         let flat = |one: u64, many: u64| one.abs_diff(many) <= one / 20 + PERIODS * S::PING_BYTES;
-        let right = |calls| (PERIODS * S::CALLS.0..=PERIODS * S::CALLS.1).contains(&calls);
-        if right(one.calls) && right(many.calls) && one.connections == 0 && many.connections == 0 {
-            // Decimal numbers differ by a digit or two.
-            assert!(flat(one.to_server, many.to_server), "{one:?} {many:?}");
-            assert!(flat(one.to_client, many.to_client), "{one:?} {many:?}");
-            return Ok(());
-        }
-        Err(format!("not as many calls a period as there should be: {one:?} {many:?}"))
+        assert!(flat(one.to_server, many.to_server), "{one:?} {many:?}");
+        assert!(flat(one.to_client, many.to_client), "{one:?} {many:?}");
+        Ok(())
     });
 }
 
