@@ -200,7 +200,7 @@ impl<'a> StoreUrl<'a> {
         }
         let (user, password) = who.split_once(':').unwrap_or((who, ""));
         let text = |raw: &str| (!raw.is_empty()).then(|| decode(raw));
-        let parameters = url::form_urlencoded::parse(query.as_bytes()).into_owned().collect();
+        let parameters = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
         Ok(Self { kind, scheme, place, user: text(user), password: text(password), hosts, path, parameters })
     }
 
@@ -318,7 +318,7 @@ fn is_escaped(raw: &str) -> bool {
 /// Decodes `%XX`. A plus sign before the host stays one.
 fn decode(raw: &str) -> String {
     let pair = format!("v={}", raw.replace('+', "%2B").replace('&', "%26"));
-    url::form_urlencoded::parse(pair.as_bytes())
+    form_urlencoded::parse(pair.as_bytes())
         .next()
         .map_or_else(String::new, |(_, value)| value.into_owned())
 }

@@ -12,7 +12,7 @@ use std::{
 
 use simba_store::{CertificateCheck, SIGNS_OF_LIFE, StoreKind, StoreUrl, UrlError};
 use tokio_postgres::config::{SslMode, TargetSessionAttrs};
-use url::form_urlencoded::{Serializer, byte_serialize};
+use form_urlencoded::{Serializer, byte_serialize};
 
 use super::{
     config::PostgresConfig,

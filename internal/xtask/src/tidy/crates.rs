@@ -33,7 +33,7 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "simba-store",
         ours: &["simba-backend"],
-        outside: &["getrandom", "rustls", "tokio", "url"],
+        outside: &["getrandom", "rustls", "tokio", "form_urlencoded"],
     },
     Allowed { name: "simba-memory", ours: &["simba-backend", "simba-store"], outside: &[] },
     Allowed {
@@ -49,7 +49,7 @@ const TABLE: &[Allowed] = &[
             "rustls",
             "rustls-native-certs",
             "rustls-pki-types",
-            "url",
+            "form_urlencoded",
             "whoami",
         ],
     },
@@ -163,7 +163,7 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "xtask",
         ours: &["simba-services"],
-        outside: &["serde", "serde_json", "tempfile", "toml"],
+        outside: &["idna_adapter", "serde", "serde_json", "tempfile", "toml"],
     },
 ];
 
