@@ -66,6 +66,9 @@ impl Context {
 pub(crate) struct SessionMemory {
     pub(crate) seen: Option<Seen>,
     pub(crate) holdings: Holdings,
+    /// Leases that may be gone without a release. Each stays here until a keep-alive has checked or restored it: a timeout
+    /// or a hedged request can cancel the keep-alive that noticed it, and etcd has no list from which to learn it again.
+    pub(crate) suspects: BTreeMap<LeaseName, FencingToken>,
     pub(crate) guard: Option<GuardLease>,
     pub(crate) carriers: CarrierRenewals,
     /// Whether all slots exist that the names of a transaction need.
@@ -80,14 +83,10 @@ impl SessionMemory {
         }
     }
 
-    /// Takes over the list of leases at a revision. Returns those that were known, and are not in it.
+    /// Adopts the list of leases at a revision. Those that were known, and are not in it, become suspects.
     ///
     /// An acquire may be known already that came after the list. So it only adds to what was seen later.
-    pub(crate) fn list<'a>(
-        &mut self,
-        seen: Seen,
-        leases: impl Iterator<Item = (&'a Grant, i64)>,
-    ) -> BTreeMap<LeaseName, FencingToken> {
+    pub(crate) fn list<'a>(&mut self, seen: Seen, leases: impl Iterator<Item = (&'a Grant, i64)>) {
         let is_latest = self.seen.is_none_or(|before| before.revision <= seen.revision);
         let before = if is_latest { std::mem::take(&mut self.holdings) } else { Holdings::default() };
         for (grant, carrier) in leases {
@@ -96,20 +95,34 @@ impl SessionMemory {
             }
         }
         self.see(seen);
-        let lost = before.leases.into_iter().filter(|(name, _)| !self.holdings.has(name));
-        lost.map(|(name, (token, _))| (name, token)).collect()
+        for (name, (token, _)) in before.leases {
+            if !self.holdings.has(&name) {
+                self.suspects.insert(name, token);
+            }
+        }
     }
 
-    /// Lets the next renewal list the leases, because these have changed.
-    pub(crate) fn look_again(&mut self, changed: &[(LeaseName, FencingToken)]) {
+    /// Lets the next keep-alive list the leases, because these have changed.
+    pub(crate) fn look_again(&mut self, changed: &[Grant]) {
         self.seen = None;
-        for (name, token) in changed {
-            self.holdings.remove(&Grant { name: name.clone(), token: *token });
+        changed.iter().for_each(|grant| self.holdings.remove(grant));
+    }
+
+    /// Forgets a lease that was released.
+    pub(crate) fn remove(&mut self, grant: &Grant) {
+        self.holdings.remove(grant);
+        self.clear_suspect(grant);
+    }
+
+    /// A later term of the name stays a suspect.
+    pub(crate) fn clear_suspect(&mut self, grant: &Grant) {
+        if self.suspects.get(&grant.name) == Some(&grant.token) {
+            self.suspects.remove(&grant.name);
         }
     }
 
     pub(crate) fn forget_leases(&mut self) {
-        (self.seen, self.holdings) = (None, Holdings::default());
+        (self.seen, self.holdings, self.suspects) = Default::default();
     }
 }
 
@@ -241,18 +254,20 @@ mod tests {
         let grant =
             |text: &str| Grant { name: LeaseName::new(text).unwrap(), token: FencingToken::new(7).unwrap() };
         let seen = |revision| Seen::new(revision, &[]);
-        let names = |lost: BTreeMap<LeaseName, _>| -> Vec<String> {
-            lost.into_keys().map(|name| name.to_string()).collect()
-        };
         let mut own = SessionMemory::default();
         let [a, b, c] = ["a", "b", "c"].map(grant);
-        assert!(own.list(seen(5), [(&a, 1), (&b, 2)].into_iter()).is_empty());
+        own.list(seen(5), [(&a, 1), (&b, 2)].into_iter());
         own.see(seen(7));
         own.holdings.add(c.name.clone(), c.token, 3);
-        assert!(own.list(seen(6), [(&a, 1), (&b, 2)].into_iter()).is_empty());
+        own.list(seen(6), [(&a, 1), (&b, 2)].into_iter());
+        assert!(own.suspects.is_empty());
         assert_eq!(own.holdings.carried(), &[(1, 1), (2, 1), (3, 1)].into());
-        assert_eq!(names(own.list(seen(8), [(&a, 1), (&c, 3)].into_iter())), ["b"]);
+        own.list(seen(8), [(&a, 1), (&c, 3)].into_iter());
         assert_eq!(own.holdings.carried(), &[(1, 1), (3, 1)].into());
+        own.list(seen(9), [(&a, 1), (&c, 3)].into_iter());
+        assert_eq!(own.suspects, [(b.name.clone(), b.token)].into());
+        own.remove(&b);
+        assert!(own.suspects.is_empty(), "a release explains why it is gone");
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Renews a session, and tells its owner what has changed. The head of `layout.rs` explains the transaction that proves
 //! a renewal.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
-use simba_backend::{FencingToken, KeepAlive, LeaseName, Owned, Version, renewal::Proof};
+use simba_backend::{FencingToken, Grant, KeepAlive, LeaseName, Owned, Version, renewal::Proof};
 use simba_store::Era;
 use tonic::Status;
 
@@ -36,8 +36,10 @@ pub(crate) async fn keep_alive(
         let term = answer.by().map_or(0, |seat| seat.term);
         let guard = guard::renew(context, &mut client, lease, term, renewed.ttl).await?;
         // If the caller knows another version, or nothing is remembered, everything counts as changed.
-        let (seen, sample) = context
-            .session(lease, |own| (own.seen.filter(|_| !own.carriers.has_lost()), own.holdings.sample()));
+        let (seen, sample) = context.session(lease, |own| {
+            let is_intact = !own.carriers.has_lost() && own.suspects.is_empty();
+            (own.seen.filter(|_| is_intact), own.holdings.sample())
+        });
         let seen = seen.filter(|seen| Some(seen.version) == known);
         let committed = client.call(proof(&context.layout, lease, &guard, seen, &sample)).await?;
         let record = read_at(&committed.responses, SESSION).first();
@@ -60,11 +62,8 @@ pub(crate) async fn keep_alive(
             continue;
         }
         let remaining = time.min(SessionRecord::read(record)?.granted);
-        let (owned, mut lost) = owned(context, lease, &committed)?;
-        if !committed.succeeded {
-            lost.extend(sample);
-        }
-        if put_back(context, &mut client, lease, &lost).await? {
+        let owned = owned(context, lease, &committed, sample)?;
+        if put_back(context, &mut client, lease).await? {
             continue;
         }
         renew_carriers(context, &client, lease, remaining / 2);
@@ -109,20 +108,25 @@ fn renew_carriers(context: &Context, client: &Client, lease: i64, limit: Duratio
     renewals.start(client, carriers, limit);
 }
 
-/// Puts those of the names back that nobody has taken from the session: a person has deleted them, or their carrier has
-/// ended. Returns whether there were any.
-async fn put_back(context: &Context, client: &mut Client, lease: i64, lost: &Lost) -> Result<bool, Status> {
-    let lost: Vec<_> = lost.iter().map(|(name, token)| (name.clone(), *token)).collect();
+/// Restores the suspects that nobody has taken from the session: an operator has deleted them, or their carrier has
+/// expired. Returns whether there were any.
+async fn put_back(context: &Context, client: &mut Client, lease: i64) -> Result<bool, Status> {
+    let grant = |(name, token): (&LeaseName, &FencingToken)| Grant { name: name.clone(), token: *token };
+    let next = |own: &mut SessionMemory| own.suspects.iter().take(Holdings::SAMPLE).map(grant).collect();
     let mut any = false;
-    for part in lost.chunks(Holdings::SAMPLE) {
-        let missed = missed(&context.layout, client, lease, part).await?;
+    loop {
+        let part: Vec<Grant> = context.session(lease, next);
+        if part.is_empty() {
+            return Ok(any);
+        }
+        let missed = missed(&context.layout, client, lease, &part).await?;
         if !missed.is_empty() {
             any = true;
-            context.session(lease, |own| own.look_again(part));
             client.call(TxnRequest { success: missed, ..TxnRequest::default() }).await?;
+            context.session(lease, |own| own.look_again(&part));
         }
+        context.session(lease, |own| part.iter().for_each(|grant| own.clear_suspect(grant)));
     }
-    Ok(any)
 }
 
 /// The operations that tell a session about leases that a person took away. A lease that the session has released is
@@ -131,24 +135,21 @@ async fn missed(
     layout: &Layout,
     client: &mut Client,
     lease: i64,
-    sample: &[(LeaseName, FencingToken)],
+    sample: &[Grant],
 ) -> Result<Vec<RequestOp>, Status> {
-    if sample.is_empty() {
-        return Ok(Vec::new());
-    }
     // One of the comparisons has failed, and etcd does not tell which.
-    let each = |(name, _): &(LeaseName, FencingToken)| {
+    let each = |Grant { name, .. }: &Grant| {
         [get(&layout.holder(name)), get(&layout.owned(lease, name)), get(&layout.record(name))]
     };
     let found = TxnRequest { success: sample.iter().flat_map(each).collect(), ..TxnRequest::default() };
     let found = client.call(found).await?.responses;
-    let gone = sample.iter().enumerate().filter(|(n, (_, token))| {
+    let gone = sample.iter().enumerate().filter(|(n, Grant { token, .. })| {
         let revision = Era::transaction(*token);
         let read = |at| read_at(&found, n * 3 + at).first();
         let is_ours = |at| read(at).is_some_and(|key| key.mod_revision == revision);
         read(0).is_none_or(|holder| holder.create_revision != revision) && (is_ours(1) || is_ours(2))
     });
-    Ok(gone.map(|(n, (name, token))| give_back(layout, lease, n, name, *token)).collect())
+    Ok(gone.map(|(n, Grant { name, token })| give_back(layout, lease, n, name, *token)).collect())
 }
 
 /// Puts the `n`-th lease that is gone back into the session's list, as a later term that the owner does not know. So
@@ -171,20 +172,25 @@ fn give_back(layout: &Layout, lease: i64, n: usize, name: &LeaseName, token: Fen
     })
 }
 
-/// Leases that a session does not have any more, though it has not released them.
-type Lost = BTreeMap<LeaseName, FencingToken>;
-
 /// What the session owns, unless nothing has changed. The version alone would prove nothing: a restored backup may come
 /// to the same version with other leases.
-fn owned(context: &Context, lease: i64, committed: &TxnResponse) -> Parsed<(Owned, Lost)> {
+fn owned(
+    context: &Context,
+    lease: i64,
+    committed: &TxnResponse,
+    sample: Vec<(LeaseName, FencingToken)>,
+) -> Parsed<Owned> {
     if committed.succeeded {
-        return Ok((Owned::Unchanged, Lost::new()));
+        return Ok(Owned::Unchanged);
     }
     let keys = read_at(&committed.responses, OWNED);
     let leases = grants(keys, &context.layout.all_owned(lease))?;
     let revision = committed.header.as_ref().ok_or("an answer has no head")?.revision;
     let seen = Seen::new(revision, read_at(&committed.responses, SLOTS));
     let listed = leases.iter().zip(keys.iter().map(|key| key.lease));
-    let lost = context.session(lease, |own| own.list(seen, listed));
-    Ok((Owned::Listed { version: seen.version, leases }, lost))
+    context.session(lease, |own| {
+        own.list(seen, listed);
+        own.suspects.extend(sample);
+    });
+    Ok(Owned::Listed { version: seen.version, leases })
 }

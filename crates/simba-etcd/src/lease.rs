@@ -416,7 +416,7 @@ pub(crate) async fn release(
     let Some(results) = commit(context, &client, lease, parts.iter().map(each).collect()).await? else {
         return Ok(Released { step: None });
     };
-    context.session(lease, |own| once.iter().for_each(|grant| own.holdings.remove(grant)));
+    context.session(lease, |own| once.iter().for_each(|grant| own.remove(grant)));
     let mut steps = Steps::default();
     for (part, result) in parts.into_iter().zip(&results) {
         let freed = (0..part.len()).filter_map(|n| nested_at(&result.responses, n));

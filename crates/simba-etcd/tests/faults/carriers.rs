@@ -5,11 +5,12 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Acquired, KeepAlive, LeaseName, Outcome};
+use simba_backend::{Acquired, FencingToken, KeepAlive, LeaseName, Outcome};
+use simba_proxy::{Direction, Proxy};
 use simba_services::{Etcd, wait_until};
 
 use crate::{
-    rig::{Node, PLENTY, name, open, owner, store, wait},
+    rig::{LEASE, Node, PLENTY, name, open, owner, proxy, store, wait},
     rights::{guarded, url_of},
 };
 
@@ -54,7 +55,7 @@ fn leases(server: &Etcd, prefix: &str) -> BTreeMap<String, usize> {
 /// At each write etcd checks the rights for all keys of the same lease. So none may have many.
 #[test]
 fn no_lease_carries_many_names_of_a_user_whose_rights_are_checked() {
-    let (server, node) = owner_of_many(Duration::from_secs(60));
+    let (server, node) = owner_of_many(LEASE);
     let before = leases(&server, "simba//");
     assert!(before.values().all(|keys| *keys <= 2 * 64 + 80), "{before:?}");
     assert_eq!(won(&node, &names()), 300, "a retry finds its own");
@@ -67,41 +68,91 @@ fn no_lease_carries_many_names_of_a_user_whose_rights_are_checked() {
 /// Also by a process that did not acquire the names, or has lost its memory.
 #[test]
 fn a_renewal_renews_all_leases_of_a_session() {
-    let (server, first) = owner_of_many(Duration::from_secs(60));
+    let (server, first) = owner_of_many(LEASE);
     let node = Node { store: store(&url_of(&server, "simba:hunter2")), session: first.session };
-    let all = leases(&server, "simba//");
-    let all_have = |wanted: fn(u32) -> bool| {
-        all.iter().all(|(id, _)| {
-            let shown = root(&server, &["lease", "timetolive", id]);
-            let left = shown.split("remaining(").nth(1).and_then(|rest| rest.split('s').next());
-            wanted(left.expect("the remaining time").parse().expect("seconds"))
-        })
+    let remaining = |id: &str| -> u64 {
+        let shown = root(&server, &["lease", "timetolive", id]);
+        let left = shown.split("remaining(").nth(1).and_then(|rest| rest.split('s').next());
+        left.expect("the remaining time").parse().expect("seconds")
     };
-    wait_until("time has passed", || all_have(|left| left < 57));
+    let mut before = leases(&server, "simba//").into_keys().map(|id| (id, 0)).collect::<BTreeMap<_, _>>();
+    for (id, left) in &mut before {
+        wait_until("time has passed", || {
+            *left = remaining(id);
+            *left < LEASE.as_secs() - 3
+        });
+    }
+    // Only a renewal raises the remaining time.
     wait_until("all are renewed", || {
         let kept = node.keep_alive(PLENTY).unwrap();
         assert!(matches!(kept, KeepAlive::Alive { .. }), "{kept:?}");
-        all_have(|left| left >= 57)
+        before.retain(|id, left| remaining(id) <= *left);
+        before.is_empty()
     });
 }
 
-/// A leader that was replaced in its sleep may end one of them alone.
+type Tokens = BTreeSet<(LeaseName, FencingToken)>;
+
+fn tokens(node: &Node) -> Tokens {
+    let owned = node.owned(PLENTY).unwrap().expect("it lives");
+    owned.into_iter().map(|grant| (grant.name, grant.token)).collect()
+}
+
+/// An owner behind a proxy. One of its carriers was revoked, as a deposed etcd leader may do.
+struct Loss {
+    server: Etcd,
+    proxy: Proxy,
+    node: Node,
+    before: Tokens,
+    /// How many names the carrier had.
+    names: usize,
+}
+
+impl Loss {
+    fn new() -> Self {
+        let (server, first) = owner_of_many(LEASE);
+        let (proxy, url) = proxy(&server);
+        let node = Node { store: store(&url.replace("://", "://simba:hunter2@")), session: first.session };
+        let before = tokens(&node);
+        let carrier = leases(&server, "simba//h/job-0").into_keys().next().expect("a carrier");
+        let names = leases(&server, "simba//")[&carrier] / 2;
+        root(&server, &["lease", "revoke", &carrier]);
+        Self { server, proxy, node, before, names }
+    }
+
+    /// The session still owns every name, those of the carrier in later terms.
+    fn assert_restored(&self) {
+        self.proxy.heal();
+        // A hedged keep-alive may list the names just before the first one has restored the last of them.
+        tokens(&self.node);
+        let now = tokens(&self.node);
+        assert_eq!((now.len(), now.difference(&self.before).count()), (300, self.names));
+    }
+}
+
 #[test]
 fn an_owner_hears_of_names_whose_carrier_has_ended_and_nobody_else_gets_them() {
-    let (server, node) = owner_of_many(Duration::from_secs(60));
-    let tokens = |node: &Node| -> BTreeSet<_> {
-        let owned = node.owned(PLENTY).unwrap().expect("it lives");
-        owned.into_iter().map(|grant| (grant.name, grant.token)).collect()
-    };
-    let before = tokens(&node);
-    // The next renewal looks at a few of its names.
-    let lost = leases(&server, "simba//h/job-0").into_keys().next().expect("a carrier");
-    let keys = leases(&server, "simba//")[&lost];
-    root(&server, &["lease", "revoke", &lost]);
-    assert_eq!(won(&open(&url_of(&server, "root:rootpass")), &names()), 0);
-    // The names are its own still, in later terms that it does not know.
-    wait_until("the owner hears of all", || {
-        let now = tokens(&node);
-        now.len() == 300 && now.difference(&before).count() == keys / 2
-    });
+    let loss = Loss::new();
+    assert_eq!(won(&open(&url_of(&loss.server, "root:rootpass")), &names()), 0);
+    loss.assert_restored();
+}
+
+/// Restoring the names of a carrier takes 16 round trips. A hedged keep-alive that finishes first cancels the rest.
+#[test]
+fn a_hedged_keep_alive_restores_the_names_of_an_ended_carrier_too() {
+    let loss = Loss::new();
+    loss.proxy.delay(Direction::ToClient, Duration::from_millis(100));
+    tokens(&loss.node);
+    loss.assert_restored();
+}
+
+#[test]
+fn a_cancelled_keep_alive_leaves_the_names_of_an_ended_carrier_to_the_next_one() {
+    const ROUND_TRIP: Duration = Duration::from_millis(40);
+    let loss = Loss::new();
+    loss.proxy.delay(Direction::ToClient, ROUND_TRIP);
+    // Each attempt has time for one more round trip, so some are cancelled between the listing and the last write.
+    let succeeded = (1..200).find(|trips| loss.node.keep_alive(ROUND_TRIP * *trips).is_ok());
+    assert!(succeeded.is_some_and(|attempt| attempt > 1), "{succeeded:?}");
+    loss.assert_restored();
 }

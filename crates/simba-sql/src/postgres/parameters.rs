@@ -10,9 +10,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use form_urlencoded::{Serializer, byte_serialize};
 use simba_store::{CertificateCheck, SIGNS_OF_LIFE, StoreKind, StoreUrl, UrlError};
 use tokio_postgres::config::{SslMode, TargetSessionAttrs};
-use form_urlencoded::{Serializer, byte_serialize};
 
 use super::{
     config::PostgresConfig,
