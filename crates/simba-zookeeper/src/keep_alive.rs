@@ -64,16 +64,15 @@ impl Session {
         known: i32,
         deadline: Deadline,
     ) -> Result<(), Failure> {
-        self.owned().remove(name);
         let raise = [Op::Set(self.layout.set(self.id), Vec::new(), known)];
         match connection.commit(&raise, deadline).await {
-            Ok(set) => {
-                set.first().map(version).into_iter().for_each(|version| self.count(version));
-                Ok(())
-            }
-            Err(Fault::Node { .. } | Fault::Over) => Ok(()),
-            Err(fault) => Err(fault.failed(&self.config)),
+            Ok(set) => set.first().map(version).into_iter().for_each(|version| self.count(version)),
+            Err(Fault::Node { .. } | Fault::Over) => {}
+            Err(fault) => return Err(fault.failed(&self.config)),
         }
+        // Only now: if the write fails or is cancelled, a later keep-alive must find the lease missing again.
+        self.owned().remove(name);
+        Ok(())
     }
 
     async fn renew_and_list(

@@ -6,7 +6,7 @@ use simba_backend::{Acquired, FencingToken, Forced, KeepAlive, Outcome, Owned, V
 use simba_proxy::Direction;
 use simba_zookeeper::zookeeper_client::Client;
 
-use crate::rig::{PLENTY, Shared, grant, name, open, store, wait};
+use crate::rig::{PLENTY, Shared, again, grant, name, open, store, wait};
 
 fn delete(server: &Shared, node: &str) {
     wait(async {
@@ -35,6 +35,31 @@ fn a_change_by_hand_is_found_among_many() {
     });
     // By turns all of them, eight at a time.
     assert!(calls.unwrap() <= 51, "{calls:?}");
+}
+
+/// The keep-alive that notices the deletion needs a second request to raise the version.
+#[test]
+fn a_deleted_lease_is_reported_although_the_keep_alive_that_noticed_it_failed() {
+    let server = Shared::new();
+    let (proxy, url) = server.proxy();
+    let node = open(&url);
+    node.take("a", PLENTY).unwrap();
+    let keep_alive = |limit| wait(node.store.keep_alive(node.session, Some(Version(1)), limit));
+    let request = (0..3).map(|_| {
+        let before = proxy.counts();
+        keep_alive(PLENTY).unwrap();
+        proxy.counts().since(&before).to_server
+    });
+    // The smallest of three has no ping in it.
+    let request = request.min().unwrap();
+    delete(&server, "held/a");
+    proxy.cut_after(Direction::ToServer, request + 20);
+    // It fails, or goes on over a new connection.
+    drop(keep_alive(PLENTY));
+    proxy.heal();
+    let kept = again("a keep-alive", keep_alive);
+    let KeepAlive::Alive { owned: Owned::Listed { leases, .. }, .. } = kept else { panic!("{kept:?}") };
+    assert_eq!(leases, []);
 }
 
 /// The nodes of leases are never deleted, so somebody may tidy them up.
