@@ -19,6 +19,7 @@ mod args;
 mod client;
 mod clock;
 mod command;
+#[cfg(feature = "sqlite")]
 mod demo;
 mod duration;
 mod exit;
@@ -42,6 +43,7 @@ mod store;
 mod term_socket;
 mod watchdog;
 
+#[cfg(feature = "sqlite")]
 pub use demo::history;
 
 use std::{env::args_os, process::ExitCode};
@@ -147,8 +149,15 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Serve(args) => command::serve::serve(&settings()?, &args),
         Command::Completions { shell } => Ok(command::manual::completions(shell)),
         Command::Man { verb } => command::manual::man(&verb),
+        #[cfg(feature = "sqlite")]
         Command::Demo(args) => demo::demo(&args, format),
+        #[cfg(feature = "sqlite")]
         Command::Node(args) => demo::node::node(&settings()?, args),
+        #[cfg(not(feature = "sqlite"))]
+        Command::Demo(_) | Command::Node(_) => Err(Exit::new(
+            USAGE,
+            "cannot run the demo: this build has no SQLite; rebuild it with --features sqlite",
+        )),
         Command::Guard(args) => Ok(guard::guard(&args)),
         Command::Exec(args) => Ok(guard::exec(&args)),
     }

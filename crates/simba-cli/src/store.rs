@@ -8,9 +8,7 @@ use std::{
     thread,
 };
 
-use simba::{
-    Builder, Inspector, Simba, StoreOptions, backend::DynBackend, control::location, sqlite::SqliteConfig,
-};
+use simba::{Builder, Inspector, Simba, StoreOptions, backend::DynBackend, control::location};
 use tokio::sync::oneshot;
 
 use crate::{
@@ -66,7 +64,10 @@ pub(crate) fn inspector(settings: &Settings) -> Result<Inspector, Exit> {
 
 /// The file that is the store, if this is the URL of one.
 pub(crate) fn file_at(url: &str) -> Option<PathBuf> {
-    SqliteConfig::from_url(url).ok().map(|config| config.path().to_owned())
+    cfg_select! {
+        feature = "sqlite" => simba::sqlite::SqliteConfig::from_url(url).ok().map(|config| config.path().to_owned()),
+        _ => Some(url).and(None),
+    }
 }
 
 /// Whether this host finds none of the servers in a URL by its name. Waiting does not help then.
