@@ -62,7 +62,7 @@ pub fn missing() -> Vec<&'static str> {
 /// start their own.
 ///
 /// # Errors
-/// What is missing still, and why.
+/// Why [`missing`] packages could not be installed.
 pub fn install() -> Result<(), String> {
     let wanted = missing();
     if wanted.is_empty() {
@@ -70,7 +70,7 @@ pub fn install() -> Result<(), String> {
     }
     let list = wanted.join(" ");
     if !rustix::process::geteuid().is_root() || !Path::new("/usr/bin/apt-get").exists() {
-        return Err(format!("install {list}; only root on Debian can do it from here"));
+        return Err("only root on Debian or Ubuntu can install them from here".to_owned());
     }
     let apt = |args: &[&str]| {
         let mut command = Command::new("apt-get");
@@ -80,7 +80,7 @@ pub fn install() -> Result<(), String> {
         command.status().is_ok_and(|status| status.success())
     };
     if !apt(&["update", "-q"]) {
-        return Err(format!("apt-get update failed; {list} are missing"));
+        return Err("apt-get update failed".to_owned());
     }
     let mut args = vec!["install", "-y", "-q", "--no-install-recommends"];
     args.extend(&wanted);

@@ -4,19 +4,23 @@ mod mutants;
 mod package;
 mod rustdoc;
 mod services;
+mod size;
+mod skips;
 mod steps;
 mod suites;
 mod tests;
 mod tidy;
 
 use std::{
-    env,
+    env, mem,
     path::{Path, PathBuf},
     process::{Command, ExitCode},
+    thread,
 };
 
+use skips::Skips;
 use steps::{Report, cargo};
-use tests::{Extent, Selection};
+use tests::Extent;
 
 const HELP: &str = "cargo xtask COMMAND
 
@@ -25,6 +29,7 @@ const HELP: &str = "cargo xtask COMMAND
   all        everything: the thorough tests too, mutants, loom, the long simulation, the public interface
   ci         what .ci/run calls: test, the documentation with its examples, and the tests of the test apparatus
   tidy       the rules of this repository that no compiler checks
+  size [REV] lines of product code per crate, and the change since a commit
   sqlx       the fenced writers for sqlx, which `test` leaves out
   package    the packed crates in programs of their own, with the newest libraries
   mutants    mistakes that the tests must catch; with names or suites only theirs
@@ -58,6 +63,7 @@ fn main() -> ExitCode {
         "thorough" => thorough(&mut report, &root),
         "all" => everything(&mut report, &root),
         "tidy" => report.check("tidy", tidy::run),
+        "size" => return size::run(rest.first().map(String::as_str)),
         "sim" => report.run("simulation", simulator(if rest.is_empty() { vec!["run".into()] } else { rest })),
         "contention" => {
             let mut command =
@@ -141,24 +147,9 @@ fn checks(report: &mut Report) {
 
 /// Builds the tests with the lints, and runs them.
 fn tests(report: &mut Report, root: &Path, extent: Extent) {
-    let mut selection = Selection { extent, skipped: Vec::new() };
-    let mut args = vec!["--workspace", "--all-features", "--exclude=simba-sqlx"];
-    match simba_services::install() {
-        Ok(()) => {
-            if let Err(why) = simba_services::install_mysql() {
-                selection.skipped.push("on_mysql".into());
-                report.leave_out(format!("the tests on MySQL, whose names have on_mysql: {why}"));
-            }
-        }
-        // In the continuous integration nothing is left out: the tests fail instead.
-        Err(_) if std::env::var_os("CI").is_some() => {}
-        Err(why) => {
-            println!("xtask: {why}");
-            selection.skipped.push("servers::".into());
-            args = WITHOUT_SERVERS.to_vec();
-            report.leave_out(format!("the tests on servers: {why}"));
-        }
-    }
+    // The installation waits for the network and the disk, the build for the processor.
+    let installation = thread::spawn(Skips::after_installation);
+    let args = ["--workspace", "--all-features", "--exclude=simba-sqlx"];
     let mut programs = Vec::new();
     report.check("lints and build", || match suites::build(root, &args, suites::lint) {
         Ok(built) => {
@@ -167,26 +158,14 @@ fn tests(report: &mut Report, root: &Path, extent: Extent) {
         }
         Err(fault) => vec![fault],
     });
-    tests::run(report, &programs, &args, &selection);
+    let mut skips = installation.join().expect("the installation does not panic");
+    if env::var_os("CI").is_some() {
+        let missing = mem::take(&mut skips).reasons;
+        report.check("nothing skipped", || missing);
+    }
+    tests::run(report, &programs, &args, extent, &skips);
+    skips.reasons.into_iter().for_each(|reason| report.leave_out(reason));
 }
-
-/// The packages and features whose tests need no server.
-const WITHOUT_SERVERS: &[&str] = &[
-    "-psimba-backend",
-    "-psimba-core",
-    "-psimba-memory",
-    "-psimba-schedule",
-    "-psimba-axum",
-    "-psimba-macros",
-    "-psimba-store",
-    "-psimba-tck",
-    "-psimba-sim",
-    "-pxtask",
-    "-psimba-cli",
-    "-psimba-lease",
-    "-psimba-sql",
-    "--features=simba-lease/sqlite,simba-lease/cron,simba-lease/macros,simba-sql/sqlite",
-];
 
 fn simulator(args: Vec<String>) -> std::process::Command {
     let mut command = cargo(&["run", "--quiet", "--profile", "sim", "-p", "simba-sim", "--"]);

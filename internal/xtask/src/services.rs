@@ -15,7 +15,7 @@ use std::{
 use serde_json::{Value, json};
 use simba_services::{
     Certificates, Cluster, Ensemble, Etcd, EtcdCluster, MariaDb, MySql, PgBouncer, Postgres, Redis,
-    Sentinels, ZooKeeper, install, install_mysql,
+    Sentinels, ZooKeeper, install, install_mysql, missing,
 };
 
 /// Where the holder tells what it holds.
@@ -23,8 +23,8 @@ const STATE: &str = "target/services.json";
 
 pub(crate) fn services(what: &str) -> ExitCode {
     let done = match what {
-        "install" => install().and_then(|()| install_mysql()),
-        "up" => install().and_then(|()| up()),
+        "install" => packages().and_then(|()| install_mysql()),
+        "up" => packages().and_then(|()| up()),
         "down" => down(),
         "hold" => hold(),
         _ => Err("write `cargo xtask services up`, `down` or `install`".to_owned()),
@@ -36,6 +36,10 @@ pub(crate) fn services(what: &str) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn packages() -> Result<(), String> {
+    install().map_err(|why| format!("the packages {} are missing: {why}", missing().join(" ")))
 }
 
 fn state() -> Option<Value> {

@@ -39,6 +39,11 @@ impl Program {
         format!("{}:{}", self.package, self.target)
     }
 
+    /// Whether it holds the unit tests of a library or a binary.
+    pub(crate) fn is_unit_tests(&self) -> bool {
+        matches!(self.target.as_str(), "lib" | "bin" | "proc-macro")
+    }
+
     /// Whether the standard test harness runs it, which knows more flags than others do.
     pub(crate) fn has_standard_harness(&self) -> bool {
         let manifest = std::fs::read_to_string(self.folder.join("Cargo.toml")).unwrap_or_default();

@@ -9,6 +9,7 @@ use std::{
 
 use crate::{
     rustdoc,
+    skips::Skips,
     steps::{Counted, Report, cargo, clock, say},
     suites::{self, ENDED_AFTER, Program},
 };
@@ -54,12 +55,6 @@ pub(crate) enum Extent {
     Thorough,
 }
 
-/// What of the suite is run.
-pub(crate) struct Selection {
-    pub(crate) extent: Extent,
-    pub(crate) skipped: Vec<String>,
-}
-
 /// A program that runs tests, with its arguments.
 struct Job {
     name: String,
@@ -74,11 +69,21 @@ struct Outcome {
 }
 
 /// Runs the selected programs, several at once, and names the slowest tests.
-pub(crate) fn run(report: &mut Report, programs: &[Program], documented: &[&str], selection: &Selection) {
+pub(crate) fn run(
+    report: &mut Report,
+    programs: &[Program],
+    documented: &[&str],
+    extent: Extent,
+    skips: &Skips,
+) {
     say!("\n==== tests");
     let start = clock();
-    let mut jobs: Vec<Job> = programs.iter().map(|program| job(program, selection)).collect();
-    if selection.extent == Extent::Quick {
+    let mut jobs: Vec<Job> = programs
+        .iter()
+        .filter(|program| !skips.whole(program))
+        .map(|program| job(program, extent, skips))
+        .collect();
+    if extent == Extent::Quick {
         jobs.retain(|job| !OF_APPARATUS.contains(&job.name.as_str()));
         report.leave_out(
             "the documentation and the tests of the test apparatus; `cargo xtask ci` adds them".into(),
@@ -117,16 +122,16 @@ fn cores() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
-fn job(program: &Program, selection: &Selection) -> Job {
+fn job(program: &Program, extent: Extent, skips: &Skips) -> Job {
     let mut command = program.command();
     if program.has_standard_harness() {
         // The harness tells times only with its unstable options, which this variable allows at run time.
         command.args(["-Z", "unstable-options", "--report-time"]).env("RUSTC_BOOTSTRAP", "1");
     }
-    if selection.extent != Extent::Thorough {
+    if extent != Extent::Thorough {
         command.args(["--skip", THOROUGH]);
     }
-    for skipped in &selection.skipped {
+    for skipped in skips.words(program) {
         command.args(["--skip", skipped]);
     }
     if std::env::var_os("RUST_TEST_THREADS").is_none() {

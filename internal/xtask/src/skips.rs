@@ -1,0 +1,130 @@
+//! Which tests this machine cannot run, because a server is missing or the user is not root.
+
+use std::{fs, os::unix::fs::MetadataExt};
+
+use crate::suites::Program;
+
+/// A server, and the tests that need it.
+struct Server {
+    name: &'static str,
+    /// Debian's packages.
+    packages: &'static [&'static str],
+    /// Test programs whose names start with one of these need it as a whole.
+    programs: &'static [&'static str],
+    /// In other programs, the tests that need it have one of these words in their path.
+    words: &'static [&'static str],
+}
+
+const SERVERS: &[Server] = &[
+    Server {
+        name: "PostgreSQL",
+        packages: &["postgresql"],
+        programs: &["simba-sql:postgres", "simba-sql:tck_postgres"],
+        words: &["postgres", "pgbouncer"],
+    },
+    Server { name: "PgBouncer", packages: &["pgbouncer"], programs: &[], words: &["pgbouncer"] },
+    Server {
+        name: "MariaDB",
+        packages: &["mariadb-server"],
+        programs: &["simba-sql:mysql", "simba-sql:tck_mysql"],
+        words: &["mariadb"],
+    },
+    Server {
+        name: "Redis",
+        packages: &["redis-server", "redis-tools"],
+        programs: &["simba-redis:"],
+        words: &["redis", "sentinel"],
+    },
+    Server { name: "Redis Sentinel", packages: &["redis-sentinel"], programs: &[], words: &["sentinel"] },
+    Server {
+        name: "etcd",
+        packages: &["etcd-server", "etcd-client"],
+        programs: &["simba-etcd:"],
+        words: &["etcd"],
+    },
+    Server {
+        name: "ZooKeeper",
+        packages: &["default-jre-headless", "libzookeeper-java"],
+        programs: &["simba-zookeeper:"],
+        words: &["zookeeper"],
+    },
+];
+
+/// The tests to skip.
+#[derive(Debug, Default)]
+pub(crate) struct Skips {
+    programs: Vec<&'static str>,
+    words: Vec<&'static str>,
+    /// For the summary: what is skipped, why, and the remedy.
+    pub(crate) reasons: Vec<String>,
+}
+
+impl Skips {
+    /// Installs the servers that this user may install, and returns what remains.
+    pub(crate) fn after_installation() -> Self {
+        let mut skips = match simba_services::install() {
+            Ok(()) => Self::default(),
+            Err(why) => Self::without(&simba_services::missing(), &why),
+        };
+        if let Err(why) = simba_services::install_mysql() {
+            skips.words.push("on_mysql");
+            skips.reasons.push(format!(
+                "the tests on MySQL ({why}); install its server, or run: cargo xtask services install"
+            ));
+        }
+        if !fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0) {
+            skips.words.push("as_root");
+            skips.reasons.push("the tests with as_root in their names, which need root".to_owned());
+        }
+        skips
+    }
+
+    fn without(packages: &[&str], why: &str) -> Self {
+        let missing: Vec<&Server> =
+            SERVERS.iter().filter(|server| server.packages.iter().any(|p| packages.contains(p))).collect();
+        let names: Vec<&str> = missing.iter().map(|server| server.name).collect();
+        let (names, packages) = (names.join(", "), packages.join(" "));
+        Self {
+            programs: missing.iter().flat_map(|server| server.programs).copied().collect(),
+            words: missing.iter().flat_map(|server| server.words).copied().collect(),
+            reasons: vec![format!(
+                "the tests on {names} (not installed, and {why}); run: sudo apt-get install {packages}"
+            )],
+        }
+    }
+
+    /// Whether none of a program's tests can run.
+    pub(crate) fn whole(&self, program: &Program) -> bool {
+        !program.is_unit_tests() && self.programs.iter().any(|prefix| program.name().starts_with(prefix))
+    }
+
+    /// The words for `--skip`. Unit tests start no server, whatever their modules are called.
+    pub(crate) fn words(&self, program: &Program) -> &[&'static str] {
+        if program.is_unit_tests() { &[] } else { &self.words }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn program(package: &str, target: &str) -> Program {
+        Program { package: package.into(), target: target.into(), path: "".into(), folder: "".into() }
+    }
+
+    #[test]
+    fn only_the_tests_of_missing_servers_are_skipped() {
+        let skips = Skips::without(&["etcd-client", "pgbouncer"], "you are not root");
+        assert!(skips.whole(&program("simba-etcd", "tck")));
+        for runs in [("simba-etcd", "lib"), ("simba-sql", "postgres"), ("simba-redis", "tck")] {
+            assert!(!skips.whole(&program(runs.0, runs.1)), "{runs:?}");
+        }
+        assert_eq!(skips.words(&program("simba-cli", "it")), ["pgbouncer", "etcd"]);
+        assert!(skips.words(&program("simba-cli", "lib")).is_empty());
+        assert_eq!(
+            skips.reasons,
+            ["the tests on PgBouncer, etcd (not installed, and you are not root); \
+              run: sudo apt-get install etcd-client pgbouncer"]
+        );
+    }
+}
