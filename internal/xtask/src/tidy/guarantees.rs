@@ -1,10 +1,10 @@
-//! `docs/guarantees.md`: each guarantee names the tests that show it, and they must exist.
+//! `docs/contributing/guarantees.md`: each guarantee names the tests that show it, and they must exist.
 
 use std::collections::HashSet;
 
 use super::Source;
 
-const PAGE: &str = "docs/guarantees.md";
+const PAGE: &str = "docs/contributing/guarantees.md";
 const HEADING: &str = "| guarantee | tests |";
 
 pub(crate) fn check(sources: &[Source]) -> Vec<String> {
