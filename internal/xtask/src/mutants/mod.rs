@@ -20,12 +20,23 @@ use crate::suites::{self, ENDED_AFTER, Program};
 use edit::Edit;
 use list::{Mutant, SIMULATION, Trial};
 
-/// Faults of the lists themselves, found without a build: each original text stands exactly once.
-pub(crate) fn check(root: &Path) -> Vec<String> {
-    match list::read(root) {
-        Ok(mutants) => edits(root, &mutants).err().unwrap_or_default(),
-        Err(faults) => faults,
+/// Checks the lists without a build: each original text occurs exactly once, and `exists` knows each test.
+pub(crate) fn check(root: &Path, exists: impl Fn(&str) -> bool) -> Vec<String> {
+    let mutants = match list::read(root) {
+        Ok(mutants) => mutants,
+        Err(faults) => return faults,
+    };
+    let mut faults = edits(root, &mutants).err().unwrap_or_default();
+    for Mutant { listed_in, name, trials, .. } in &mutants {
+        for Trial { test, .. } in trials.iter().filter(|trial| !trial.is_simulation()) {
+            // The name of a conformance case is its clause and its function, as in `C5_close_frees`.
+            let case = test.strip_prefix('C').and_then(|rest| Some(rest.split_once('_')?.1));
+            if !exists(case.or(test.rsplit("::").next()).unwrap_or_default()) {
+                faults.push(format!("{listed_in}: mutant {name:?}: there is no test {test}"));
+            }
+        }
     }
+    faults
 }
 
 /// Runs the mutants whose name or suite begins with one of these words, or all; returns what went wrong.

@@ -29,7 +29,8 @@ pub(crate) fn run() -> Vec<String> {
     faults.extend(sources.iter().flat_map(text::check));
     faults.extend(guarantees::check(&sources));
     faults.extend(links::check(&sources));
-    faults.extend(crate::mutants::check(std::path::Path::new(".")));
+    let words = guarantees::words(&sources);
+    faults.extend(crate::mutants::check(std::path::Path::new("."), |test| words.contains(test)));
     faults
 }
 
