@@ -13,5 +13,6 @@ pages! {
     Readme: "README.md"
     Fencing: "docs/fencing.md"
     Rust: "docs/rust.md"
+    RustReference: "docs/rust-reference.md"
     Testing: "docs/testing.md"
 }
