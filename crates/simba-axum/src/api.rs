@@ -22,7 +22,7 @@ use tokio::{sync::mpsc, time::timeout};
 use crate::{
     App,
     journal::{Journal, Level, Note},
-    store::Look,
+    scan::Look,
     view::{Group, Job, Lease, Node, is_idle, millis, sessions},
 };
 

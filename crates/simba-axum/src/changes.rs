@@ -12,7 +12,7 @@ use simba::{HeldRecord, LeaseName, LeaseRecord, NodeLabel, SessionId};
 
 use crate::{
     journal::{Level, Note},
-    store::Look,
+    scan::Look,
     view::{is_idle, is_slot},
 };
 

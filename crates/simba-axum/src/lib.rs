@@ -44,6 +44,7 @@ mod metrics;
 pub mod overview;
 mod page;
 mod probes;
+mod scan;
 mod store;
 pub mod view;
 mod words;

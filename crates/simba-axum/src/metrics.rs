@@ -9,7 +9,7 @@ use axum::{
 };
 use simba::schedule::RunEnd;
 
-use crate::{App, api::PATIENCE, store::Look, view::sessions};
+use crate::{App, api::PATIENCE, scan::Look, view::sessions};
 
 pub(crate) async fn metrics(State(app): State<App>) -> Response {
     let text = match &app.node {

@@ -6,10 +6,9 @@
 use std::{sync::Arc, time::Duration};
 
 use simba::{
-    Inspector, Instant, LeaseRecord, NodeLabel, PlannedInstant,
+    Inspector, Instant, NodeLabel, PlannedInstant,
     clock::{BootClock, Clock},
-    group::{GroupRecord, groups},
-    schedule::ScheduleRecord,
+    group::groups,
 };
 use tokio::{
     sync::{Mutex, watch},
@@ -19,6 +18,7 @@ use tokio::{
 use crate::{
     changes::changes,
     journal::{Journal, Level, Note},
+    scan::Look,
 };
 
 /// The shortest time between two looks.
@@ -32,23 +32,6 @@ const WATCH: Duration = Duration::from_secs(5);
 
 /// After a longer time without a look, nobody can say when the changes happened, and they are no events.
 const LONGEST_GAP: Duration = Duration::from_secs(15);
-
-/// What the store held at one time.
-#[derive(Debug)]
-pub(crate) struct Look {
-    /// When the look began. So the data are no older than they seem.
-    pub(crate) at: Instant,
-    pub(crate) now: PlannedInstant,
-    pub(crate) leases: Vec<LeaseRecord>,
-    pub(crate) groups: Vec<GroupRecord>,
-    pub(crate) jobs: Vec<ScheduleRecord>,
-}
-
-impl Look {
-    pub(crate) fn age(&self) -> Duration {
-        BootClock.now().saturating_since(self.at)
-    }
-}
 
 /// The last successful look, and why later ones failed.
 #[derive(Clone, Debug, Default)]

@@ -5,7 +5,7 @@ use std::{ffi::OsString, num::NonZeroUsize, path::PathBuf, time::Duration};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use simba::{FencingToken, LeaseName, SessionId, group::MOST_PARTITIONS, schedule::Missed};
 
-use crate::{duration, exit::BUSY, http::Address, output::Format};
+use crate::{address::Address, duration, exit::BUSY, output::Format};
 
 /// Run work on exactly one of several machines at a time.
 ///

@@ -5,7 +5,7 @@ use std::{io::ErrorKind, process::ExitCode};
 use rustix::process::Signal;
 use simba::backend::{Failure, FailureKind};
 
-use crate::{duration::show, guard::refused};
+use crate::duration::show;
 
 /// For queries: the lease is free, or the doctor has warnings.
 pub(crate) const NO: u8 = 1;
@@ -111,4 +111,14 @@ impl From<std::io::Error> for Exit {
     fn from(error: std::io::Error) -> Self {
         Self::new(INTERNAL, format!("the operating system refused: {error}"))
     }
+}
+
+/// Why the system refused a process or a thread, and what to do.
+pub(crate) fn refused(error: &std::io::Error) -> String {
+    let advice = if error.kind() == ErrorKind::WouldBlock {
+        "; too many processes run: raise the limit (ulimit -u, TasksMax= of systemd, or that of the container)"
+    } else {
+        ""
+    };
+    format!("{error}{advice}")
 }

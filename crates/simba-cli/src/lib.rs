@@ -15,6 +15,7 @@
 //! | `demo` | `simba demo`, its nodes, and the checker that the tests share |
 //! | `log`, `output`, `panics` | messages on standard error, data on standard output |
 
+mod address;
 mod args;
 mod client;
 mod clock;

@@ -15,7 +15,7 @@
 
 use simba_backend::{Claim, PlannedInstant};
 
-use crate::schedule::Calendar;
+use crate::calendar::Calendar;
 
 /// The milliseconds of the instant that a run by hand claims.
 pub(crate) const BY_HAND: u64 = 400;

@@ -35,6 +35,7 @@ extern crate alloc;
 extern crate std;
 
 pub mod batch;
+mod calendar;
 mod call;
 mod candidate;
 mod check;

@@ -34,17 +34,9 @@ use core::{num::NonZeroU32, time::Duration};
 
 use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, Repeat};
 
+pub use crate::calendar::Calendar;
 use crate::last_run::BY_HAND;
 pub use crate::last_run::{LastRun, RunEnd};
-
-/// The planned instants of a schedule. All nodes must get the same results.
-pub trait Calendar {
-    /// The first planned instant after this one, if there is one.
-    fn next_after(&self, instant: PlannedInstant) -> Option<PlannedInstant>;
-
-    /// The last planned instant at or before this one, if there is one.
-    fn last_until(&self, instant: PlannedInstant) -> Option<PlannedInstant>;
-}
 
 /// What to do about instants that passed while nobody led, or during an earlier run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

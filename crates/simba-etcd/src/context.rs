@@ -11,11 +11,7 @@ use std::{
 use simba_backend::{FencingToken, Grant, LeaseName, Owner, Version};
 
 use crate::{
-    carrier::{Carried, CarrierRenewals},
-    config::EtcdConfig,
-    layout::Layout,
-    places::Places,
-    rpc::KeyValue,
+    carrier_renewals::CarrierRenewals, config::EtcdConfig, layout::Layout, places::Places, rpc::KeyValue,
 };
 
 pub(crate) struct Context {
@@ -27,6 +23,9 @@ pub(crate) struct Context {
     /// The owners of the sessions that calls have met.
     owners: Mutex<HashMap<i64, Arc<Owner>>>,
 }
+
+/// The number of names that each lease carries.
+pub(crate) type Carried = BTreeMap<i64, usize>;
 
 /// How many sessions are remembered. A process has one or two of its own, and meets those that hold what it waits for.
 const REMEMBERED: usize = 1_024;

@@ -38,6 +38,7 @@
 mod admin;
 mod backend;
 mod carrier;
+mod carrier_renewals;
 mod clock;
 mod config;
 mod connection;

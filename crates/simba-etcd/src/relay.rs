@@ -23,11 +23,6 @@
 //! * The proxy looks for leases to renew twice a second, and the answer comes after that.
 //! * It renews a lease without our user's token. Later patches of etcd refuse that if they ask for passwords.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, OnceLock, PoisonError},
-};
-
 use simba_backend::renewal::{Answer, Seat};
 use tonic::Status;
 
@@ -36,28 +31,12 @@ use crate::{
     rpc::{Client, ENDED, LeaseKeepAliveRequest, LeaseTimeToLiveRequest, ResponseHeader},
 };
 
-/// What a connection has learnt of the way to the members.
-#[derive(Debug, Default)]
-pub(crate) struct Way {
-    is_relayed: OnceLock<bool>,
-    /// The latest term that each member has reported by way of a proxy.
-    terms: Mutex<BTreeMap<u64, u64>>,
-}
-
 /// How many members a proxy may ask in turn.
 const MEMBERS: u32 = 9;
 
-impl Way {
-    /// Whether the member had reported this term before. From now on it has.
-    fn knows(&self, header: &ResponseHeader) -> bool {
-        let mut terms = self.terms.lock().unwrap_or_else(PoisonError::into_inner);
-        terms.insert(header.member_id, header.raft_term) == Some(header.raft_term)
-    }
-}
-
 /// Whether a proxy renews the leases.
 pub(crate) async fn is_relayed(client: &mut Client) -> Result<bool, Status> {
-    if let Some(known) = client.way().is_relayed.get() {
+    if let Some(known) = client.proxy().is_relayed.get() {
         return Ok(*known);
     }
     let nobodys = new_lease().map_err(|failure| Status::internal(failure.message))?;
@@ -66,7 +45,7 @@ pub(crate) async fn is_relayed(client: &mut Client) -> Result<bool, Status> {
         Err(error) if is_ended(&error) => true,
         Err(error) => return Err(error),
     };
-    Ok(*client.way().is_relayed.get_or_init(|| found))
+    Ok(*client.proxy().is_relayed.get_or_init(|| found))
 }
 
 /// Whether the other side has ended the stream of answers because ours had ended. Versions report it in different ways.
@@ -96,14 +75,14 @@ impl Renewed {
 /// Who gave an answer. By way of a proxy that may be any member, so all count as one.
 pub(crate) fn seat(client: &Client, header: Option<&ResponseHeader>) -> Option<Seat> {
     let header = header?;
-    let member = if client.way().is_relayed.get() == Some(&true) { 0 } else { header.member_id };
+    let member = if client.proxy().is_relayed.get() == Some(&true) { 0 } else { header.member_id };
     Some(Seat { cluster: header.cluster_id, member, term: header.raft_term })
 }
 
 /// Renews a lease.
 pub(crate) async fn renew(client: &mut Client, lease: i64) -> Result<Renewed, Status> {
     let request = LeaseKeepAliveRequest { id: lease };
-    if client.way().is_relayed.get() != Some(&true) {
+    if client.proxy().is_relayed.get() != Some(&true) {
         // On a new connection both at once, so that the question costs no time.
         let mut asking = client.clone();
         let (is_relayed, renewed) = tokio::join!(is_relayed(&mut asking), client.ask_stream(request));
@@ -119,7 +98,7 @@ pub(crate) async fn renew(client: &mut Client, lease: i64) -> Result<Renewed, St
     for _ in 0..=MEMBERS {
         let left = client.call(LeaseTimeToLiveRequest { id: lease, keys: false }).await?;
         let header = left.header.as_ref();
-        if header.is_some_and(|header| client.way().knows(header)) {
+        if header.is_some_and(|header| client.proxy().knows(header)) {
             return Ok(Renewed { ttl: left.ttl, by: seat(client, header) });
         }
     }

@@ -3,9 +3,7 @@
 use std::fmt;
 
 use simba_backend::Namespace;
-use simba_store::{CertificateCheck, Endpoint, TlsFiles, UrlError};
-
-use crate::url;
+use simba_store::{CertificateCheck, Endpoint, TlsFiles};
 
 /// How the store chooses a new token.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -74,33 +72,6 @@ impl fmt::Debug for RedisConfig {
 }
 
 impl RedisConfig {
-    /// Parses a URL:
-    ///
-    /// | form | store |
-    /// |---|---|
-    /// | `redis://[USER:PASSWORD@]HOST[:PORT][/DB]` | one server |
-    /// | `redis+sentinel://[USER:PASSWORD@]HOST[:PORT],HOST../MASTER[/DB]` | the master that the Sentinels report |
-    /// | `redis+cluster://[USER:PASSWORD@]HOST[:PORT],HOST..` | the master of one slot of a Cluster |
-    /// | `unix://[USER:PASSWORD@]/PATH[?db=DB]` | one server, at its socket on this host |
-    ///
-    /// Write `rediss` instead of `redis` for TLS. `valkey` means the same as `redis`. Parameters:
-    ///
-    /// | parameter | values |
-    /// |---|---|
-    /// | `prefix` | the prefix of all keys; by default `simba:`, in a Cluster `{simba}:` |
-    /// | `tokens` | `counter` (the default) or `clock`; see [`Tokens`] |
-    /// | `broadcast` | `on` (the default) or `off`: whether waiting clients learn of a release at once |
-    /// | `ca` | with `rediss`: a PEM file of the authorities to trust instead of those of the system |
-    /// | `cert`, `key` | with `rediss`: PEM files of the client certificate and its key |
-    ///
-    /// The parameters of `redis-py` and `redis-rs` for the database, the login and TLS work too, and so does `#insecure`.
-    ///
-    /// # Errors
-    /// [`UrlError`] says what is wrong with the URL. It does not show the URL, which may hold a password.
-    pub fn from_url(url: &str) -> Result<Self, UrlError> {
-        url::read(url)
-    }
-
     /// Separates the leases from those of other namespaces on the same server.
     pub fn namespace(mut self, namespace: Namespace) -> Self {
         self.namespace = Some(namespace);

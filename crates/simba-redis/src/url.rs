@@ -75,38 +75,6 @@ fn form(scheme: &str) -> Result<(bool, Form), UrlError> {
     Ok((tls, form))
 }
 
-pub(crate) fn read(text: &str) -> Result<RedisConfig, UrlError> {
-    let text = trim_url(text);
-    let (text, insecure) = text.strip_suffix("#insecure").map_or((text, false), |rest| (rest, true));
-    let mut url = StoreUrl::read(KIND, text)?;
-    let (tls, form) = form(url.scheme)?;
-    url.respell(&SPELLINGS)?;
-    let (topology, servers, db) = place(&url, form)?;
-    let tls = read_tls(&mut url, tls, insecure)?;
-    let (user, password) = (login(&mut url, "user")?, login(&mut url, "password")?);
-    let prefix = if topology == Topology::Cluster { "{simba}:" } else { "simba:" }.to_owned();
-    let db = number_of(url.take_parameter("db"), db)?;
-    if topology == Topology::Cluster && db != 0 {
-        return Err(refuse("a Cluster has one database only: leave out its number"));
-    }
-    let mut config = RedisConfig {
-        topology,
-        servers,
-        user,
-        password,
-        db,
-        tls,
-        prefix,
-        namespace: None,
-        tokens: Tokens::default(),
-        broadcast: true,
-    };
-    for (name, value) in url.parameters {
-        set(&mut config, &name, &value)?;
-    }
-    Ok(config)
-}
-
 /// The servers, and the database that the path names.
 fn place(url: &StoreUrl<'_>, form: Form) -> Result<(Topology, Vec<Endpoint>, Option<String>), UrlError> {
     if form == Form::Socket {
@@ -220,6 +188,61 @@ fn has_one_tag(prefix: &str) -> bool {
 }
 
 impl RedisConfig {
+    /// Parses a URL:
+    ///
+    /// | form | store |
+    /// |---|---|
+    /// | `redis://[USER:PASSWORD@]HOST[:PORT][/DB]` | one server |
+    /// | `redis+sentinel://[USER:PASSWORD@]HOST[:PORT],HOST../MASTER[/DB]` | the master that the Sentinels report |
+    /// | `redis+cluster://[USER:PASSWORD@]HOST[:PORT],HOST..` | the master of one slot of a Cluster |
+    /// | `unix://[USER:PASSWORD@]/PATH[?db=DB]` | one server, at its socket on this host |
+    ///
+    /// Write `rediss` instead of `redis` for TLS. `valkey` means the same as `redis`. Parameters:
+    ///
+    /// | parameter | values |
+    /// |---|---|
+    /// | `prefix` | the prefix of all keys; by default `simba:`, in a Cluster `{simba}:` |
+    /// | `tokens` | `counter` (the default) or `clock`; see [`Tokens`] |
+    /// | `broadcast` | `on` (the default) or `off`: whether waiting clients learn of a release at once |
+    /// | `ca` | with `rediss`: a PEM file of the authorities to trust instead of those of the system |
+    /// | `cert`, `key` | with `rediss`: PEM files of the client certificate and its key |
+    ///
+    /// The parameters of `redis-py` and `redis-rs` for the database, the login and TLS work too, and so does `#insecure`.
+    ///
+    /// # Errors
+    /// [`UrlError`] says what is wrong with the URL. It does not show the URL, which may hold a password.
+    pub fn from_url(url: &str) -> Result<Self, UrlError> {
+        let text = trim_url(url);
+        let (text, insecure) = text.strip_suffix("#insecure").map_or((text, false), |rest| (rest, true));
+        let mut url = StoreUrl::read(KIND, text)?;
+        let (tls, form) = form(url.scheme)?;
+        url.respell(&SPELLINGS)?;
+        let (topology, servers, db) = place(&url, form)?;
+        let tls = read_tls(&mut url, tls, insecure)?;
+        let (user, password) = (login(&mut url, "user")?, login(&mut url, "password")?);
+        let prefix = if topology == Topology::Cluster { "{simba}:" } else { "simba:" }.to_owned();
+        let db = number_of(url.take_parameter("db"), db)?;
+        if topology == Topology::Cluster && db != 0 {
+            return Err(refuse("a Cluster has one database only: leave out its number"));
+        }
+        let mut config = Self {
+            topology,
+            servers,
+            user,
+            password,
+            db,
+            tls,
+            prefix,
+            namespace: None,
+            tokens: Tokens::default(),
+            broadcast: true,
+        };
+        for (name, value) in url.parameters {
+            set(&mut config, &name, &value)?;
+        }
+        Ok(config)
+    }
+
     /// The shortest URL of the same leases, without the login and without TLS. It is the same for every URL of them with these hosts.
     ///
     /// ```
@@ -281,7 +304,7 @@ mod tests {
     use super::*;
 
     fn config(url: &str) -> RedisConfig {
-        read(url).unwrap_or_else(|error| panic!("{url}: {error}"))
+        RedisConfig::from_url(url).unwrap_or_else(|error| panic!("{url}: {error}"))
     }
 
     #[test]
@@ -371,7 +394,7 @@ mod tests {
             ("redis+cluster://a:hunter2@h?prefix={a}{b}:", "{tag}"),
             ("redis+other://a:hunter2@h", "+sentinel, +cluster"),
         ] {
-            let error = read(url).map(drop).unwrap_err().to_string();
+            let error = RedisConfig::from_url(url).map(drop).unwrap_err().to_string();
             assert!(error.contains(word) && error.contains("write redis://"), "{url}: {error}");
             assert!(!error.contains("hunter2"), "{error}");
         }

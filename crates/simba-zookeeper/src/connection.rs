@@ -376,14 +376,53 @@ impl Connection {
     }
 
     /// Creates a node that stays, and those above it.
-    pub(crate) async fn make(
-        &self,
-        path: &str,
-        options: &CreateOptions<'_>,
-        deadline: Deadline,
-    ) -> Result<(), Fault> {
+    async fn make(&self, path: &str, options: &CreateOptions<'_>, deadline: Deadline) -> Result<(), Fault> {
         self.ready(deadline).await?;
         self.answer(deadline, Effect::Unknown, self.client.mkdir(path, options)).await
+    }
+
+    /// Reads the rights of the node that holds all others, if new nodes have the same.
+    async fn learn_rights(&self, deadline: Deadline) -> Result<(), Fault> {
+        if !rights::are_inherited(&self.config) {
+            return Ok(());
+        }
+        for path in [self.config.base(), self.config.chroot.clone()] {
+            if let Some(found) = self.rights_of(&path, deadline).await? {
+                self.set_rights(found);
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Creates the nodes that hold the others, and those above them.
+    pub(crate) async fn folders(&self, deadline: Deadline) -> Result<(), Fault> {
+        if rights::are_inherited(&self.config) {
+            for path in [self.config.chroot.clone(), self.config.base()] {
+                match self.folder(&path, deadline).await {
+                    // The servers may not ask for certificates, and so know no owner.
+                    Err(Fault::Failed(failure))
+                        if failure.kind == FailureKind::Denied && failure.effect == Effect::None =>
+                    {
+                        self.set_rights(rights::everybody());
+                        self.folder(&path, deadline).await?;
+                    }
+                    made => made?,
+                }
+                // Another process may have created it first.
+                self.learn_rights(deadline).await?;
+            }
+        }
+        for path in self.config.layout().folders() {
+            self.folder(&path, deadline).await?;
+        }
+        Ok(())
+    }
+
+    async fn folder(&self, path: &str, deadline: Deadline) -> Result<(), Fault> {
+        let rights = self.rights();
+        let options = CreateMode::Persistent.with_acls(Acls::new(&rights));
+        self.make(path, &options, deadline).await
     }
 
     /// The rights of a node; `None` if it is missing, or this connection may not see them.
@@ -397,16 +436,12 @@ impl Connection {
         }
     }
 
-    pub(crate) fn config(&self) -> &ZooKeeperConfig {
-        &self.config
-    }
-
     /// The rights for new nodes.
-    pub(crate) fn rights(&self) -> Rights {
+    fn rights(&self) -> Rights {
         Arc::clone(&self.rights.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    pub(crate) fn set_rights(&self, rights: Rights) {
+    fn set_rights(&self, rights: Rights) {
         *self.rights.lock().unwrap_or_else(PoisonError::into_inner) = rights;
     }
 

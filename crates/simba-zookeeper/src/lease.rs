@@ -15,10 +15,11 @@ use tokio::sync::MutexGuard;
 use crate::{
     connection::{ANY, Connection, Op, Read},
     failure::{Fault, timed_out, unreadable},
+    mutex::lock,
     owners::{LeaseNodes, Owners},
     places::Leave,
     records::{LeaseState, token_of_held, waiting, write_era},
-    session::{OwnedLease, Session, lock, version},
+    session::{OwnedLease, Session, version},
 };
 
 /// How many names go into one transaction. A server takes no request above a megabyte.

@@ -59,6 +59,7 @@ mod keep_alive;
 mod layout;
 mod lease;
 mod ledger;
+mod mutex;
 mod owners;
 mod places;
 mod queue;

@@ -13,16 +13,14 @@
 
 use std::sync::Arc;
 
-use simba_backend::{Effect, FailureKind};
-use simba_store::Deadline;
-use zookeeper_client::{Acl, Acls, CreateMode, Permission};
+use zookeeper_client::{Acl, Acls, Permission};
 
-use crate::{config::ZooKeeperConfig, connection::Connection, failure::Fault};
+use crate::config::ZooKeeperConfig;
 
 /// The rights for new nodes.
 pub(crate) type Rights = Arc<[Acl]>;
 
-fn everybody() -> Rights {
+pub(crate) fn everybody() -> Rights {
     Arc::from(&*Acls::anyone_all())
 }
 
@@ -36,57 +34,11 @@ pub(crate) fn are_open(rights: &[Acl]) -> bool {
 }
 
 /// Whether new nodes have the rights of those above them.
-fn are_inherited(config: &ZooKeeperConfig) -> bool {
+pub(crate) fn are_inherited(config: &ZooKeeperConfig) -> bool {
     config.user.is_none() && config.has_login()
 }
 
 /// The rights before anything is known of the nodes.
 pub(crate) fn at_first(config: &ZooKeeperConfig) -> Rights {
     if config.has_login() { creator() } else { everybody() }
-}
-
-impl Connection {
-    /// Reads the rights of the node that holds all others, if new nodes have the same.
-    pub(crate) async fn learn_rights(&self, deadline: Deadline) -> Result<(), Fault> {
-        if !are_inherited(self.config()) {
-            return Ok(());
-        }
-        for path in [self.config().base(), self.config().chroot.clone()] {
-            if let Some(found) = self.rights_of(&path, deadline).await? {
-                self.set_rights(found);
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// Creates the nodes that hold the others, and those above them.
-    pub(crate) async fn folders(&self, deadline: Deadline) -> Result<(), Fault> {
-        if are_inherited(self.config()) {
-            for path in [self.config().chroot.clone(), self.config().base()] {
-                match self.folder(&path, deadline).await {
-                    // The servers may not ask for certificates, and so know no owner.
-                    Err(Fault::Failed(failure))
-                        if failure.kind == FailureKind::Denied && failure.effect == Effect::None =>
-                    {
-                        self.set_rights(everybody());
-                        self.folder(&path, deadline).await?;
-                    }
-                    made => made?,
-                }
-                // Another process may have created it first.
-                self.learn_rights(deadline).await?;
-            }
-        }
-        for path in self.config().layout().folders() {
-            self.folder(&path, deadline).await?;
-        }
-        Ok(())
-    }
-
-    async fn folder(&self, path: &str, deadline: Deadline) -> Result<(), Fault> {
-        let rights = self.rights();
-        let options = CreateMode::Persistent.with_acls(Acls::new(&rights));
-        self.make(path, &options, deadline).await
-    }
 }

@@ -11,7 +11,7 @@ use std::{
     future::Future,
     ops::Bound,
     pin::pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Mutex, MutexGuard, Weak},
     task::{Context, Waker},
     time::Duration,
 };
@@ -31,6 +31,7 @@ use crate::{
     failure::{Fault, missing, timed_out},
     free_leases::FreeLeases,
     layout::{Layout, session_id},
+    mutex::lock,
     places::Places,
     records::{LeaseState, SessionRecord},
     tick::LastTick,
@@ -85,10 +86,6 @@ impl fmt::Debug for Session {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Session({:#x})", self.id)
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 pub(crate) fn version(stat: &Stat) -> Version {

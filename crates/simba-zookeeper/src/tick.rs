@@ -22,7 +22,7 @@ use crate::{
     config::ZooKeeperConfig,
     connection::Connection,
     four_letters::{ask, settings, time},
-    session::lock,
+    mutex::lock,
 };
 
 /// The servers' default.

@@ -16,10 +16,11 @@ use std::{
 use crate::{
     Folder,
     kept::{kept, whole},
-    mysqld::USER,
     process::{copy, try_run},
     programs::find,
 };
+
+pub(crate) const USER: Option<&str> = Some("mysql");
 
 /// It takes half a gigabyte of memory otherwise, and has a port more.
 pub(crate) const SMALL: [&str; 5] = [

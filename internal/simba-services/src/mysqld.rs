@@ -7,12 +7,10 @@ use rustix::process::geteuid;
 use crate::{
     Folder, Process, free_port,
     kept::made_once,
-    mysql,
+    mysql::{self, USER},
     process::{copy, listens, run, runs_as_a_process, try_run, wait_until},
     programs::program,
 };
-
-pub(crate) const USER: Option<&str> = Some("mysql");
 
 /// Whose server it is, for tests that run on both.
 pub mod brand {

@@ -1,5 +1,6 @@
 //! Project automation: `cargo xtask COMMAND`.
 
+mod git;
 mod mutants;
 mod package;
 mod rustdoc;

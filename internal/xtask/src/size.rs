@@ -8,7 +8,7 @@ use std::{
     process::{Command, ExitCode},
 };
 
-use crate::{steps::say, tidy::tracked_paths};
+use crate::{git::tracked_paths, steps::say};
 
 /// The lines of one crate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

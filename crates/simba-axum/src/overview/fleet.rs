@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     journal::Journal,
-    store::Look,
+    scan::Look,
     view::{Session, instant, is_idle, is_slot, local, next_run, pattern, result_in_words, sessions},
 };
 

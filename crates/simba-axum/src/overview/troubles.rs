@@ -10,7 +10,7 @@ use simba::{
 use super::show;
 use crate::{
     journal::{Journal, Level, Note},
-    store::Look,
+    scan::Look,
     view::{RunResult, instant, local, pattern, result_in_words, sessions},
 };
 

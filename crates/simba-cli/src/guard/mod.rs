@@ -54,17 +54,7 @@ pub(crate) use process::{GuardArgs, guard};
 pub(crate) use stdin::Stdin;
 pub(crate) use wire::{Ended, Report, signal_from_name};
 
-use std::{io, os::unix::process::CommandExt, process::Command};
-
-/// Why the system refused a process or a thread, and what to do.
-pub(crate) fn refused(error: &io::Error) -> String {
-    let advice = if error.kind() == io::ErrorKind::WouldBlock {
-        "; too many processes run: raise the limit (ulimit -u, TasksMax= of systemd, or that of the container)"
-    } else {
-        ""
-    };
-    format!("{error}{advice}")
-}
+use std::{os::unix::process::CommandExt, process::Command};
 
 /// Starts this program again, also if an upgrade has replaced or removed its file meanwhile.
 fn own_program() -> Command {

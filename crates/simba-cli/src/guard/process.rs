@@ -20,14 +20,14 @@ use rustix::{
 
 use super::{
     notice::{CommandName, KillReason},
-    own_program, refused,
+    own_program,
     stdin::receive_stdin,
     tree::{kill_tree, nothing_is_left, running, signal_job, signal_tree},
     wire::{Ended, Order, Report, signal_from_name, signal_from_number},
 };
 use crate::{
     clock::boot_nanos as now,
-    exit::{INTERNAL, NOT_EXECUTABLE},
+    exit::{INTERNAL, NOT_EXECUTABLE, refused},
     log,
     signals::stays_ignored,
     term_socket,

@@ -13,8 +13,8 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use subtle::ConstantTimeEq;
 use tokio::sync::Mutex;
 
-use super::Address;
 use crate::{
+    address::Address,
     args::LoginArgs,
     exit::{DENIED, Exit, USAGE},
     settings::{PAGE_PASSWORD, Settings, read_text},

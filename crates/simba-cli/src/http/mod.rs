@@ -3,7 +3,6 @@
 //! A process that runs a command may lose neither a renewal nor its command to a reader of the page. So the server has a thread of its own, and
 //! takes a limited number of connections.
 
-mod address;
 mod door;
 mod server;
 
@@ -12,7 +11,6 @@ use std::sync::OnceLock;
 use axum::{Router, http::StatusCode, routing::get};
 use simba::Simba;
 
-pub(crate) use address::Address;
 pub(crate) use server::Server;
 
 use crate::{args::ListenArgs, exit::Exit, log, settings::Settings};

@@ -16,8 +16,9 @@ use hyper_util::{
 };
 use tokio::{runtime::Builder, sync::Semaphore, time::sleep};
 
-use super::{Address, door::Door};
+use super::door::Door;
 use crate::{
+    address::Address,
     args::LoginArgs,
     exit::{DENIED, Exit, INTERNAL, USAGE},
     settings::Settings,

@@ -8,8 +8,8 @@ use tokio::time::Sleep;
 use super::plan::{Plan, Variables};
 use crate::{
     clock::boot_nanos,
-    exit::{INTERNAL, LOST, TIMED_OUT},
-    guard::{Ended, GuardHandle, KillTiming, Report, refused},
+    exit::{INTERNAL, LOST, TIMED_OUT, refused},
+    guard::{Ended, GuardHandle, KillTiming, Report},
     log,
     settings::Settings,
     signals::{Caught, Signals},

@@ -1,6 +1,7 @@
 //! The settings: from a flag, an environment variable, `./simba.toml`, the user's file, `/etc/simba.toml` or the default, in this
 //! order. All faults are found before anything else happens.
 
+mod keys;
 mod paths;
 mod sources;
 mod variables;
@@ -23,9 +24,9 @@ use crate::{
     exit::{CONFIG, Exit, USAGE},
     secret::hide_in_url,
 };
+pub(crate) use keys::PAGE_PASSWORD;
 pub(crate) use paths::read_text;
 use paths::{SettingsFile, whole_path, whole_url};
-pub(crate) use sources::PAGE_PASSWORD;
 use sources::{Faults, SourcedText, Sources};
 use variables::foreign_value;
 

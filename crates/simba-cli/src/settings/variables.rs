@@ -5,7 +5,7 @@
 
 use simba::jobs::text::{distance, is_slip};
 
-use super::sources::KEYS;
+use super::keys::KEYS;
 
 /// Variables beside the settings that a user sets for this program.
 const READ: &[&str] = &["SIMBA_CONFIG", "SIMBA_RUN_DIR", "SIMBA_DRAINABLE"];

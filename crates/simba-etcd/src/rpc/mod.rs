@@ -12,8 +12,9 @@
 mod messages;
 
 use std::{
+    collections::BTreeMap,
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, Mutex, OnceLock, PoisonError},
     task::{Context, Poll},
 };
 
@@ -27,8 +28,6 @@ use tonic::{
     transport::Channel,
 };
 use tonic_prost::ProstCodec;
-
-use crate::relay::Way;
 
 pub(crate) use messages::{
     AlarmRequest, AlarmResponse, AlarmType, AuthenticateRequest, AuthenticateResponse, Compare,
@@ -51,7 +50,7 @@ pub(crate) struct Client {
     /// What the member said of itself when the connection was tested with a call that needs a majority.
     tested: ResponseHeader,
     /// Shared by the clones of this client.
-    way: Arc<Way>,
+    proxy: Arc<ProxyState>,
 }
 
 /// The requests of a stream that stays open until their sender is gone.
@@ -98,7 +97,7 @@ impl Client {
     pub(crate) fn new(channel: Channel) -> Self {
         // The list of a session's leases may be longer than the library allows by default.
         let grpc = Grpc::new(channel).max_decoding_message_size(usize::MAX);
-        Self { grpc, token: None, tested: ResponseHeader::default(), way: Arc::default() }
+        Self { grpc, token: None, tested: ResponseHeader::default(), proxy: Arc::default() }
     }
 
     /// The same, for calls by the user of this token.
@@ -122,8 +121,8 @@ impl Client {
     }
 
     /// What is known of the way to the members.
-    pub(crate) fn way(&self) -> &Way {
-        &self.way
+    pub(crate) fn proxy(&self) -> &ProxyState {
+        &self.proxy
     }
 
     /// Makes a call with one response.
@@ -186,6 +185,22 @@ impl Client {
             request.metadata_mut().insert("token", token.clone());
         }
         request
+    }
+}
+
+/// Whether a connection leads through `etcd grpc-proxy`, and what it has seen behind it. `relay.rs` explains why.
+#[derive(Debug, Default)]
+pub(crate) struct ProxyState {
+    pub(crate) is_relayed: OnceLock<bool>,
+    /// The latest term that each member has reported through a proxy.
+    terms: Mutex<BTreeMap<u64, u64>>,
+}
+
+impl ProxyState {
+    /// Whether the member had reported this term before. From now on it has.
+    pub(crate) fn knows(&self, header: &ResponseHeader) -> bool {
+        let mut terms = self.terms.lock().unwrap_or_else(PoisonError::into_inner);
+        terms.insert(header.member_id, header.raft_term) == Some(header.raft_term)
     }
 }
 

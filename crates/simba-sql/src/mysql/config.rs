@@ -3,9 +3,7 @@
 use std::fmt;
 
 use simba_backend::Namespace;
-use simba_store::{CertificateCheck, Endpoint, TlsFiles, UrlError};
-
-use super::url;
+use simba_store::{CertificateCheck, Endpoint, TlsFiles};
 
 /// Whether connections are encrypted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,24 +53,6 @@ impl fmt::Debug for MysqlConfig {
 }
 
 impl MysqlConfig {
-    /// Parses `mysql://USER[:PASSWORD]@HOST[:PORT][,HOST..]/DATABASE` or `mariadb://..`. Of several hosts the store uses the first that
-    /// accepts writes. Parameters:
-    ///
-    /// | parameter | values |
-    /// |---|---|
-    /// | `ssl-mode` | `disabled` (the default), `preferred`, `required`, `verify_ca`, or `verify_identity`, which checks the certificate and the host name |
-    /// | `ssl-ca` | a PEM file of the authorities to trust instead of the common ones |
-    /// | `ssl-cert`, `ssl-key` | PEM files of the client certificate and its key |
-    /// | `socket` | the path of the server's socket, with `localhost` as the host |
-    ///
-    /// The spellings of other clients work too, such as `sslMode`, `ssl_ca` and `unix_socket`.
-    ///
-    /// # Errors
-    /// [`UrlError`] says what is wrong with the URL. It does not show the URL, which may hold a password.
-    pub fn from_url(url: &str) -> Result<Self, UrlError> {
-        url::read(url)
-    }
-
     /// Separates the leases from those of other namespaces in the same tables.
     pub fn namespace(mut self, namespace: Namespace) -> Self {
         self.namespace = Some(namespace);

@@ -29,30 +29,6 @@ const SPELLINGS: [(&str, &str); 9] = [
 
 const KNOWN: &str = "ssl-mode, ssl-ca, ssl-cert, ssl-key, socket";
 
-pub(crate) fn read(text: &str) -> Result<MysqlConfig, UrlError> {
-    let mut url = StoreUrl::read(KIND, text)?;
-    // The last one is that of Ruby's driver.
-    if !matches!(url.scheme, "mysql" | "mariadb" | "mysql2") {
-        return Err(refuse("it must begin with mysql or mariadb"));
-    }
-    url.respell(&SPELLINGS)?;
-    let (server, others) = servers(&mut url)?;
-    let (tls, files) = read_tls(&mut url, &server)?;
-    // Each connection has its own character set, so those of other clients change nothing.
-    url.parameters.retain(|(name, _)| !matches!(&**name, "charset" | "encoding" | "collation"));
-    if let Some((name, _)) = url.parameters.first() {
-        return Err(KIND.unknown(name, KNOWN));
-    }
-    let database = Some(url.decoded_path()).filter(|path| !path.is_empty());
-    let database = database.ok_or_else(|| refuse("the database is missing"))?;
-    if database.contains('/') {
-        return Err(refuse("use one database only"));
-    }
-    let user = url.user.ok_or_else(|| refuse("the user is missing"))?;
-    let password = url.password;
-    Ok(MysqlConfig { server, others, user, password, database, tls, files, namespace: None, create: true })
-}
-
 /// The socket, or the first host and the others.
 fn servers(url: &mut StoreUrl<'_>) -> Result<(Endpoint, Vec<Endpoint>), UrlError> {
     let socket = url.take_parameter("socket").map(PathBuf::from);
@@ -128,6 +104,44 @@ fn mode_of(text: &str) -> Result<Tls, UrlError> {
 }
 
 impl MysqlConfig {
+    /// Parses `mysql://USER[:PASSWORD]@HOST[:PORT][,HOST..]/DATABASE` or `mariadb://..`. Of several hosts the store uses the first that
+    /// accepts writes. Parameters:
+    ///
+    /// | parameter | values |
+    /// |---|---|
+    /// | `ssl-mode` | `disabled` (the default), `preferred`, `required`, `verify_ca`, or `verify_identity`, which checks the certificate and the host name |
+    /// | `ssl-ca` | a PEM file of the authorities to trust instead of the common ones |
+    /// | `ssl-cert`, `ssl-key` | PEM files of the client certificate and its key |
+    /// | `socket` | the path of the server's socket, with `localhost` as the host |
+    ///
+    /// The spellings of other clients work too, such as `sslMode`, `ssl_ca` and `unix_socket`.
+    ///
+    /// # Errors
+    /// [`UrlError`] says what is wrong with the URL. It does not show the URL, which may hold a password.
+    pub fn from_url(url: &str) -> Result<Self, UrlError> {
+        let mut url = StoreUrl::read(KIND, url)?;
+        // The last one is that of Ruby's driver.
+        if !matches!(url.scheme, "mysql" | "mariadb" | "mysql2") {
+            return Err(refuse("it must begin with mysql or mariadb"));
+        }
+        url.respell(&SPELLINGS)?;
+        let (server, others) = servers(&mut url)?;
+        let (tls, files) = read_tls(&mut url, &server)?;
+        // Each connection has its own character set, so those of other clients change nothing.
+        url.parameters.retain(|(name, _)| !matches!(&**name, "charset" | "encoding" | "collation"));
+        if let Some((name, _)) = url.parameters.first() {
+            return Err(KIND.unknown(name, KNOWN));
+        }
+        let database = Some(url.decoded_path()).filter(|path| !path.is_empty());
+        let database = database.ok_or_else(|| refuse("the database is missing"))?;
+        if database.contains('/') {
+            return Err(refuse("use one database only"));
+        }
+        let user = url.user.ok_or_else(|| refuse("the user is missing"))?;
+        let password = url.password;
+        Ok(Self { server, others, user, password, database, tls, files, namespace: None, create: true })
+    }
+
     /// The shortest URL of the same tables, without the login and without TLS. It is the same for every URL of them with this server.
     ///
     /// ```
@@ -156,7 +170,7 @@ mod tests {
     use super::*;
 
     fn config(url: &str) -> MysqlConfig {
-        read(url).unwrap_or_else(|error| panic!("{url}: {error}"))
+        MysqlConfig::from_url(url).unwrap_or_else(|error| panic!("{url}: {error}"))
     }
 
     #[test]
@@ -229,7 +243,7 @@ mod tests {
             ("mysql://a:hunter2@localhost/x?socket=s", "slash"),
             ("mysql://a:hunter2@localhost/x?socket=/s&ssl-mode=required", "leave out ssl-mode"),
         ] {
-            let error = read(url).map(drop).unwrap_err().to_string();
+            let error = MysqlConfig::from_url(url).map(drop).unwrap_err().to_string();
             assert!(error.contains(word) && error.contains("write mysql://"), "{url}: {error}");
             assert!(!error.contains("hunter2") && !error.contains("ter2"), "{error}");
         }

@@ -2,7 +2,7 @@
 
 use std::{
     fmt,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
@@ -18,27 +18,38 @@ use super::{
     admin,
     calls::{Either, MarkedClient},
     config::PostgresConfig,
-    connection::{ConnectionSlot, Connector, apply},
+    connection::{ConnectionSlot, Connector, apply, find_schema},
     doctor, identity,
-    leases::Places,
     replies::{self, Param},
     schema,
     watch::{self, CallNumber},
 };
 use crate::{names::StoredNames, parts, server::Parsed};
 
+/// How long a connection keeps its plans, for calls with a few names.
+const PLAN_LASTS: Duration = Duration::from_secs(1);
+const FEW: usize = 64;
+
+/// The places in queues that an acquire asks for.
+struct Places {
+    /// Where the client is called. Without it, the call joins no queue.
+    listener: Option<i64>,
+    /// The names for which nobody waits.
+    once: Vec<String>,
+}
+
 /// Leases on PostgreSQL. Clones share the connections, which belong to the Tokio runtime of the first call.
 #[derive(Clone)]
-pub struct PostgresBackend(pub(super) Arc<Inner>);
+pub struct PostgresBackend(Arc<Inner>);
 
-pub(super) struct Inner {
-    pub(super) connector: Arc<Connector>,
-    pub(super) names: StoredNames,
+struct Inner {
+    connector: Arc<Connector>,
+    names: StoredNames,
     /// For opening, renewing and closing sessions, which never wait for a batch of acquires. It also listens for releases.
     sessions: ConnectionSlot,
-    pub(super) leases: ConnectionSlot,
+    leases: ConnectionSlot,
     /// When the plans of that connection were discarded.
-    pub(super) planned: Mutex<Option<LastUse>>,
+    planned: Mutex<Option<LastUse>>,
     /// For calls that leases must not wait for.
     admin: ConnectionSlot,
     /// Where this client is called from queues.
@@ -83,7 +94,7 @@ impl PostgresBackend {
     }
 
     /// Runs one statement, which depends on whether the tables have queues.
-    pub(super) async fn query_either(
+    async fn query_either(
         &self,
         slot: &ConnectionSlot,
         limit: Duration,
@@ -99,17 +110,17 @@ impl PostgresBackend {
         if self.0.leases.is_free() { &self.0.leases } else { &self.0.admin }
     }
 
-    pub(super) fn parsed<T>(&self, parsed: Parsed<T>) -> Result<T, Failure> {
+    fn parsed<T>(&self, parsed: Parsed<T>) -> Result<T, Failure> {
         parsed.map_err(|what| unreadable(self.config().shown(), what))
     }
 
-    pub(super) fn keys<'a>(&self, names: impl Iterator<Item = &'a LeaseName>) -> Vec<String> {
+    fn keys<'a>(&self, names: impl Iterator<Item = &'a LeaseName>) -> Vec<String> {
         names.map(|name| self.0.names.key(name)).collect()
     }
 }
 
 /// The longest wait for a lock, in milliseconds. It is never 0, which would mean no limit.
-pub(super) fn lock_wait(limit: Duration) -> i32 {
+fn lock_wait(limit: Duration) -> i32 {
     i32::try_from(limit.as_millis()).unwrap_or(i32::MAX).max(1)
 }
 
@@ -354,7 +365,7 @@ impl Backend for PostgresBackend {
     }
 
     async fn check_schema(&self, limit: Duration) -> Result<SchemaState, Failure> {
-        doctor::find_schema(&self.0.connector, limit).await
+        find_schema(&self.0.connector, limit).await
     }
 
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
@@ -384,5 +395,124 @@ impl PostgresBackend {
         );
         let rows = self.query_either(slot, limit, CLOSE, params).await?;
         self.parsed(replies::truth(&rows))
+    }
+
+    async fn acquire_part(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        places: &Places,
+        limit: Duration,
+    ) -> Result<Acquired, Failure> {
+        if let [name] = names {
+            return self.acquire_one(session, name, places, limit).await;
+        }
+        let keys = self.keys(names.iter());
+        let params: &[Param<'_>] = &[
+            (&session.to_string(), Type::TEXT),
+            (&keys, Type::TEXT_ARRAY),
+            (&self.config().broadcast, Type::BOOL),
+            (&lock_wait(limit), Type::INT4),
+            (&places.once, Type::TEXT_ARRAY),
+            (&places.listener, Type::INT8),
+        ];
+        const ACQUIRE: Either = Either(
+            "select *, array[]::text[] from simba_acquire($1::text::uuid, $2, $3, $4)",
+            "select * from simba_queue_acquire($1::text::uuid, $2, $5, $6, $4)",
+        );
+        let has_plan = names.len() <= FEW && self.has_plan();
+        let call = |client: Arc<MarkedClient>| async move {
+            if has_plan {
+                return client.query_either(ACQUIRE, params).await;
+            }
+            let ((), rows) =
+                tokio::try_join!(client.run_short("discard plans"), client.query_either(ACQUIRE, params))?;
+            Ok(rows)
+        };
+        let rows = self.0.leases.call(false, limit, call).await?;
+        self.parsed(replies::acquired(&rows, &keys))
+    }
+
+    /// Whether the connection has young plans. The functions of older databases need a plan for the table as it is now. A connection
+    /// keeps its plans, and one for an empty table takes minutes for thousands of names. But short locks make thousands of calls a second.
+    fn has_plan(&self) -> bool {
+        let mut planned = self.0.planned.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_plan = planned.is_some_and(|planned| planned.elapsed() < PLAN_LASTS);
+        if !has_plan {
+            *planned = Some(self.0.connector.line.used());
+        }
+        has_plan
+    }
+
+    async fn acquire_one(
+        &self,
+        session: SessionId,
+        name: &LeaseName,
+        places: &Places,
+        limit: Duration,
+    ) -> Result<Acquired, Failure> {
+        let key = self.0.names.key(name);
+        let listener = places.listener.filter(|_| !places.once.contains(&key));
+        let params: &[Param<'_>] = &[
+            (&session.to_string(), Type::TEXT),
+            (&key, Type::TEXT),
+            (&self.config().broadcast, Type::BOOL),
+            (&lock_wait(limit), Type::INT4),
+            (&listener, Type::INT8),
+        ];
+        const ACQUIRE: Either = Either(
+            "select simba_acquire_one($1::text::uuid, $2, $3, $4)",
+            "select simba_queue_acquire_one($1::text::uuid, $2, $5, $4)",
+        );
+        let rows = self.query_either(&self.0.leases, limit, ACQUIRE, params).await?;
+        self.parsed(replies::acquired_one(&rows))
+    }
+
+    async fn release_part(
+        &self,
+        session: SessionId,
+        grants: &[Grant],
+        limit: Duration,
+    ) -> Result<(Released, i64), Failure> {
+        if let [grant] = grants {
+            return self.release_one(session, grant, limit).await;
+        }
+        let tokens: Vec<i64> = grants.iter().map(|grant| grant.token.as_i64()).collect();
+        let params: &[Param<'_>] = &[
+            (&session.to_string(), Type::TEXT),
+            (&self.keys(grants.iter().map(|grant| &grant.name)), Type::TEXT_ARRAY),
+            (&tokens, Type::INT8_ARRAY),
+            (&self.config().broadcast, Type::BOOL),
+            (&lock_wait(limit), Type::INT4),
+        ];
+        const RELEASE: Either = Either(
+            "select * from simba_release($1::text::uuid, $2, $3, $4, $5)",
+            "select * from simba_queue_release($1::text::uuid, $2, $3, $5)",
+        );
+        let call = |limit| self.query_either(&self.0.leases, limit, RELEASE, params);
+        let rows = again_if_cut(limit, call).await?;
+        self.parsed(replies::released(&rows))
+    }
+
+    async fn release_one(
+        &self,
+        session: SessionId,
+        grant: &Grant,
+        limit: Duration,
+    ) -> Result<(Released, i64), Failure> {
+        let params: &[Param<'_>] = &[
+            (&session.to_string(), Type::TEXT),
+            (&self.0.names.key(&grant.name), Type::TEXT),
+            (&grant.token.as_i64(), Type::INT8),
+            (&self.config().broadcast, Type::BOOL),
+            (&lock_wait(limit), Type::INT4),
+        ];
+        const RELEASE: Either = Either(
+            "select simba_release_one($1::text::uuid, $2, $3, $4, $5)",
+            "select simba_queue_release_one($1::text::uuid, $2, $3, $5)",
+        );
+        let call = |limit| self.query_either(&self.0.leases, limit, RELEASE, params);
+        let rows = again_if_cut(limit, call).await?;
+        self.parsed(replies::released_one(&rows))
     }
 }

@@ -12,19 +12,18 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Failure, SessionId};
-use simba_store::{Deadline, new_session_id};
-use tokio::{runtime::Handle, time::timeout};
-use tokio_postgres::{Client, Error, Row, types::Type};
+use simba_store::new_session_id;
+use tokio_postgres::{Client, Error, Row};
 
-use super::{connection::Connector, failure::before, replies::Param};
+use super::replies::Param;
 
 /// How long the attempt to cancel a call may take.
-const CANCELLING: Duration = Duration::from_secs(5);
+pub(crate) const CANCELLING: Duration = Duration::from_secs(5);
 
 /// A client whose statements begin with a comment.
 pub(crate) struct MarkedClient {
     client: Arc<Client>,
-    id: SessionId,
+    pub(crate) id: SessionId,
     limit: Duration,
     /// Whether the tables have queues that the user may use.
     pub(crate) has_queues: bool,
@@ -71,47 +70,6 @@ impl MarkedClient {
     pub(crate) async fn run_short(&self, sql: &str) -> Result<(), Error> {
         self.client.batch_execute(sql).await
     }
-}
-
-/// A running call. If this is dropped before the call has finished, the server cancels the call.
-pub(crate) struct RunningCall {
-    connector: Arc<Connector>,
-    client: Arc<MarkedClient>,
-    runtime: Handle,
-    has_finished: bool,
-}
-
-impl RunningCall {
-    pub(crate) fn new(connector: &Arc<Connector>, client: &Arc<MarkedClient>) -> Self {
-        let (connector, client) = (Arc::clone(connector), Arc::clone(client));
-        Self { connector, client, runtime: Handle::current(), has_finished: false }
-    }
-
-    pub(crate) fn finish(mut self) {
-        self.has_finished = true;
-    }
-}
-
-impl Drop for RunningCall {
-    fn drop(&mut self) {
-        if !self.has_finished {
-            let (connector, client) = (Arc::clone(&self.connector), Arc::clone(&self.client));
-            self.runtime.spawn(async move {
-                // If it fails, the server is out of reach.
-                timeout(CANCELLING, cancel(&connector, client.id)).await.ok();
-            });
-        }
-    }
-}
-
-async fn cancel(connector: &Connector, id: SessionId) -> Result<(), Failure> {
-    // One after another, because a server that answers late may have too many connections.
-    let _turn = connector.cancelling.lock().await;
-    let open = connector.connect(Deadline::after(CANCELLING)).await?.driven();
-    let sql = "select pg_cancel_backend(pid) from pg_stat_activity \
-               where usename = current_user and state = 'active' and starts_with(query, $1)";
-    let cancelled = open.client.query_typed(sql, &[(&format!("/* simba {id} "), Type::TEXT)]).await;
-    cancelled.map(drop).map_err(|error| before(&connector.config, &error))
 }
 
 /// Selects the version of the functions, and cancels the calls whose limits have passed for a second.

@@ -1,17 +1,32 @@
 //! The configuration of a store.
 
-use std::{env, fmt, path::PathBuf};
+use std::{fmt, path::PathBuf};
 
 use simba_backend::Namespace;
-use simba_store::UrlError;
-use tokio_postgres::config::{Host, SslMode};
+use simba_store::CertificateCheck;
+use tokio_postgres::config::{Config, Host, SslMode};
 
-use super::{
-    hosts::port,
-    parameters,
-    passfile::{self, Login},
-    tls::Tls,
-};
+use super::passfile::{self, Login};
+
+/// The CAs to trust.
+#[derive(Clone, Debug)]
+pub(crate) enum Roots {
+    /// Those of the system, and of a file.
+    System {
+        more: Option<PathBuf>,
+    },
+    File(PathBuf),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Tls {
+    /// Whether to encrypt after the server has refused a plain connection.
+    pub(crate) if_refused: bool,
+    pub(crate) check: CertificateCheck,
+    pub(crate) roots: Roots,
+    /// The client's certificate and its key.
+    pub(crate) identity: Option<(PathBuf, PathBuf)>,
+}
 
 /// The configuration of a PostgreSQL store. Its `Debug` output shows no password.
 ///
@@ -25,7 +40,7 @@ use super::{
 #[derive(Clone)]
 #[must_use = "pass it to PostgresBackend::new"]
 pub struct PostgresConfig {
-    pub(crate) server: tokio_postgres::Config,
+    pub(crate) server: Config,
     pub(crate) tls: Tls,
     /// The password file.
     pub(crate) passwords: Option<PathBuf>,
@@ -50,26 +65,6 @@ impl fmt::Debug for PostgresConfig {
 }
 
 impl PostgresConfig {
-    /// Parses `postgres://[USER[:PASSWORD]@][HOST[:PORT][,HOST..]][/DATABASE]`, with the parameters and the meanings of libpq. Of several
-    /// hosts, the store uses the one that accepts writes.
-    ///
-    /// | parameter | values |
-    /// |---|---|
-    /// | `sslmode` | `disable`, `allow` (the default), `prefer`, `require`, `verify-ca` or `verify-full` |
-    /// | `sslrootcert`, `sslcert`, `sslkey` | PEM files |
-    /// | `host`, `hostaddr`, `port`, `dbname`, `user`, `password`, `passfile` | what the URL leaves out |
-    /// | `options`, `application_name`, `channel_binding`, `connect_timeout` | as for libpq |
-    /// | `broadcast` | `on` (the default), or `off` behind a pooler: whether waiting clients learn of a release at once |
-    ///
-    /// It reads `PGHOST`, `PGPORT`, `PGDATABASE` and `PGUSER` if the URL names no host or no user, and `PGPASSWORD`, `PGPASSFILE`,
-    /// `PGSSLMODE`, `PGSSLROOTCERT`, `PGSSLCERT` and `PGSSLKEY` for what it leaves out.
-    ///
-    /// # Errors
-    /// [`UrlError`] says what is wrong with the URL. It does not show the URL, which may hold a password.
-    pub fn from_url(url: &str) -> Result<Self, UrlError> {
-        parameters::parse(url, &|name| env::var(name).ok())
-    }
-
     /// Separates the leases from those of other namespaces in the same tables.
     pub fn namespace(mut self, namespace: Namespace) -> Self {
         self.namespace = Some(namespace);
@@ -132,4 +127,10 @@ impl PostgresConfig {
         };
         passfile::find(self.passwords.as_ref()?, &login)
     }
+}
+
+/// The port of one of the hosts. A single port counts for all of them.
+pub(crate) fn port(server: &Config, index: usize) -> u16 {
+    let ports = server.get_ports();
+    ports.get(index).or(ports.first()).copied().unwrap_or(5432)
 }

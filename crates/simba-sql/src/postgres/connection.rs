@@ -16,24 +16,24 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Effect, Failure, FailureKind};
+use simba_backend::{Effect, Failure, FailureKind, SchemaState, SessionId};
 use simba_store::{Deadline, Kept, Line, Stays, Turn, no_answer};
 use tokio::{
+    runtime::Handle,
     sync::{
         Mutex,
         mpsc::{self, UnboundedReceiver, UnboundedSender},
     },
     task::JoinHandle,
-    time::error::Elapsed,
+    time::{error::Elapsed, timeout, timeout_at},
 };
-use tokio_postgres::{AsyncMessage, Error, Socket, error::DbError, tls::MakeTlsConnect};
-use tokio_postgres_rustls::MakeRustlsConnect;
+use tokio_postgres::{AsyncMessage, Error, error::DbError, types::Type};
 
 use super::{
-    calls::{MarkedClient, RunningCall, VERSION},
+    calls::{CANCELLING, MarkedClient, VERSION},
     config::PostgresConfig,
     failure::{before, during, keeps_connection},
-    hosts::{Hosts, may_refuse_options},
+    hosts::{Hosts, Wire, may_refuse_options},
     late_login::LateLogin,
     schema,
     tls::RenewedFiles,
@@ -49,7 +49,7 @@ pub(crate) struct Connector {
     /// Whether the last connection found tables without queues, or none that its user may use.
     lacks_queues: AtomicBool,
     /// Held while a call is cancelled.
-    pub(crate) cancelling: Mutex<()>,
+    cancelling: Mutex<()>,
 }
 
 /// A connection that closes when this is dropped.
@@ -83,9 +83,6 @@ pub(crate) struct NewConnection {
     client: MarkedClient,
     wire: Wire,
 }
-
-pub(crate) type Wire =
-    tokio_postgres::Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
 
 impl NewConnection {
     /// Starts a task for the wire.
@@ -135,7 +132,7 @@ impl Connector {
 
     /// Connects to the server that accepts writes.
     pub(crate) async fn connect(&self, deadline: Deadline) -> Result<NewConnection, Failure> {
-        tokio::time::timeout_at(deadline.0, self.log_in(deadline.left())).await.map_err(|_| self.late())?
+        timeout_at(deadline.0, self.log_in(deadline.left())).await.map_err(|_| self.late())?
     }
 
     /// Tries each host within `limit`. The caller decides how long it waits for them.
@@ -215,7 +212,7 @@ impl Connector {
     ) -> Result<T, Elapsed> {
         let client = Arc::new(open.client.within(deadline.left()));
         let call = RunningCall::new(self, &client);
-        let answer = tokio::time::timeout_at(deadline.0, act(client)).await?;
+        let answer = timeout_at(deadline.0, act(client)).await?;
         call.finish();
         Ok(answer)
     }
@@ -298,8 +295,7 @@ impl ConnectionSlot {
     ) -> Result<OpenConnection, Failure> {
         let connector: Arc<Connector> = Arc::clone(&self.connector);
         let login = self.late_login.or(Box::pin(async move { connector.log_in(deadline.left()).await }));
-        let new: NewConnection =
-            tokio::time::timeout_at(deadline.0, login).await.map_err(|_| self.connector.late())??;
+        let new: NewConnection = timeout_at(deadline.0, login).await.map_err(|_| self.connector.late())??;
         self.connector.find_tables(new.driven(), create, deadline).await
     }
 
@@ -351,7 +347,7 @@ impl ConnectionSlot {
         let config = &self.connector.config;
         let late = |effect| no_answer(config.shown(), effect);
         let deadline = Deadline::after(limit);
-        let Ok(mut turn) = tokio::time::timeout_at(deadline.0, self.kept.turn()).await else {
+        let Ok(mut turn) = timeout_at(deadline.0, self.kept.turn()).await else {
             return Err(late(Effect::None));
         };
         // A connection that the server has ended is replaced before the call is sent.
@@ -373,4 +369,57 @@ impl ConnectionSlot {
             Err(_) => Err(late(Effect::Unknown)),
         }
     }
+}
+
+/// A running call. If this is dropped before the call has finished, the server cancels the call.
+struct RunningCall {
+    connector: Arc<Connector>,
+    client: Arc<MarkedClient>,
+    runtime: Handle,
+    has_finished: bool,
+}
+
+impl RunningCall {
+    fn new(connector: &Arc<Connector>, client: &Arc<MarkedClient>) -> Self {
+        let (connector, client) = (Arc::clone(connector), Arc::clone(client));
+        Self { connector, client, runtime: Handle::current(), has_finished: false }
+    }
+
+    fn finish(mut self) {
+        self.has_finished = true;
+    }
+}
+
+impl Drop for RunningCall {
+    fn drop(&mut self) {
+        if !self.has_finished {
+            let (connector, client) = (Arc::clone(&self.connector), Arc::clone(&self.client));
+            self.runtime.spawn(async move {
+                // If it fails, the server is out of reach.
+                timeout(CANCELLING, cancel(&connector, client.id)).await.ok();
+            });
+        }
+    }
+}
+
+async fn cancel(connector: &Connector, id: SessionId) -> Result<(), Failure> {
+    // One after another, because a server that answers late may have too many connections.
+    let _turn = connector.cancelling.lock().await;
+    let open = connector.connect(Deadline::after(CANCELLING)).await?.driven();
+    let sql = "select pg_cancel_backend(pid) from pg_stat_activity \
+               where usename = current_user and state = 'active' and starts_with(query, $1)";
+    let cancelled = open.client.query_typed(sql, &[(&format!("/* simba {id} "), Type::TEXT)]).await;
+    cancelled.map(drop).map_err(|error| before(&connector.config, &error))
+}
+
+pub(crate) async fn find_schema(connector: &Connector, limit: Duration) -> Result<SchemaState, Failure> {
+    let deadline = Deadline::after(limit);
+    let open = connector.connect(deadline).await?.driven();
+    let found = timeout(deadline.left(), version(&open.client)).await;
+    let found = found.map_err(|_| no_answer(connector.config.shown(), Effect::None))?;
+    Ok(match found.map_err(|error| before(&connector.config, &error))? {
+        None => SchemaState::Missing,
+        Some(schema::VERSION) => SchemaState::Present,
+        Some(other) => SchemaState::Other(other.to_string()),
+    })
 }

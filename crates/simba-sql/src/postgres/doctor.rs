@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use simba_backend::{Effect, Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
+use simba_backend::{Effect, Examination, Failure, Finding, Level, Survives, TokenPromise};
 use simba_store::{CertificateCheck, Deadline, Need, no_answer, round_trip};
 use tokio_postgres::config::Host;
 
 use super::{
     calls::MarkedClient,
     config::PostgresConfig,
-    connection::{ConnectionSlot, Connector, Listening, OpenConnection, version},
+    connection::{ConnectionSlot, Listening, OpenConnection, find_schema},
     failure::before,
     identity::split,
     pooler::{is_direct, notification_arrives},
@@ -20,18 +20,6 @@ use crate::server::{Facts, clock_findings, examine_schema, reachable, unread_set
 
 /// How long the doctor waits for its own notification.
 const NOTIFICATION: Duration = Duration::from_secs(3);
-
-pub(crate) async fn find_schema(connector: &Connector, limit: Duration) -> Result<SchemaState, Failure> {
-    let deadline = Deadline::after(limit);
-    let open = connector.connect(deadline).await?.driven();
-    let found = tokio::time::timeout(deadline.left(), version(&open.client)).await;
-    let found = found.map_err(|_| no_answer(connector.config.shown(), Effect::None))?;
-    Ok(match found.map_err(|error| before(&connector.config, &error))? {
-        None => SchemaState::Missing,
-        Some(schema::VERSION) => SchemaState::Present,
-        Some(other) => SchemaState::Other(other.to_string()),
-    })
-}
 
 pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examination {
     let config = &slot.connector.config;

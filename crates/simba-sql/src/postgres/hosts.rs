@@ -17,13 +17,17 @@ use std::{
 
 use tokio::{net::lookup_host, task::JoinSet, time::timeout};
 use tokio_postgres::{
-    Client, Config, Error,
+    Client, Config, Error, Socket,
     config::{Host, SslMode},
     error::SqlState,
+    tls::MakeTlsConnect,
 };
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::{config::PostgresConfig, connection::Wire};
+use super::config::{PostgresConfig, port};
+
+pub(crate) type Wire =
+    tokio_postgres::Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
 
 /// Why no host has accepted a connection; `None` if no attempt has ended.
 pub(crate) type NotConnected = Option<Error>;
@@ -162,12 +166,6 @@ pub(crate) fn may_refuse_options(error: &Error) -> bool {
 /// Whether a refusal may be one of a connection without TLS. The server gives it before it asks for a password.
 fn may_refuse_plain(error: &Error) -> bool {
     error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION) || may_refuse_options(error)
-}
-
-/// The port of one of the hosts. A single port counts for all of them.
-pub(crate) fn port(server: &Config, index: usize) -> u16 {
-    let ports = server.get_ports();
-    ports.get(index).or(ports.first()).copied().unwrap_or(5432)
 }
 
 /// The same configuration with one of its hosts.

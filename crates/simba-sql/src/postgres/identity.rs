@@ -12,8 +12,7 @@ use tokio_postgres::{Error, Row, error::SqlState, types::Type};
 use super::{
     calls::MarkedClient,
     config::PostgresConfig,
-    connection::{ConnectionSlot, Connector},
-    doctor::find_schema,
+    connection::{ConnectionSlot, Connector, find_schema},
     failure::before,
     hosts::only,
     replies::column,

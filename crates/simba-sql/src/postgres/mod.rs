@@ -46,7 +46,6 @@ pub mod fence;
 mod hosts;
 mod identity;
 mod late_login;
-mod leases;
 mod parameters;
 mod passfile;
 mod pooler;

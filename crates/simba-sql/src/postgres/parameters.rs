@@ -7,6 +7,7 @@
 
 use std::{
     collections::BTreeMap,
+    env,
     path::{Path, PathBuf},
 };
 
@@ -14,10 +15,7 @@ use form_urlencoded::{Serializer, byte_serialize};
 use simba_store::{CertificateCheck, SIGNS_OF_LIFE, StoreKind, StoreUrl, UrlError};
 use tokio_postgres::config::{SslMode, TargetSessionAttrs};
 
-use super::{
-    config::PostgresConfig,
-    tls::{Roots, Tls},
-};
+use super::config::{PostgresConfig, Roots, Tls};
 
 const KIND: StoreKind = StoreKind { name: "PostgreSQL", example: "postgres://user@host:5432/database" };
 
@@ -118,11 +116,30 @@ impl Given<'_> {
     }
 }
 
+impl PostgresConfig {
+    /// Parses `postgres://[USER[:PASSWORD]@][HOST[:PORT][,HOST..]][/DATABASE]`, with the parameters and the meanings of libpq. Of several
+    /// hosts, the store uses the one that accepts writes.
+    ///
+    /// | parameter | values |
+    /// |---|---|
+    /// | `sslmode` | `disable`, `allow` (the default), `prefer`, `require`, `verify-ca` or `verify-full` |
+    /// | `sslrootcert`, `sslcert`, `sslkey` | PEM files |
+    /// | `host`, `hostaddr`, `port`, `dbname`, `user`, `password`, `passfile` | what the URL leaves out |
+    /// | `options`, `application_name`, `channel_binding`, `connect_timeout` | as for libpq |
+    /// | `broadcast` | `on` (the default), or `off` behind a pooler: whether waiting clients learn of a release at once |
+    ///
+    /// It reads `PGHOST`, `PGPORT`, `PGDATABASE` and `PGUSER` if the URL names no host or no user, and `PGPASSWORD`, `PGPASSFILE`,
+    /// `PGSSLMODE`, `PGSSLROOTCERT`, `PGSSLCERT` and `PGSSLKEY` for what it leaves out.
+    ///
+    /// # Errors
+    /// [`UrlError`] says what is wrong with the URL. It does not show the URL, which may hold a password.
+    pub fn from_url(url: &str) -> Result<Self, UrlError> {
+        parse(url, &|name| env::var(name).ok())
+    }
+}
+
 /// Parses a URL. `variable` returns a variable of the environment.
-pub(super) fn parse(
-    text: &str,
-    variable: &dyn Fn(&str) -> Option<String>,
-) -> Result<PostgresConfig, UrlError> {
+fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<PostgresConfig, UrlError> {
     let url = StoreUrl::read(KIND, text)?;
     if !matches!(url.scheme, "postgres" | "postgresql") {
         return Err(refuse("it must begin with postgres or postgresql"));

@@ -21,27 +21,7 @@ use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::{CertificateCheck, cryptography, read_file};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::config::PostgresConfig;
-
-/// The authorities to trust.
-#[derive(Clone, Debug)]
-pub(crate) enum Roots {
-    /// Those of the system, and of a file.
-    System {
-        more: Option<PathBuf>,
-    },
-    File(PathBuf),
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct Tls {
-    /// Whether to encrypt after the server has refused a plain connection.
-    pub(crate) if_refused: bool,
-    pub(crate) check: CertificateCheck,
-    pub(crate) roots: Roots,
-    /// The client's certificate and its key.
-    pub(crate) identity: Option<(PathBuf, PathBuf)>,
-}
+use super::config::{PostgresConfig, Roots, Tls};
 
 /// The files of TLS, read again for each connection: people renew them while a session lives.
 pub(crate) struct RenewedFiles(Mutex<MakeRustlsConnect>);

@@ -13,7 +13,8 @@ use std::{
 use super::{
     handle::Simba,
     log::{Hook, Observer},
-    store::{StoreOptions, open_store},
+    store::open_store,
+    store_options::StoreOptions,
 };
 #[cfg(unix)]
 use crate::control::{self, Place};

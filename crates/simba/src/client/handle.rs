@@ -4,8 +4,6 @@ use simba_backend::{Identity, NodeLabel};
 use simba_core::{ElectionView, Instant, SessionStatus, SessionView, Timing};
 use std::{fmt, sync::Arc, time::Duration};
 
-#[cfg(feature = "serde")]
-use super::snapshot_form::SnapshotForm;
 use crate::{
     driver::{EndedTerm, Events, Shared},
     error::Error,
@@ -46,8 +44,6 @@ impl Drop for OpenClient {
 /// With the feature `serde` it can be written as JSON and read back. Its instants become times from `at` on, and `at` is zero in a snapshot
 /// that was read: the clock of another process has no meaning here.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[cfg_attr(feature = "serde", serde(into = "SnapshotForm", from = "SnapshotForm"))]
 #[non_exhaustive]
 pub struct Snapshot {
     /// The node's label.

@@ -1,5 +1,8 @@
 //! The client: how it is built, the handle to it, its log, and looking at the leases of its store.
 
+#[macro_use]
+mod store_options;
+
 mod builder;
 mod handle;
 mod inspect;
@@ -17,11 +20,14 @@ mod signals;
 #[cfg(feature = "serde")]
 mod snapshot_form;
 mod store;
+mod store_url;
 mod usual_url;
 
 pub use builder::Builder;
 pub(crate) use builder::process;
 pub use handle::{Simba, Snapshot};
 pub use inspect::Inspector;
-pub use store::{StoreOptions, open_store, plain_url, store_schema};
+pub use store::{open_store, store_schema};
+pub use store_options::StoreOptions;
+pub use store_url::plain_url;
 pub use usual_url::usual_url;

@@ -2,7 +2,7 @@
 //!
 //! Instants are those of this process's clock, which means nothing to others. So they become times from the snapshot on.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use simba_backend::{FencingToken, LeaseName, NodeLabel, SessionId};
 use simba_core::{ElectionView, Instant, Role, SessionStatus, SessionView};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::handle::Snapshot;
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct SnapshotForm {
+struct SnapshotForm {
     node: NodeLabel,
     session: SessionForm,
     elections: Vec<ElectionForm>,
@@ -40,8 +40,9 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-impl From<Snapshot> for SnapshotForm {
-    fn from(Snapshot { node, at, session, elections }: Snapshot) -> Self {
+impl Serialize for Snapshot {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self { node, at, session, elections } = self.clone();
         let left = |until: Instant| millis(until.saturating_since(at));
         let SessionView { status, id, granted, period, deadline } = session;
         let is_valid = deadline.is_some_and(|deadline| at < deadline);
@@ -52,22 +53,21 @@ impl From<Snapshot> for SnapshotForm {
             token,
             next_ms: next_at.map(left),
         };
-        Self {
-            node,
-            session: SessionForm {
-                status,
-                id,
-                lease_ms: granted.map(millis),
-                renew_ms: period.map(millis),
-                remaining_ms: deadline.map(left),
-            },
-            elections: elections.into_iter().map(election).collect(),
-        }
+        let session = SessionForm {
+            status,
+            id,
+            lease_ms: granted.map(millis),
+            renew_ms: period.map(millis),
+            remaining_ms: deadline.map(left),
+        };
+        SnapshotForm { node, session, elections: elections.into_iter().map(election).collect() }
+            .serialize(serializer)
     }
 }
 
-impl From<SnapshotForm> for Snapshot {
-    fn from(SnapshotForm { node, session, elections }: SnapshotForm) -> Self {
+impl<'de> Deserialize<'de> for Snapshot {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let SnapshotForm { node, session, elections } = SnapshotForm::deserialize(deserializer)?;
         let at = Instant::default();
         let after = |left: u64| at.saturating_add(Duration::from_millis(left));
         let SessionForm { status, id, lease_ms, renew_ms, remaining_ms } = session;
@@ -77,17 +77,13 @@ impl From<SnapshotForm> for Snapshot {
             token,
             next_at: next_ms.map(after),
         };
-        Self {
-            node,
-            at,
-            session: SessionView {
-                status,
-                id,
-                granted: lease_ms.map(Duration::from_millis),
-                period: renew_ms.map(Duration::from_millis),
-                deadline: remaining_ms.map(after),
-            },
-            elections: elections.into_iter().map(election).collect(),
-        }
+        let session = SessionView {
+            status,
+            id,
+            granted: lease_ms.map(Duration::from_millis),
+            period: renew_ms.map(Duration::from_millis),
+            deadline: remaining_ms.map(after),
+        };
+        Ok(Self { node, at, session, elections: elections.into_iter().map(election).collect() })
     }
 }

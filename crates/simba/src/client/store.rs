@@ -1,190 +1,14 @@
 //! Opening the store at a URL.
 
-use simba_backend::{DynBackend, Namespace, Schema};
-use std::{fmt, io, panic::AssertUnwindSafe, sync::Arc};
+use simba_backend::{DynBackend, Schema};
+use std::sync::Arc;
 
-#[cfg(any(
-    feature = "postgres",
-    feature = "mysql",
-    feature = "redis",
-    feature = "etcd",
-    feature = "zookeeper"
-))]
-use super::servers::on_servers;
-use super::usual_url::usual_url;
+use super::{
+    store_options::StoreOptions,
+    store_url::{KINDS, StoreKind},
+    usual_url::usual_url,
+};
 use crate::error::Error;
-
-/// A kind of store.
-pub(super) struct StoreKind {
-    /// What its URLs begin with.
-    pub(super) schemes: &'static [&'static str],
-    pub(super) feature: &'static str,
-    /// Whether this build has it.
-    present: bool,
-    example: &'static str,
-}
-
-pub(super) const KINDS: [StoreKind; 7] = [
-    StoreKind {
-        schemes: &["sqlite"],
-        feature: "sqlite",
-        present: cfg!(feature = "sqlite"),
-        example: "sqlite:/var/lib/app/simba.db",
-    },
-    StoreKind {
-        schemes: &["postgres", "postgresql"],
-        feature: "postgres",
-        present: cfg!(feature = "postgres"),
-        example: "postgres://app@db.example/app",
-    },
-    StoreKind {
-        schemes: &["mysql", "mariadb", "mysql2"],
-        feature: "mysql",
-        present: cfg!(feature = "mysql"),
-        example: "mysql://app@db.example/app",
-    },
-    StoreKind {
-        schemes: &[
-            "redis",
-            "rediss",
-            "redis+sentinel",
-            "rediss+sentinel",
-            "redis+cluster",
-            "rediss+cluster",
-            "redis+unix",
-            "valkey",
-            "valkeys",
-            "valkey+sentinel",
-            "valkeys+sentinel",
-            "valkey+cluster",
-            "valkeys+cluster",
-            "valkey+unix",
-            "unix",
-            // Those of clients in Java. The message says what to write.
-            "redis-sentinel",
-            "rediss-sentinel",
-            "redis-socket",
-        ],
-        feature: "redis",
-        present: cfg!(feature = "redis"),
-        example: "redis://cache.example",
-    },
-    StoreKind {
-        schemes: &["etcd", "etcds"],
-        feature: "etcd",
-        present: cfg!(feature = "etcd"),
-        example: "etcd://one.example,two.example,three.example",
-    },
-    StoreKind {
-        schemes: &["zk", "zks", "zookeeper"],
-        feature: "zookeeper",
-        present: cfg!(feature = "zookeeper"),
-        example: "zk://zk1.example,zk2.example,zk3.example",
-    },
-    StoreKind {
-        schemes: &["memory"],
-        feature: "memory",
-        present: cfg!(feature = "memory"),
-        example: "memory:",
-    },
-];
-
-/// Options for [`open_store`], beside the URL.
-///
-/// ```
-/// let options = simba::StoreOptions::default().namespace("staging".parse()?).create(false);
-/// # let _options = options;
-/// # Ok::<(), simba::NameError>(())
-/// ```
-#[derive(Clone)]
-#[must_use = "options do nothing by themselves"]
-pub struct StoreOptions {
-    pub(super) namespace: Option<Namespace>,
-    pub(super) create: bool,
-    pub(super) renewed_url: Option<UrlReader>,
-}
-
-/// Reads the URL as it is now.
-pub(super) type UrlReader = Arc<AssertUnwindSafe<Box<dyn Fn() -> io::Result<String> + Send + Sync>>>;
-
-impl fmt::Debug for StoreOptions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StoreOptions")
-            .field("namespace", &self.namespace)
-            .field("create", &self.create)
-            .field("renewed_url", &self.renewed_url.is_some())
-            .finish()
-    }
-}
-
-impl Default for StoreOptions {
-    fn default() -> Self {
-        Self { namespace: None, create: true, renewed_url: None }
-    }
-}
-
-impl StoreOptions {
-    /// Separates the names from those of other namespaces in the same store.
-    pub fn namespace(mut self, namespace: Namespace) -> Self {
-        self.namespace = Some(namespace);
-        self
-    }
-
-    /// Whether the first session creates missing tables or a missing file. The default is `true`.
-    pub const fn create(mut self, create: bool) -> Self {
-        self.create = create;
-        self
-    }
-
-    /// Reads the store's URL again after the store has refused it. So a new password takes effect while the program runs, and
-    /// running sessions go on.
-    ///
-    /// `read` returns the URL as it is now. It may block, and is called at most once a second. Only the login, the hosts and the
-    /// parameters of TLS may change, and one host must stay. For another store, or other parameters, restart the program.
-    ///
-    /// ```
-    /// # #[cfg(feature = "memory")] {
-    /// # let file = std::env::temp_dir().join(format!("simba-url-{}", std::process::id()));
-    /// # std::fs::write(&file, "memory:")?;
-    /// let url = std::fs::read_to_string(&file)?;
-    /// let options = simba::StoreOptions::default().renewed_url(move || std::fs::read_to_string(&file));
-    /// let simba = simba::Simba::builder_on(simba::open_store(url.trim(), &options)?).build()?;
-    /// # }
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn renewed_url(mut self, read: impl Fn() -> io::Result<String> + Send + Sync + 'static) -> Self {
-        self.renewed_url = Some(Arc::new(AssertUnwindSafe(Box::new(read))));
-        self
-    }
-}
-
-/// The configuration that a URL holds, with the options that this kind of store has.
-#[cfg(any(
-    feature = "sqlite",
-    feature = "postgres",
-    feature = "mysql",
-    feature = "redis",
-    feature = "etcd",
-    feature = "zookeeper"
-))]
-macro_rules! configured {
-    ($config:ty, $url:expr, $options:expr $(, $option:ident)?) => {{
-        let config = <$config>::from_url($url).map_err(|error| Error::Url(error.to_string().into()))?;
-        $(let config = config.$option($options.$option);)?
-        match &$options.namespace {
-            Some(namespace) => config.namespace(namespace.clone()),
-            None => config,
-        }
-    }};
-}
-#[cfg(any(
-    feature = "postgres",
-    feature = "mysql",
-    feature = "redis",
-    feature = "etcd",
-    feature = "zookeeper"
-))]
-pub(super) use configured;
 
 /// Returns the store at a URL, without connecting to it. See [`Simba::connect`](crate::Simba::connect) for the URLs.
 ///
@@ -212,15 +36,15 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
         #[cfg(feature = "sqlite")]
         Some("sqlite") => sqlite(url, options),
         #[cfg(feature = "postgres")]
-        Some("postgres") => on_servers::<simba_sql::postgres::PostgresBackend>(url, options),
+        Some("postgres") => super::servers::open::<simba_sql::postgres::PostgresBackend>(url, options),
         #[cfg(feature = "mysql")]
-        Some("mysql") => on_servers::<simba_sql::mysql::MysqlBackend>(url, options),
+        Some("mysql") => super::servers::open::<simba_sql::mysql::MysqlBackend>(url, options),
         #[cfg(feature = "redis")]
-        Some("redis") => on_servers::<simba_redis::RedisBackend>(url, options),
+        Some("redis") => super::servers::open::<simba_redis::RedisBackend>(url, options),
         #[cfg(feature = "etcd")]
-        Some("etcd") => on_servers::<simba_etcd::EtcdBackend>(url, options),
+        Some("etcd") => super::servers::open::<simba_etcd::EtcdBackend>(url, options),
         #[cfg(feature = "zookeeper")]
-        Some("zookeeper") => on_servers::<simba_zookeeper::ZooKeeperBackend>(url, options),
+        Some("zookeeper") => super::servers::open::<simba_zookeeper::ZooKeeperBackend>(url, options),
         _ => {
             let shown: String = scheme.chars().take(40).collect();
             let why =
@@ -249,28 +73,6 @@ pub fn store_schema(url: &str) -> Result<Option<Schema>, Error> {
         return Ok(Some(simba_sql::sqlite::schema::schema()));
     }
     Ok(open(url)?.schema())
-}
-
-/// Returns the shortest URL of the same leases, without the login and TLS.
-///
-/// Other clients of a server write its URL in their own ways. This one is the same for all of them, except for the order of hosts. It is the
-/// URL itself if this kind of store has one way only, or if the URL cannot be used.
-///
-/// ```
-/// # #[cfg(feature = "redis")]
-/// assert_eq!(simba::plain_url("valkeys://app:secret@cache:6379?db=2"), "redis://cache/2");
-/// ```
-#[must_use]
-pub fn plain_url(url: &str) -> String {
-    #[cfg(feature = "mysql")]
-    if let Ok(config) = simba_sql::mysql::MysqlConfig::from_url(url) {
-        return config.plain_url();
-    }
-    #[cfg(feature = "redis")]
-    if let Ok(config) = simba_redis::RedisConfig::from_url(url) {
-        return config.plain_url();
-    }
-    usual_url(url).unwrap_or_else(|_| simba_backend::trim_url(url).to_owned())
 }
 
 /// As [`open_store`], with no options.

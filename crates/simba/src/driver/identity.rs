@@ -9,7 +9,7 @@
 use simba_backend::{DynBackend, Effect, Failure, Identity, IdentityState, StoreId};
 use std::{sync::Mutex, time::Duration};
 
-use super::{events::Event, store_calls::bounded};
+use super::{events::Event, timeout::bounded};
 use crate::wait::lock;
 
 #[derive(Debug)]

@@ -1,18 +1,18 @@
 //! Names whose tokens have gone back, because the store has lost data.
 //!
-//! A candidate meets the low token with every attempt. The store is asked each time, one call for a name at a time. People hear
-//! of it once, and then now and then.
+//! A candidate gets the low token on every attempt. Each time the driver asks the store to raise it, with at most one call
+//! per name in flight. It reports the first occurrence, and then every 20th.
 
 use simba_backend::{DynBackend, FencingToken, LeaseName};
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::task::JoinHandle;
 
-use super::{shared::Shared, store_calls};
+use super::{events::Event, shared::Shared, timeout::bounded};
 
-/// One in so many meetings is told: about one a minute.
+/// Report every 20th occurrence: about one a minute.
 const REPEATED: u32 = 20;
 
-/// How many names are remembered. After that all of them are told again.
+/// How many names are remembered. Beyond that, all counts restart.
 const MOST: usize = 10_000;
 
 #[derive(Default)]
@@ -24,36 +24,51 @@ struct LowToken {
     call: Option<JoinHandle<()>>,
 }
 
-/// Whether people hear of a low token now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Told {
-    Now,
-    Already,
-}
-
 impl LowTokens {
-    /// Asks the store to raise the token of a name above the one that was `seen`.
+    /// Asks the store to raise the token of a name above the one that was `seen`. Returns whether to report this occurrence.
     pub(super) fn met(
         &mut self,
         name: &LeaseName,
         seen: FencingToken,
         shared: &Arc<Shared>,
         store: &Arc<dyn DynBackend>,
-    ) -> Told {
+    ) -> bool {
         if self.0.len() >= MOST && !self.0.contains_key(name) {
             self.0.clear();
         }
         let low = self.0.entry(name.clone()).or_default();
-        let told = if low.met.is_multiple_of(REPEATED) { Told::Now } else { Told::Already };
+        let reports = low.met.is_multiple_of(REPEATED);
         low.met = low.met.wrapping_add(1);
         if low.call.as_ref().is_none_or(JoinHandle::is_finished) {
-            low.call = Some(store_calls::raise_token(shared, store, (name.clone(), seen), told));
+            low.call = Some(raise_token(shared, store, (name.clone(), seen), reports));
         }
-        told
+        reports
     }
 
     /// A term has begun, so its token is high enough.
     pub(super) fn over(&mut self, name: &LeaseName) {
         self.0.remove(name);
     }
+}
+
+/// Asks a store that has lost data for tokens above the one that was seen.
+fn raise_token(
+    shared: &Arc<Shared>,
+    backend: &Arc<dyn DynBackend>,
+    (name, seen): (LeaseName, FencingToken),
+    reports: bool,
+) -> JoinHandle<()> {
+    let (shared, backend) = (Arc::clone(shared), Arc::clone(backend));
+    tokio::spawn(async move {
+        let limit = shared.timing.renew();
+        match bounded(limit, backend.raise_token(&name, seen, limit)).await {
+            Ok(token) if token > seen => shared.events.publish(Event::TokenRaised { name, token }),
+            // It was raised before, and this client has seen the new one already.
+            Ok(_) => {}
+            Err(failure) if reports => {
+                shared.events.publish(Event::TokenNotRaised { name, seen, failure });
+            }
+            Err(_) => {}
+        }
+    })
 }

@@ -23,6 +23,7 @@ mod shared;
 mod store_calls;
 mod task;
 mod terms;
+mod timeout;
 mod timers;
 mod wake;
 mod wakers;

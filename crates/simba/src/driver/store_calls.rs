@@ -1,20 +1,18 @@
 //! Calls to the store. Each is a task that reports exactly once, whatever becomes of the backend's code.
 
 use simba_backend::{
-    Claimed, DynBackend, Effect, Failure, FailureKind, FencingToken, LeaseName, Owner, Roughly, SessionId,
+    Claimed, DynBackend, Effect, Failure, FailureKind, LeaseName, Owner, Roughly, SessionId,
 };
 use simba_core::{CallId, Reply, Request, batch::Call};
-use std::{future::Future, sync::Arc, time::Duration};
-use tokio::{sync::oneshot, task::JoinHandle};
+use std::{sync::Arc, time::Duration};
+use tokio::sync::oneshot;
 
 use super::{
-    events::Event,
     input::{AdminCall, AdminReply, Input, LedgerCall, LedgerReply},
-    low_tokens::Told,
     measured::Measured,
     shared::Shared,
+    timeout::bounded,
 };
-use crate::user_code::caught_call;
 
 /// Reports the result of one call. Dropped without one, it reports that the call's effect is unknown.
 struct Report {
@@ -99,20 +97,6 @@ async fn call_store(
     })
 }
 
-/// Waits for a call no longer than its limit, and turns a panic of the backend into a failure.
-pub(super) async fn bounded<T>(
-    limit: Duration,
-    call: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
-    match tokio::time::timeout(limit, caught_call(call)).await {
-        Ok(result) => result,
-        Err(_) => {
-            let text = format!("no reply within {}", Roughly(limit));
-            Err(Failure::new(FailureKind::TimedOut, Effect::Unknown, text))
-        }
-    }
-}
-
 /// Leaves the queue of a lease. Nobody waits for that: if it fails, the store calls in vain, and goes on after a moment.
 pub(super) fn leave_queue(
     shared: &Arc<Shared>,
@@ -137,28 +121,6 @@ pub(super) fn admin(
         // The caller may have gone.
         drop(reply.send(result));
     });
-}
-
-/// Asks a store that has lost data for tokens above the one that was seen.
-pub(super) fn raise_token(
-    shared: &Arc<Shared>,
-    backend: &Arc<dyn DynBackend>,
-    (name, seen): (LeaseName, FencingToken),
-    told: Told,
-) -> JoinHandle<()> {
-    let (shared, backend) = (Arc::clone(shared), Arc::clone(backend));
-    tokio::spawn(async move {
-        let limit = shared.timing.renew();
-        match bounded(limit, backend.raise_token(&name, seen, limit)).await {
-            Ok(token) if token > seen => shared.events.publish(Event::TokenRaised { name, token }),
-            // It was raised before, and this client has seen the new one already.
-            Ok(_) => {}
-            Err(failure) if told == Told::Now => {
-                shared.events.publish(Event::TokenNotRaised { name, seen, failure });
-            }
-            Err(_) => {}
-        }
-    })
 }
 
 /// Reads or writes a schedule's record.

@@ -26,7 +26,7 @@ use super::{
     input::{ElectionNews, FailedAttempt, Input, LateId},
     lockout::Lockout,
     loss::EndedTerms,
-    low_tokens::{LowTokens, Told},
+    low_tokens::LowTokens,
     places::Places,
     process::Process,
     renewals::Renewals,
@@ -335,7 +335,7 @@ impl Driver {
                 self.sleepers.entry(at).or_default().push(done);
             }
             Input::LowToken { name, seen } => {
-                let _told = self.low_tokens.met(&name, seen, &self.shared, &self.backend);
+                self.low_tokens.met(&name, seen, &self.shared, &self.backend);
             }
             Input::Admin { call, limit, reply } => store_calls::admin(&self.backend, call, limit, reply),
             Input::Ledger { call, reply } => {
@@ -488,7 +488,7 @@ impl Driver {
             | Notice::ReleaseFailed { .. }
             | Notice::OrphanReleased { .. } => {}
             Notice::TokenRegressed { name, seen, .. } => {
-                if self.low_tokens.met(name, *seen, &self.shared, &self.backend) == Told::Already {
+                if !self.low_tokens.met(name, *seen, &self.shared, &self.backend) {
                     return;
                 }
             }

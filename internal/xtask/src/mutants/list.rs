@@ -102,7 +102,7 @@ impl Trial {
 
 /// Reads every list, in the order of their paths.
 pub(super) fn read(root: &Path) -> Result<Vec<Mutant>, Vec<String>> {
-    let files = crate::tidy::tracked_paths().map_err(|error| vec![error])?;
+    let files = crate::git::tracked_paths().map_err(|error| vec![error])?;
     let lists = files.iter().filter(|path| path.ends_with("/tests/mutants.toml"));
     let mut mutants: Vec<Mutant> = Vec::new();
     let mut faults = Vec::new();

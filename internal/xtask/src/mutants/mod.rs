@@ -92,7 +92,7 @@ impl Copy {
     fn make(root: &Path, edits: &BTreeMap<PathBuf, Vec<Edit>>) -> Result<Self, String> {
         let own = root.join("target/mutants");
         let copy = Self { tree: own.join("tree"), target: own.join("build") };
-        let files = crate::tidy::tracked_paths()?;
+        let files = crate::git::tracked_paths()?;
         let mut crates = BTreeSet::new();
         for file in files.iter().map(Path::new) {
             let Ok(bytes) = fs::read(root.join(file)) else { continue };

@@ -5,7 +5,9 @@ mod guarantees;
 mod links;
 mod text;
 
-use std::{fs, process::Command};
+use std::fs;
+
+use crate::git::tracked_paths;
 
 /// A file as tidy looks at it.
 pub(crate) struct Source {
@@ -39,15 +41,4 @@ fn tracked() -> Result<Vec<Source>, String> {
     let text = |path: &str| Some(String::from_utf8(fs::read(path).ok()?).unwrap_or_default());
     let read = |path: String| text(&path).map(|text| Source { path, text });
     Ok(tracked_paths()?.into_iter().filter_map(read).collect())
-}
-
-/// The files that git tracks, and those that it would.
-pub(crate) fn tracked_paths() -> Result<Vec<String>, String> {
-    let listed =
-        Command::new("git").args(["ls-files", "--cached", "--others", "--exclude-standard"]).output();
-    let listed = listed.map_err(|error| format!("git cannot be run: {error}"))?;
-    if !listed.status.success() {
-        return Err(format!("git ls-files failed: {}", String::from_utf8_lossy(&listed.stderr)));
-    }
-    Ok(String::from_utf8_lossy(&listed.stdout).lines().map(str::to_owned).collect())
 }

@@ -3,24 +3,15 @@
 mod place;
 mod renewal;
 
-use simba_backend::{Backend, DynBackend};
+use simba_backend::DynBackend;
 use std::sync::Arc;
 
-use self::renewal::RenewableStore;
-use super::store::{StoreOptions, configured};
+use self::renewal::{RenewableStore, ServerStore};
+use super::store_options::StoreOptions;
 use crate::error::Error;
 
-/// A store on servers. Clones share its connections.
-pub(super) trait ServerStore: Backend + Clone {
-    /// The store at a URL, without a connection. It goes on with the sessions of `before`, and with what that knows of the servers.
-    fn at(url: &str, options: &StoreOptions, before: Option<&Self>) -> Result<Self, Error>;
-}
-
 /// Returns the store at the URL of a server, without connecting to it.
-pub(super) fn on_servers<S: ServerStore>(
-    url: &str,
-    options: &StoreOptions,
-) -> Result<Arc<dyn DynBackend>, Error> {
+pub(super) fn open<S: ServerStore>(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBackend>, Error> {
     let store = S::at(url, options, None)?;
     Ok(Arc::new(RenewableStore::new(store, url, options)))
 }

@@ -3,7 +3,7 @@
 //! A running node must not go over to another store by itself: the others may still lead on the old one. So a new URL may differ from the
 //! old one only in what no lease depends on.
 
-use crate::client::store::{KINDS, plain_url};
+use crate::client::store_url::{KINDS, plain_url};
 
 /// The parameters that decide how a client logs in and encrypts, and not which leases it finds.
 const FREE: [&str; 12] = [

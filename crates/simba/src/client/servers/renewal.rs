@@ -19,13 +19,11 @@ use std::{
     time::Duration,
 };
 
-use super::{ServerStore, place::is_same_store};
+use super::place::is_same_store;
 use crate::{
-    client::{
-        store::{StoreOptions, UrlReader},
-        usual_url::usual_url,
-    },
+    client::{store_options::StoreOptions, usual_url::usual_url},
     clock::{BootClock, Clock},
+    error::Error,
     user_code::{caught, caught_call, of_store},
     wait::lock,
 };
@@ -35,6 +33,12 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// The limit of each call that tests a new URL. A login may take longer than the calls of a short lease.
 const TEST: Duration = Duration::from_secs(5);
+
+/// A store on servers. Clones share its connections.
+pub(in crate::client) trait ServerStore: Backend + Clone {
+    /// The store at a URL, without a connection. It goes on with the sessions of `before`, and with what that knows of the servers.
+    fn at(url: &str, options: &StoreOptions, before: Option<&Self>) -> Result<Self, Error>;
+}
 
 /// A store, and the URL that led to it.
 struct Opening<S> {
@@ -46,8 +50,6 @@ pub(super) struct RenewableStore<S>(Arc<Source<S>>);
 
 struct Source<S> {
     options: StoreOptions,
-    /// Without one, the URL stays as it is.
-    read: Option<UrlReader>,
     /// The one that the store has accepted last.
     current: Mutex<Arc<Opening<S>>>,
     /// When the URL was read last. Locked while it is being read and tested.
@@ -95,7 +97,7 @@ impl<S: ServerStore> Source<S> {
 
     /// The store at the URL as it is now; `None` if the URL is the same.
     async fn changed(&self, before: &Opening<S>) -> Result<Option<Arc<Opening<S>>>, String> {
-        let Some(read) = self.read.clone() else { return Ok(None) };
+        let Some(read) = self.options.renewed_url.clone() else { return Ok(None) };
         let unreadable = |why: &dyn fmt::Display| format!("cannot read the store's URL again: {why}");
         let url = tokio::task::spawn_blocking(move || (read.0)()).await;
         let url = url.map_err(|_| unreadable(&"the function that reads it panicked"))?;
@@ -128,7 +130,6 @@ impl<S: ServerStore> RenewableStore<S> {
     pub(super) fn new(store: S, url: &str, options: &StoreOptions) -> Self {
         Self(Arc::new(Source {
             options: options.clone(),
-            read: options.renewed_url.clone(),
             current: Mutex::new(Arc::new(Opening { url: url.to_owned(), store })),
             looked: tokio::sync::Mutex::default(),
         }))
@@ -151,7 +152,7 @@ impl<S: ServerStore> RenewableStore<S> {
         let left = || until.saturating_since(BootClock.now());
         let used = self.current();
         let refusal = match caught_call(act(used.store.clone(), limit)).await {
-            Err(failure) if is_refusal(&failure) && self.0.read.is_some() => failure,
+            Err(failure) if is_refusal(&failure) && self.0.options.renewed_url.is_some() => failure,
             answered => return answered,
         };
         // It goes on for later calls if this one has no time left.

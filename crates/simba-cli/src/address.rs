@@ -1,4 +1,4 @@
-//! Where the page is.
+//! The value of `--listen`: the address of the HTTP server.
 
 use std::{
     fmt,
@@ -8,11 +8,11 @@ use std::{
 
 /// An address to listen on: `127.0.0.1:7462`, `[::]:7462`, `localhost:7462`, or the port alone for this host only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Address(pub(super) SocketAddr);
+pub(crate) struct Address(pub(crate) SocketAddr);
 
 impl Address {
     /// Whether only processes of this host can reach it.
-    pub(super) fn is_of_this_host(self) -> bool {
+    pub(crate) fn is_of_this_host(self) -> bool {
         self.0.ip().to_canonical().is_loopback()
     }
 }

@@ -1,0 +1,12 @@
+//! The source of scheduled times. The engine knows neither cron expressions nor time zones.
+
+use simba_backend::PlannedInstant;
+
+/// The planned instants of a schedule. All nodes must get the same results.
+pub trait Calendar {
+    /// The first planned instant after this one, if there is one.
+    fn next_after(&self, instant: PlannedInstant) -> Option<PlannedInstant>;
+
+    /// The last planned instant at or before this one, if there is one.
+    fn last_until(&self, instant: PlannedInstant) -> Option<PlannedInstant>;
+}

@@ -1,0 +1,93 @@
+//! The options of a store that are not part of its URL.
+
+use simba_backend::Namespace;
+use std::{fmt, io, panic::AssertUnwindSafe, sync::Arc};
+
+/// Options for [`open_store`](crate::open_store), beside the URL.
+///
+/// ```
+/// let options = simba::StoreOptions::default().namespace("staging".parse()?).create(false);
+/// # let _options = options;
+/// # Ok::<(), simba::NameError>(())
+/// ```
+#[derive(Clone)]
+#[must_use = "options do nothing by themselves"]
+pub struct StoreOptions {
+    pub(super) namespace: Option<Namespace>,
+    pub(super) create: bool,
+    pub(super) renewed_url: Option<UrlReader>,
+}
+
+/// Reads the URL as it is now.
+pub(super) type UrlReader = Arc<AssertUnwindSafe<Box<dyn Fn() -> io::Result<String> + Send + Sync>>>;
+
+impl fmt::Debug for StoreOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoreOptions")
+            .field("namespace", &self.namespace)
+            .field("create", &self.create)
+            .field("renewed_url", &self.renewed_url.is_some())
+            .finish()
+    }
+}
+
+impl Default for StoreOptions {
+    fn default() -> Self {
+        Self { namespace: None, create: true, renewed_url: None }
+    }
+}
+
+impl StoreOptions {
+    /// Separates the names from those of other namespaces in the same store.
+    pub fn namespace(mut self, namespace: Namespace) -> Self {
+        self.namespace = Some(namespace);
+        self
+    }
+
+    /// Whether the first session creates missing tables or a missing file. The default is `true`.
+    pub const fn create(mut self, create: bool) -> Self {
+        self.create = create;
+        self
+    }
+
+    /// Reads the store's URL again after the store has refused it. So a new password takes effect while the program runs, and
+    /// running sessions go on.
+    ///
+    /// `read` returns the URL as it is now. It may block, and is called at most once a second. Only the login, the hosts and the
+    /// parameters of TLS may change, and one host must stay. For another store, or other parameters, restart the program.
+    ///
+    /// ```
+    /// # #[cfg(feature = "memory")] {
+    /// # let file = std::env::temp_dir().join(format!("simba-url-{}", std::process::id()));
+    /// # std::fs::write(&file, "memory:")?;
+    /// let url = std::fs::read_to_string(&file)?;
+    /// let options = simba::StoreOptions::default().renewed_url(move || std::fs::read_to_string(&file));
+    /// let simba = simba::Simba::builder_on(simba::open_store(url.trim(), &options)?).build()?;
+    /// # }
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn renewed_url(mut self, read: impl Fn() -> io::Result<String> + Send + Sync + 'static) -> Self {
+        self.renewed_url = Some(Arc::new(AssertUnwindSafe(Box::new(read))));
+        self
+    }
+}
+
+/// The configuration that a URL holds, with the options that this kind of store has.
+#[cfg(any(
+    feature = "sqlite",
+    feature = "postgres",
+    feature = "mysql",
+    feature = "redis",
+    feature = "etcd",
+    feature = "zookeeper"
+))]
+macro_rules! configured {
+    ($config:ty, $url:expr, $options:expr $(, $option:ident)?) => {{
+        let config = <$config>::from_url($url).map_err(|error| Error::Url(error.to_string().into()))?;
+        $(let config = config.$option($options.$option);)?
+        match &$options.namespace {
+            Some(namespace) => config.namespace(namespace.clone()),
+            None => config,
+        }
+    }};
+}
