@@ -22,7 +22,7 @@ use tokio::{sync::mpsc, time::timeout};
 use crate::{
     App,
     journal::{Journal, Level, Note},
-    scan::Look,
+    scan::Scan,
     view::{Group, Job, Lease, Node, is_idle, millis, sessions},
 };
 
@@ -44,15 +44,15 @@ fn fault(status: StatusCode, error: &str) -> Response {
 }
 
 /// Answers from what the store holds now. Old data are no answer.
-async fn from_store(app: &App, read: impl FnOnce(&Look) -> Value) -> Response {
+async fn from_store(app: &App, read: impl FnOnce(&Scan) -> Value) -> Response {
     let seen = app.store.seen(PATIENCE).await;
-    match (seen.look, seen.failure) {
-        (Some(look), None) => {
+    match (seen.scan, seen.failure) {
+        (Some(scan), None) => {
             let mut value = Map::from_iter([
                 ("v".to_owned(), 1.into()),
-                ("age_ms".to_owned(), millis(look.age()).into()),
+                ("age_ms".to_owned(), millis(scan.age()).into()),
             ]);
-            if let Value::Object(read) = read(&look) {
+            if let Value::Object(read) = read(&scan) {
                 value.extend(read);
             }
             answer(StatusCode::OK, &value)
@@ -64,7 +64,7 @@ async fn from_store(app: &App, read: impl FnOnce(&Look) -> Value) -> Response {
 
 pub(crate) async fn leases(State(app): State<App>) -> Response {
     let lease = |record: &LeaseRecord| Lease::new(&record.name, Some(record));
-    from_store(&app, |look| json!({ "leases": look.leases.iter().map(lease).collect::<Vec<_>>() })).await
+    from_store(&app, |scan| json!({ "leases": scan.leases.iter().map(lease).collect::<Vec<_>>() })).await
 }
 
 pub(crate) async fn lease(State(app): State<App>, Path(name): Path<String>) -> Response {
@@ -72,23 +72,23 @@ pub(crate) async fn lease(State(app): State<App>, Path(name): Path<String>) -> R
         Ok(name) => name,
         Err(error) => return fault(StatusCode::BAD_REQUEST, &error.to_string()),
     };
-    let lease = |look: &Look| json!(Lease::new(&name, look.leases.iter().find(|record| record.name == name)));
+    let lease = |scan: &Scan| json!(Lease::new(&name, scan.leases.iter().find(|record| record.name == name)));
     from_store(&app, lease).await
 }
 
 pub(crate) async fn nodes(State(app): State<App>) -> Response {
-    let nodes = |look: &Look| sessions(&look.leases).iter().map(Node::from).collect::<Vec<_>>();
-    from_store(&app, |look| json!({ "nodes": nodes(look) })).await
+    let nodes = |scan: &Scan| sessions(&scan.leases).iter().map(Node::from).collect::<Vec<_>>();
+    from_store(&app, |scan| json!({ "nodes": nodes(scan) })).await
 }
 
 pub(crate) async fn groups(State(app): State<App>) -> Response {
-    from_store(&app, |look| json!({ "groups": look.groups.iter().map(Group::from).collect::<Vec<_>>() }))
+    from_store(&app, |scan| json!({ "groups": scan.groups.iter().map(Group::from).collect::<Vec<_>>() }))
         .await
 }
 
 pub(crate) async fn jobs(State(app): State<App>) -> Response {
-    let jobs = |look: &Look| look.jobs.iter().map(|job| Job::new(job, look.now)).collect::<Vec<_>>();
-    from_store(&app, |look| json!({ "jobs": jobs(look) })).await
+    let jobs = |scan: &Scan| scan.jobs.iter().map(|job| Job::new(job, scan.now)).collect::<Vec<_>>();
+    from_store(&app, |scan| json!({ "jobs": jobs(scan) })).await
 }
 
 /// This node at one instant, without a question to the store.
@@ -121,11 +121,11 @@ pub(crate) async fn events(State(app): State<App>, headers: HeaderMap) -> Respon
 }
 
 async fn feed(journal: &Arc<Journal>, mut from: u64, to: &mpsc::Sender<Event>) -> Option<()> {
-    let mut news = journal.news();
+    let mut updates = journal.updates();
     // Without data it is no event. But a reader that loses the connection before the first event resumes from here.
     to.send(Event::default().retry(Duration::from_secs(1)).id(journal.id_before(from))).await.ok()?;
     loop {
-        news.borrow_and_update();
+        updates.borrow_and_update();
         let (lost, entries) = journal.since(from);
         if lost > 0 {
             let note = Note::new("lagged", Level::Warning, format!("{lost} events are missing here"));
@@ -136,7 +136,7 @@ async fn feed(journal: &Arc<Journal>, mut from: u64, to: &mpsc::Sender<Event>) -
             let data = serde_json::to_string(&*entry).ok()?;
             to.send(Event::default().id(&entry.id).data(data)).await.ok()?;
         }
-        news.changed().await.ok()?;
+        updates.changed().await.ok()?;
     }
 }
 

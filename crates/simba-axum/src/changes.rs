@@ -1,7 +1,7 @@
-//! What has changed between two looks at the store, and why.
+//! What has changed between two scans of the store, and why.
 //!
 //! A store keeps no history. But a session that is gone before it could run out was closed, and one that was not renewed has run out. So two
-//! looks say why a term has ended, also for a process that died and reports nothing.
+//! scans say why a term has ended, also for a process that died and reports nothing.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,19 +12,19 @@ use simba::{HeldRecord, LeaseName, LeaseRecord, NodeLabel, SessionId};
 
 use crate::{
     journal::{Level, Note},
-    scan::Look,
+    scan::Scan,
     view::{is_idle, is_slot},
 };
 
 /// Terms that have begun and ended, except those of the process that reports its own.
-pub(crate) fn changes(before: &Look, now: &Look, own: Option<&NodeLabel>) -> Vec<Note> {
-    let terms = |look: &'_ Look| -> BTreeMap<LeaseName, (u64, HeldRecord)> {
+pub(crate) fn changes(before: &Scan, now: &Scan, own: Option<&NodeLabel>) -> Vec<Note> {
+    let terms = |scan: &'_ Scan| -> BTreeMap<LeaseName, (u64, HeldRecord)> {
         let is_shown = |record: &&LeaseRecord| !is_idle(&record.name) && !is_slot(&record.name);
         let term = |record: &LeaseRecord| {
             let held = record.held.clone().filter(|held| !is_own(held, own))?;
             Some((record.name.clone(), (record.token.get(), held)))
         };
-        look.leases.iter().filter(is_shown).filter_map(term).collect()
+        scan.leases.iter().filter(is_shown).filter_map(term).collect()
     };
     let alive: BTreeSet<SessionId> =
         now.leases.iter().filter_map(|record| Some(record.held.as_ref()?.session)).collect();
@@ -85,16 +85,16 @@ mod tests {
         LeaseRecord { name: name.parse().expect("a name"), token, held: Some(held) }
     }
 
-    fn look(second: u64, leases: Vec<LeaseRecord>) -> Look {
+    fn scan(second: u64, leases: Vec<LeaseRecord>) -> Scan {
         let at = Instant::from_nanos(second * 1_000_000_000);
-        Look { at, now: PlannedInstant::MAX, leases, groups: Vec::new(), jobs: Vec::new() }
+        Scan { at, now: PlannedInstant::MAX, leases, groups: Vec::new(), jobs: Vec::new() }
     }
 
     #[test]
     fn the_store_shows_why_a_term_has_ended() {
         let ends = |renewed_ago, seconds: u64, now: Vec<LeaseRecord>| {
-            let before = look(100, vec![lease("report", 4, 1, renewed_ago)]);
-            let notes = changes(&before, &look(100 + seconds, now), None);
+            let before = scan(100, vec![lease("report", 4, 1, renewed_ago)]);
+            let notes = changes(&before, &scan(100 + seconds, now), None);
             notes.into_iter().filter(Note::is_end).map(|note| note.text).collect::<Vec<_>>()
         };
         assert_eq!(ends(1, 2, vec![lease("report", 4, 1, 3)]), [""; 0], "the same term");
@@ -108,7 +108,7 @@ mod tests {
     fn notes_and_slots_are_no_terms() {
         let names = ["nightly.p:every_300s", "simba.node:3", "billing.m:", "billing.m:16.3"];
         let leases = names.map(|name| lease(name, 1, 1, 1)).to_vec();
-        assert!(changes(&look(1, vec![]), &look(2, leases), None).is_empty());
+        assert!(changes(&scan(1, vec![]), &scan(2, leases), None).is_empty());
         assert!(!is_slot(&"app.m:x".parse().expect("a name")), "a name of a user");
     }
 }

@@ -193,7 +193,7 @@ impl Journal {
     }
 
     /// Reports each new event.
-    pub(crate) fn news(&self) -> watch::Receiver<u64> {
+    pub(crate) fn updates(&self) -> watch::Receiver<u64> {
         self.next.subscribe()
     }
 }

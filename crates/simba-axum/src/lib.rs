@@ -39,6 +39,7 @@
 
 mod api;
 mod changes;
+mod event_text;
 mod journal;
 mod metrics;
 pub mod overview;
@@ -47,7 +48,6 @@ mod probes;
 mod scan;
 mod store;
 pub mod view;
-mod words;
 
 use std::sync::{Arc, Weak};
 
@@ -131,7 +131,7 @@ fn record(mut events: Events, journal: Weak<Journal>) {
     let run = move || {
         while let Ok(Some(event)) = wait(events.next()) {
             let Some(journal) = to.upgrade() else { return };
-            words::note(&event).into_iter().for_each(|note| journal.add(note));
+            event_text::note(&event).into_iter().for_each(|note| journal.add(note));
         }
     };
     if let Err(error) = std::thread::Builder::new().name("simba-journal".to_owned()).spawn(run)

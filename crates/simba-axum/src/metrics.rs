@@ -9,21 +9,21 @@ use axum::{
 };
 use simba::schedule::RunEnd;
 
-use crate::{App, api::PATIENCE, scan::Look, view::sessions};
+use crate::{App, api::PATIENCE, scan::Scan, view::sessions};
 
 pub(crate) async fn metrics(State(app): State<App>) -> Response {
     let text = match &app.node {
         Some(simba) => simba.metrics(),
         None => {
             let seen = app.store.seen(PATIENCE).await;
-            of_store(seen.look.as_deref().filter(|_| seen.failure.is_none()))
+            of_store(seen.scan.as_deref().filter(|_| seen.failure.is_none()))
         }
     };
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response()
 }
 
 /// The names in it need no escape: they have no quotes and no backslashes.
-fn of_store(look: Option<&Look>) -> String {
+fn of_store(scan: Option<&Scan>) -> String {
     let mut text = String::new();
     let mut gauge = |name: &str, help: &str, values: Vec<(String, f64)>| {
         // A string takes everything.
@@ -34,22 +34,22 @@ fn of_store(look: Option<&Look>) -> String {
     };
     let name = |name: &dyn Display| format!("{{name=\"{name}\"}}");
     let one = |value: usize| vec![(String::new(), value as f64)];
-    gauge("simba_store_up", "Whether the store answers.", one(look.is_some().into()));
+    gauge("simba_store_up", "Whether the store answers.", one(scan.is_some().into()));
     // An absent value is no value. An old one would look like a new one.
-    let Some(look) = look else { return text };
+    let Some(scan) = scan else { return text };
     gauge(
         "simba_store_sessions",
         "Processes that hold leases or stand by.",
-        one(sessions(&look.leases).len()),
+        one(sessions(&scan.leases).len()),
     );
-    let held = look.leases.iter().filter(|record| !crate::view::is_idle(&record.name));
+    let held = scan.leases.iter().filter(|record| !crate::view::is_idle(&record.name));
     let held = held.map(|record| (name(&record.name), f64::from(u8::from(record.held.is_some()))));
     gauge("simba_store_lease_held", "Whether somebody holds the lease.", held.collect());
-    let partitions = look.groups.iter().map(|group| (name(&group.name), f64::from(group.partitions)));
+    let partitions = scan.groups.iter().map(|group| (name(&group.name), f64::from(group.partitions)));
     gauge("simba_store_group_partitions", "Partitions of the group.", partitions.collect());
-    let owned = look.groups.iter().map(|group| (name(&group.name), group.owners.len() as f64));
+    let owned = scan.groups.iter().map(|group| (name(&group.name), group.owners.len() as f64));
     gauge("simba_store_group_partitions_owned", "Partitions that have an owner.", owned.collect());
-    let last = || look.jobs.iter().filter_map(|job| Some((job, job.last.as_ref()?)));
+    let last = || scan.jobs.iter().filter_map(|job| Some((job, job.last.as_ref()?)));
     let planned = last().map(|(job, last)| (name(&job.name), last.at.as_millis() as f64 / 1_000.0));
     gauge(
         "simba_store_job_last_run_timestamp_seconds",

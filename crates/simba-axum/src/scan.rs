@@ -11,8 +11,8 @@ use simba::{
 
 /// What the store held at one time.
 #[derive(Debug)]
-pub(crate) struct Look {
-    /// When the look began. So the data are no older than they seem.
+pub(crate) struct Scan {
+    /// When the scan began. So the data are no older than they seem.
     pub(crate) at: Instant,
     pub(crate) now: PlannedInstant,
     pub(crate) leases: Vec<LeaseRecord>,
@@ -20,7 +20,7 @@ pub(crate) struct Look {
     pub(crate) jobs: Vec<ScheduleRecord>,
 }
 
-impl Look {
+impl Scan {
     pub(crate) fn age(&self) -> Duration {
         BootClock.now().saturating_since(self.at)
     }

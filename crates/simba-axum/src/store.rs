@@ -1,6 +1,6 @@
 //! What the store holds, read at most once a second for all who ask.
 //!
-//! Each look reads every lease, and a store may have a million. So the pause after a look is at least four times as long as the look. A look
+//! Each scan reads every lease, and a store may have a million. So the pause after a scan is at least four times as long as the scan. A scan
 //! that is under way serves all requests that wait for it, and its changes go to the journal.
 
 use std::{sync::Arc, time::Duration};
@@ -18,32 +18,32 @@ use tokio::{
 use crate::{
     changes::changes,
     journal::{Journal, Level, Note},
-    scan::Look,
+    scan::Scan,
 };
 
-/// The shortest time between two looks.
+/// The shortest time between two scans.
 const REST: Duration = Duration::from_secs(1);
 
 /// The longest time that a slow store or one that is down is left alone.
 const LONGEST_REST: Duration = Duration::from_secs(30);
 
-/// The time between two looks while nobody asks.
+/// The time between two scans while nobody asks.
 const WATCH: Duration = Duration::from_secs(5);
 
-/// After a longer time without a look, nobody can say when the changes happened, and they are no events.
+/// After a longer time without a scan, nobody can say when the changes happened, and they are no events.
 const LONGEST_GAP: Duration = Duration::from_secs(15);
 
-/// The last successful look, and why later ones failed.
+/// The last successful scan, and why later ones failed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Seen {
-    pub(crate) look: Option<Arc<Look>>,
+    pub(crate) scan: Option<Arc<Scan>>,
     pub(crate) failure: Option<Arc<str>>,
     next: Option<Instant>,
     took: Duration,
 }
 
 impl Seen {
-    /// The age from which on the data are too old: later than two looks should have brought new ones.
+    /// The age from which on the data are too old: later than two scans should have brought new ones.
     pub(crate) fn late(&self) -> Duration {
         Duration::from_secs(8) + self.took * 10
     }
@@ -54,10 +54,10 @@ impl Seen {
 pub(crate) struct Store {
     inspector: Inspector,
     journal: Arc<Journal>,
-    /// The node whose own events say more than two looks.
+    /// The node whose own events say more than two scans.
     own: Option<NodeLabel>,
     seen: watch::Sender<Seen>,
-    /// Held by the look that is under way.
+    /// Held by the scan that is under way.
     turn: Arc<Mutex<()>>,
 }
 
@@ -67,7 +67,7 @@ impl Store {
         Arc::new(Self { inspector, journal, own, seen, turn: Arc::default() })
     }
 
-    /// Looks at the store as long as anybody has it, also while nobody asks, so that its changes are known afterwards.
+    /// Scans the store as long as anybody has it, also while nobody asks, so that its changes are known afterwards.
     pub(crate) fn keep_looking(self: &Arc<Self>) {
         let store = Arc::downgrade(self);
         tokio::spawn(async move {
@@ -81,43 +81,43 @@ impl Store {
 
     /// What the store holds now, or the last that is known of it after so much time.
     pub(crate) async fn seen(self: &Arc<Self>, patience: Duration) -> Seen {
-        let mut news = self.seen.subscribe();
-        let is_due = news.borrow_and_update().next.is_none_or(|next| next <= BootClock.now());
+        let mut updates = self.seen.subscribe();
+        let is_due = updates.borrow_and_update().next.is_none_or(|next| next <= BootClock.now());
         if is_due {
             if let Ok(turn) = Arc::clone(&self.turn).try_lock_owned() {
                 let store = Arc::clone(self);
                 // A task of its own, since a caller may leave before a slow store has answered.
                 tokio::spawn(async move {
-                    let seen = store.look().await;
+                    let seen = store.scan().await;
                     drop(turn);
                     store.seen.send_replace(seen);
                 });
             }
             // The last one that is known serves after that.
-            timeout(patience, news.changed()).await.ok();
+            timeout(patience, updates.changed()).await.ok();
         }
         self.seen.borrow().clone()
     }
 
-    async fn look(&self) -> Seen {
+    async fn scan(&self) -> Seen {
         let before = self.seen.borrow().clone();
         let at = BootClock.now();
         let read = self.read(at).await;
         let took = BootClock.now().saturating_since(at);
         let next = Some(BootClock.now().saturating_add((took * 4).clamp(REST, LONGEST_REST)));
         match read {
-            Ok(look) => {
+            Ok(scan) => {
                 if before.failure.is_some() {
                     self.journal.add(Note::new("store_answers", Level::Info, "the store answers again"));
                 }
-                if let Some(last) = &before.look
+                if let Some(last) = &before.scan
                     && at.saturating_since(last.at) <= LONGEST_GAP
                 {
-                    changes(last, &look, self.own.as_ref())
+                    changes(last, &scan, self.own.as_ref())
                         .into_iter()
                         .for_each(|note| self.journal.add(note));
                 }
-                Seen { look: Some(Arc::new(look)), failure: None, next, took }
+                Seen { scan: Some(Arc::new(scan)), failure: None, next, took }
             }
             Err(error) => {
                 let failure: Arc<str> = error.to_string().into();
@@ -125,15 +125,15 @@ impl Store {
                     let text = format!("cannot read the store; retrying: {failure}");
                     self.journal.add(Note::new("store_silent", Level::Error, text));
                 }
-                Seen { look: before.look, failure: Some(failure), next, took }
+                Seen { scan: before.scan, failure: Some(failure), next, took }
             }
         }
     }
 
-    async fn read(&self, at: Instant) -> Result<Look, simba::Error> {
+    async fn read(&self, at: Instant) -> Result<Scan, simba::Error> {
         let now = PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or(PlannedInstant::MAX);
         let leases = self.inspector.leases("").await?;
         let jobs = self.inspector.schedules("").await?;
-        Ok(Look { at, now, groups: groups(&leases), leases, jobs })
+        Ok(Scan { at, now, groups: groups(&leases), leases, jobs })
     }
 }

@@ -81,7 +81,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         self.acquire(session, names, limit)
     }
 
-    /// Takes a session out of the queues of `names`. If it was its turn, the store calls the next one.
+    /// Takes a session out of the queues of `names`. If it was its turn, the store notifies the next waiter.
     ///
     /// # Errors
     /// A [`Failure`]. Then the session keeps its places, and the queue goes on without it when its turn has passed.

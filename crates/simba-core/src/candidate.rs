@@ -33,7 +33,7 @@
 //! in the same millisecond. A node's attempts after announcements are at least a spread apart, however many
 //! announcements come.
 //!
-//! A store with queues calls one candidate by name. That one tries at once, because nobody else was called. A lost call costs
+//! A store with queues notifies one candidate. That one tries at once, because nobody else was notified. A lost notification costs
 //! time only: the candidate still tries by itself.
 
 use alloc::{sync::Arc, vec::Vec};
@@ -42,7 +42,7 @@ use simba_backend::{Outcome, SessionId, Turn, VersionStep};
 
 use crate::{
     call::{CallId, Reply, Request},
-    election::{News, Phase},
+    election::{Notification, Phase},
     engine::{Engine, QueuedRelease},
     mark::Mark,
     notice::{Notice, SessionEnd},
@@ -102,7 +102,7 @@ impl Engine {
             let kind = CallKind::Acquire { session, names: Arc::clone(&names), slots: slots.into() };
             let call = self.call(kind, Request::Acquire { session, names }, patience);
             for &slot in slots {
-                self.elections.set_phase(slot, Phase::attempting(call, News::Nothing));
+                self.elections.set_phase(slot, Phase::attempting(call, Notification::Nothing));
             }
         }
     }
@@ -156,10 +156,10 @@ impl Engine {
                     self.elections.set_phase(slot, Phase::Waiting { at: soon });
                 }
             }
-            Some(Phase::Attempting(attempt)) if attempt.news == News::Nothing => {
+            Some(Phase::Attempting(attempt)) if attempt.notification == Notification::Nothing => {
                 let call: CallId = attempt.call;
                 self.mark(Mark::HintDuringAttempt);
-                self.elections.set_phase(slot, Phase::attempting(call, News::Freed));
+                self.elections.set_phase(slot, Phase::attempting(call, Notification::Freed));
             }
             Some(
                 Phase::Parked
@@ -173,7 +173,7 @@ impl Engine {
         }
     }
 
-    /// Returns `false` if this client is called for a lease that it does not want.
+    /// Returns `false` if this client is notified of a lease that it does not want.
     pub(crate) fn on_turn(&mut self, turn: &Turn) -> bool {
         if !self.is_current(turn.session) {
             // Another client shares the store's connections, or the session is over and has no turns.
@@ -189,7 +189,7 @@ impl Engine {
             }
             Phase::Attempting(ref attempt) => {
                 let call: CallId = attempt.call;
-                self.elections.set_phase(slot, Phase::attempting(call, News::Turn(turn_at)));
+                self.elections.set_phase(slot, Phase::attempting(call, Notification::Turn(turn_at)));
                 true
             }
             // It has got the lease by itself.
@@ -260,13 +260,13 @@ impl Engine {
                     }
                 }
                 Outcome::Held(held) => {
-                    if let Some(news) = current {
+                    if let Some(notification) = current {
                         let normal = *retry.get_or_insert_with(|| self.retry_at());
-                        // News only bring a candidate forward, however wide the spread is.
-                        let at = match news {
-                            News::Nothing => normal,
-                            News::Freed => normal.min(self.hinted_at()),
-                            News::Turn(at) => normal.min(at),
+                        // A notification only brings a candidate forward, however wide the spread is.
+                        let at = match notification {
+                            Notification::Nothing => normal,
+                            Notification::Freed => normal.min(self.hinted_at()),
+                            Notification::Turn(at) => normal.min(at),
                         };
                         let at = at.min(self.aim(&held, &mut aim_slot).unwrap_or(at));
                         self.elections.set_phase(slot, Phase::Waiting { at });
@@ -282,9 +282,9 @@ impl Engine {
     }
 
     /// If this call is the election's current attempt: what came since.
-    fn attempt_of(&self, slot: u32, id: CallId) -> Option<News> {
+    fn attempt_of(&self, slot: u32, id: CallId) -> Option<Notification> {
         match self.elections.get(slot).map(|e| e.phase()) {
-            Some(Phase::Attempting(attempt)) if attempt.call == id => Some(attempt.news),
+            Some(Phase::Attempting(attempt)) if attempt.call == id => Some(attempt.notification),
             _ => None,
         }
     }

@@ -83,16 +83,16 @@ const _: () = assert!(size_of::<Phase>() <= 16);
 pub(crate) struct Attempt {
     pub(crate) call: CallId,
     /// What came since, so that a refusal is out of date.
-    pub(crate) news: News,
+    pub(crate) notification: Notification,
 }
 
-/// What a candidate has heard since its attempt went out.
+/// The notification that a candidate has received since it sent its attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum News {
+pub(crate) enum Notification {
     Nothing,
     /// A release was announced.
     Freed,
-    /// The store has called this client from the queue, for this instant.
+    /// The store has notified this client in the queue, for this instant.
     Turn(Instant),
 }
 
@@ -135,8 +135,8 @@ pub(crate) struct Draining {
 }
 
 impl Phase {
-    pub(crate) fn attempting(call: CallId, news: News) -> Self {
-        Self::Attempting(Box::new(Attempt { call, news }))
+    pub(crate) fn attempting(call: CallId, notification: Notification) -> Self {
+        Self::Attempting(Box::new(Attempt { call, notification }))
     }
 
     /// When the engine must act on this phase, if it waits for a time.
@@ -168,7 +168,9 @@ impl fmt::Debug for Phase {
         match self {
             Self::Parked => write!(f, "Parked"),
             Self::Waiting { at } => write!(f, "Waiting({at:?})"),
-            Self::Attempting(attempt) => write!(f, "Attempting({}, {:?})", attempt.call.0, attempt.news),
+            Self::Attempting(attempt) => {
+                write!(f, "Attempting({}, {:?})", attempt.call.0, attempt.notification)
+            }
             Self::Holding(held) => write!(f, "Holding({:?} {:?})", held.id(), held.token()),
             Self::HandingOver(h) => {
                 write!(f, "HandingOver({:?} {:?} {:?} {})", h.ended, h.stage, h.then, h.tickets.len())

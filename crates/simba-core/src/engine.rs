@@ -215,8 +215,8 @@ impl Engine {
         self.settle();
     }
 
-    /// Takes a call from the queue of a lease. Returns `false` if this client does not want the lease any more: then the driver
-    /// makes it [leave the queue](simba_backend::Backend::leave_queues), so that the store calls the next one.
+    /// Takes a notification from the queue of a lease. Returns `false` if this client does not want the lease any more: then the driver
+    /// makes it [leave the queue](simba_backend::Backend::leave_queues), so that the store notifies the next waiter.
     pub fn handle_turn(&mut self, now: Instant, turn: &Turn) -> bool {
         self.advance(now);
         let wanted = self.on_turn(turn);

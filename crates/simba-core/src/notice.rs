@@ -1,4 +1,4 @@
-//! News for logs, metrics and events. The engine works without anybody reading them.
+//! Notices for logs, metrics and events. The engine works without anybody reading them.
 
 use alloc::sync::Arc;
 use core::time::Duration;
@@ -15,7 +15,7 @@ pub enum SessionEnd {
     Closed,
 }
 
-/// One piece of news. The engine emits them in the order of events.
+/// Something that an observer may report. The engine emits them in the order of events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// A session opened. Follows the `SessionEnded` of the session before.

@@ -54,6 +54,6 @@ pub enum Output {
         /// The value that the command returned, as [`Engine::stop`](crate::Engine::stop) does.
         ticket: Ticket,
     },
-    /// News for logs, metrics and events.
+    /// A notice for logs, metrics and events.
     Notice(Notice),
 }

@@ -19,7 +19,7 @@ use crate::{
     identity, keep_alive,
     layout::lease_of,
     lease, ledger,
-    places::Places,
+    places::QueueKeys,
     queue::Manner,
     rpc::Client,
     session, watch,
@@ -68,7 +68,7 @@ impl EtcdBackend {
         Self::on(config, Arc::clone(&self.0.members), Arc::clone(&self.0.context.places))
     }
 
-    fn on(config: EtcdConfig, members: Arc<Members>, places: Arc<Places>) -> Result<Self, Failure> {
+    fn on(config: EtcdConfig, members: Arc<Members>, places: Arc<QueueKeys>) -> Result<Self, Failure> {
         let (config, line) = (Arc::new(config), Arc::default());
         let connection = || Connection::new(&config, &members, &line);
         let (sessions, leases, admin) = (connection(), connection(), connection());

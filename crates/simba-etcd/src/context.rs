@@ -11,13 +11,13 @@ use std::{
 use simba_backend::{FencingToken, Grant, LeaseName, Owner, Version};
 
 use crate::{
-    carrier_renewals::CarrierRenewals, config::EtcdConfig, layout::Layout, places::Places, rpc::KeyValue,
+    carrier_renewals::CarrierRenewals, config::EtcdConfig, layout::Layout, places::QueueKeys, rpc::KeyValue,
 };
 
 pub(crate) struct Context {
     pub(crate) config: Arc<EtcdConfig>,
     pub(crate) layout: Layout,
-    pub(crate) places: Arc<Places>,
+    pub(crate) places: Arc<QueueKeys>,
     /// The sessions of this process, by their leases.
     own: Mutex<HashMap<i64, SessionMemory>>,
     /// The owners of the sessions that calls have met.
@@ -37,7 +37,7 @@ fn make_room<T>(sessions: &mut HashMap<i64, T>, session: i64) {
 }
 
 impl Context {
-    pub(crate) fn new(config: Arc<EtcdConfig>, places: Arc<Places>) -> Self {
+    pub(crate) fn new(config: Arc<EtcdConfig>, places: Arc<QueueKeys>) -> Self {
         let layout = Layout::new(config.prefix());
         Self { layout, places, config, own: Mutex::default(), owners: Mutex::default() }
     }

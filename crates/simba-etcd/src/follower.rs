@@ -1,4 +1,4 @@
-//! Calls a session of this process when a lease becomes free for which it waits.
+//! Notifies a session of this process when the lease that it waits for becomes free.
 //!
 //! # The problem
 //! etcd can tell every waiting client of a release. With forty clients on one lease, each release would cause forty
@@ -21,7 +21,7 @@ use tonic::Status;
 
 use crate::{
     layout::{Layout, session_of},
-    places::{Neighbour, Place, Places},
+    places::{Neighbour, Place, QueueKeys},
     queue::places,
     rpc::{Client, KeyValue, RangeRequest, TxnRequest, get, range_request::SortOrder, read_at},
     watches::Watches,
@@ -32,7 +32,7 @@ use crate::{
 pub(crate) struct Follower {
     pub(crate) place: Place,
     pub(crate) layout: Layout,
-    pub(crate) places: Arc<Places>,
+    pub(crate) places: Arc<QueueKeys>,
     pub(crate) client: Client,
     pub(crate) watches: Watches,
     pub(crate) sink: HintSink,
@@ -48,7 +48,7 @@ struct Sight {
 }
 
 impl Follower {
-    /// Calls the session until the place is given up, and this future is dropped.
+    /// Notifies the session until the place is given up, and this future is dropped.
     pub(crate) async fn follow(self) -> Result<Infallible, Status> {
         tokio::select! {
             ended = self.clone().end_stalls() => ended,
@@ -83,7 +83,7 @@ impl Follower {
             if sight.is_same {
                 let is_called = sight.is_free && lease.is_some();
                 if is_called {
-                    self.call(&before, sight.at);
+                    self.notify(&before, sight.at);
                 }
                 self.wait(&before, &holder, (sight.at, is_called), &mut deleted).await;
             }
@@ -121,8 +121,8 @@ impl Follower {
         })
     }
 
-    /// Calls the session at each release after the revision `seen`, until somebody before it has gone. The first one of the
-    /// queue takes the lease when it is called. If it has not, this returns at the next release.
+    /// Notifies the session at each release after the revision `seen`, until somebody before it has gone. The first one of the
+    /// queue takes the lease when it is notified. If it has not, this returns at the next release.
     async fn wait(
         &self,
         before: &[Neighbour],
@@ -139,7 +139,7 @@ impl Follower {
                     if is_called && before.is_empty() {
                         return;
                     }
-                    self.call(before, key.mod_revision);
+                    self.notify(before, key.mod_revision);
                     is_called = true;
                 } else if before.iter().any(|place| place.key.as_bytes() == key.key) {
                     return;
@@ -149,7 +149,7 @@ impl Follower {
     }
 
     /// The lease is free at this revision.
-    fn call(&self, before: &[Neighbour], free_at: i64) {
+    fn notify(&self, before: &[Neighbour], free_at: i64) {
         // A follower ends a moment after its session has left.
         if !self.places.all().contains(&self.place) {
             return;

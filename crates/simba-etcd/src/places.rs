@@ -14,7 +14,7 @@ use simba_store::{Deadline, MOST_PLACES};
 use tokio::sync::watch;
 
 #[derive(Debug, Default)]
-pub(crate) struct Places {
+pub(crate) struct QueueKeys {
     state: Mutex<State>,
     changed: watch::Sender<()>,
 }
@@ -32,7 +32,7 @@ struct State {
 struct Memory {
     /// The revision that created the key; 0 if it is not known.
     joined: i64,
-    turn: Option<Turn>,
+    turn: Option<Reservation>,
     neighbour: Option<Neighbour>,
     /// A revision at which the lease was free, and kept for others.
     kept_at: Option<i64>,
@@ -54,9 +54,9 @@ pub(crate) struct Place {
     pub(crate) joined: i64,
 }
 
-/// The right of a session to take a lease that became free.
+/// The reservation of a released lease for one session.
 #[derive(Clone, Debug)]
-pub(crate) struct Turn {
+pub(crate) struct Reservation {
     /// The revision at which the lease was free. The right ends with the next term.
     pub(crate) free_at: i64,
     pub(crate) begins: Deadline,
@@ -88,7 +88,7 @@ pub(crate) enum Right {
     Since(i64, Option<String>),
 }
 
-impl Places {
+impl QueueKeys {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -168,7 +168,7 @@ impl Places {
     /// The lease is free at this revision, and it is the turn of this place in a while.
     pub(crate) fn turn(&self, place: &Place, free_at: i64, wait: Duration, passes: Option<String>) {
         self.update(place, |memory| {
-            memory.turn = Some(Turn { free_at, begins: Deadline::after(wait), passes })
+            memory.turn = Some(Reservation { free_at, begins: Deadline::after(wait), passes })
         });
     }
 

@@ -116,7 +116,7 @@ fn cancelled(context: &Context, reason: &str) -> Failure {
     Failure::new(kind, Effect::None, text)
 }
 
-/// Reports releases, and calls the sessions of this process from the queues. Returns why it cannot continue.
+/// Reports releases, and notifies the queued sessions of this process. Returns why it cannot continue.
 async fn report(context: &Context, client: &Client, watches: &Watches, sink: &HintSink) -> Status {
     let Context { layout, places, .. } = context;
     let (deletions, mut deleted) = mpsc::unbounded_channel();

@@ -1,4 +1,4 @@
-//! Who waits for a lease, in the order in which they came.
+//! The waiters for each lease, first in, first out.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -11,15 +11,15 @@ use simba_backend::{LeaseName, SessionId, Turn};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queues {
     queues: BTreeMap<LeaseName, Queue>,
-    /// Calls that nobody has taken.
-    calls: Vec<Turn>,
+    /// Notifications that nobody has taken.
+    notifications: Vec<Turn>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Queue {
     waiting: VecDeque<SessionId>,
-    /// The session that was called last, and until when the lease is kept for it.
-    called: Option<(SessionId, u64)>,
+    /// The session that was notified last, and until when the lease is kept for it.
+    notified: Option<(SessionId, u64)>,
 }
 
 impl Queues {
@@ -35,36 +35,36 @@ impl Queues {
     pub(crate) fn leave(&mut self, name: &LeaseName, session: SessionId) -> bool {
         let Some(queue) = self.queues.get_mut(name) else { return false };
         queue.waiting.retain(|waiting| *waiting != session);
-        let was_called = queue.called.take_if(|(called, _)| *called == session).is_some();
-        if queue.waiting.is_empty() && queue.called.is_none() {
+        let was_notified = queue.notified.take_if(|(notified, _)| *notified == session).is_some();
+        if queue.waiting.is_empty() && queue.notified.is_none() {
             self.queues.remove(name);
         }
-        was_called
+        was_notified
     }
 
     /// For whom the lease is kept at `now`. If more is left than a turn lasts, the clock has stepped back, and the turn is over.
     pub(crate) fn kept_for(&self, now: u64, name: &LeaseName) -> Option<SessionId> {
-        let (session, until) = self.queues.get(name)?.called?;
+        let (session, until) = self.queues.get(name)?.notified?;
         let left = Duration::from_nanos(until.saturating_sub(now));
         (!left.is_zero() && left <= Turn::LASTS).then_some(session)
     }
 
-    /// Calls the first living session of a queue, and tells the next one. Returns whether there is one to call.
-    pub(crate) fn call(&mut self, name: &LeaseName, until: u64, lives: impl Fn(SessionId) -> bool) -> bool {
+    /// Notifies the first live session of a queue, and the one behind it. Returns whether there is a waiter.
+    pub(crate) fn notify(&mut self, name: &LeaseName, until: u64, lives: impl Fn(SessionId) -> bool) -> bool {
         let Some(queue) = self.queues.get_mut(name) else { return false };
         queue.waiting.retain(|session| lives(*session));
         let Some(first) = queue.waiting.pop_front() else {
             self.queues.remove(name);
             return false;
         };
-        queue.called = Some((first, until));
-        let call = |session, after| Turn { session, name: name.clone(), after };
-        self.calls.push(call(first, Duration::ZERO));
-        self.calls.extend(queue.waiting.front().map(|next| call(*next, Turn::NEXT_AFTER)));
+        queue.notified = Some((first, until));
+        let turn = |session, after| Turn { session, name: name.clone(), after };
+        self.notifications.push(turn(first, Duration::ZERO));
+        self.notifications.extend(queue.waiting.front().map(|next| turn(*next, Turn::NEXT_AFTER)));
         true
     }
 
-    pub(crate) fn take_calls(&mut self) -> Vec<Turn> {
-        std::mem::take(&mut self.calls)
+    pub(crate) fn take_notifications(&mut self) -> Vec<Turn> {
+        std::mem::take(&mut self.notifications)
     }
 }

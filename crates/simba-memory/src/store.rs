@@ -156,9 +156,9 @@ impl Store {
             Some((_, token)) => token.next(),
             None => Some(FencingToken::FIRST),
         };
-        let kept_for = self.queues.kept_for(now, name).filter(|called| *called != session);
-        if let Some(called) = kept_for.filter(|called| self.live(now, *called)) {
-            let holder = self.sessions.get(&called).map(|record| Arc::clone(&record.owner));
+        let kept_for = self.queues.kept_for(now, name).filter(|notified| *notified != session);
+        if let Some(notified) = kept_for.filter(|notified| self.live(now, *notified)) {
+            let holder = self.sessions.get(&notified).map(|record| Arc::clone(&record.owner));
             return Outcome::Held(Held { holder, token: found.map(|(_, token)| token), remaining: None });
         }
         // After 2^63 terms a name has no tokens left, and nobody gets the lease any more.
@@ -329,14 +329,14 @@ impl Store {
         LeaseRecord { name: name.clone(), token: lease.token, held }
     }
 
-    /// Takes the names that have become free since the last call and that nobody was called for, for announcements.
+    /// Takes the names that have become free since the last call and that nobody was notified of, for announcements.
     pub fn take_freed(&mut self) -> Vec<LeaseName> {
         std::mem::take(&mut self.freed)
     }
 
-    /// Takes the calls from the queues since the last call.
+    /// Takes the notifications of the queues since the last call.
     pub fn take_turns(&mut self) -> Vec<Turn> {
-        self.queues.take_calls()
+        self.queues.take_notifications()
     }
 
     /// Tells the store the time, for calls that name none.
@@ -391,11 +391,11 @@ impl Store {
         self.announce(name.clone());
     }
 
-    /// Calls the first one who waits for a free lease. If there is none, everybody is told.
+    /// Notifies the first waiter for a free lease. Without one, it announces the release to all clients.
     fn announce(&mut self, name: LeaseName) {
         let (now, sessions) = (self.now, &self.sessions);
         let lives = |session| sessions.get(&session).is_some_and(|record| record.expires_at > now);
-        if !self.queues.call(&name, now.saturating_add(nanos(Turn::LASTS)), lives) {
+        if !self.queues.notify(&name, now.saturating_add(nanos(Turn::LASTS)), lives) {
             self.freed.push(name);
         }
     }

@@ -13,11 +13,11 @@ use simba_store::{Deadline, Line, Need, again_if_cut, lease_micros, new_session_
 use crate::{
     admin,
     config::{RedisConfig, Tokens, Topology},
-    connection::{ConnectionSlot, Era},
+    connection::{ConnectionSlot, MasterEpoch},
     doctor, forget, identity,
     replies::{self, Parsed},
     script::{Script, Scripts},
-    watch::{self, CallChannel},
+    watch::{self, NotifyChannel},
 };
 
 /// So many leases cost the server more than the call that carries them.
@@ -31,7 +31,7 @@ struct Inner {
     config: Arc<RedisConfig>,
     prefix: String,
     scripts: Scripts,
-    era: Arc<Era>,
+    epoch: Arc<MasterEpoch>,
     line: Arc<Line>,
     /// For opening, renewing and closing sessions, which never wait for a batch of acquires.
     sessions: ConnectionSlot,
@@ -39,7 +39,7 @@ struct Inner {
     /// For a batch that overlaps another call.
     more_leases: ConnectionSlot,
     admin: ConnectionSlot,
-    calls: Arc<CallChannel>,
+    channel: Arc<NotifyChannel>,
 }
 
 impl fmt::Debug for RedisBackend {
@@ -54,7 +54,7 @@ impl RedisBackend {
     /// # Errors
     /// None at present.
     pub fn new(config: RedisConfig) -> Result<Self, Failure> {
-        Self::in_era(config, Arc::default(), Arc::default())
+        Self::in_epoch(config, Arc::default(), Arc::default())
     }
 
     /// The same store with another login, other certificates or more hosts. Running sessions go on, and a master that `self` knows as
@@ -63,26 +63,30 @@ impl RedisBackend {
     /// # Errors
     /// None at present.
     pub fn renewed(&self, config: RedisConfig) -> Result<Self, Failure> {
-        Self::in_era(config, Arc::clone(&self.0.era), Arc::clone(&self.0.calls))
+        Self::in_epoch(config, Arc::clone(&self.0.epoch), Arc::clone(&self.0.channel))
     }
 
-    fn in_era(config: RedisConfig, era: Arc<Era>, calls: Arc<CallChannel>) -> Result<Self, Failure> {
+    fn in_epoch(
+        config: RedisConfig,
+        epoch: Arc<MasterEpoch>,
+        channel: Arc<NotifyChannel>,
+    ) -> Result<Self, Failure> {
         let config = Arc::new(config);
         let line = Arc::new(Line::default());
-        let slot = || ConnectionSlot::new(Arc::clone(&config), Arc::clone(&era), Arc::clone(&line));
+        let slot = || ConnectionSlot::new(Arc::clone(&config), Arc::clone(&epoch), Arc::clone(&line));
         let [sessions, leases, more_leases, admin] = [(); 4].map(|()| slot());
         let (prefix, scripts) = (config.prefix(), Scripts::new());
         Ok(Self(Arc::new(Inner {
             config,
             prefix,
             scripts,
-            era,
+            epoch,
             line,
             sessions,
             leases,
             more_leases,
             admin,
-            calls,
+            channel,
         })))
     }
 
@@ -122,9 +126,9 @@ impl RedisBackend {
     }
 
     /// If a session is over, another server than the one that opened it may have answered.
-    fn ends_era_if<T>(&self, over: bool, answer: T) -> T {
+    fn ends_epoch_if<T>(&self, over: bool, answer: T) -> T {
         if over && self.0.config.topology != Topology::Alone {
-            self.0.era.end();
+            self.0.epoch.end();
         }
         answer
     }
@@ -171,7 +175,7 @@ impl Backend for RedisBackend {
         let again = async |limit| self.run(&self.0.sessions.another(), script, &call, limit).await;
         let answer = self.0.line.renew(limit, first, again).await?;
         let answer = self.parsed(replies::keep_alive(answer))?;
-        Ok(self.ends_era_if(answer == KeepAlive::Expired, answer))
+        Ok(self.ends_epoch_if(answer == KeepAlive::Expired, answer))
     }
 
     async fn acquire(
@@ -200,7 +204,7 @@ impl Backend for RedisBackend {
     ) -> Result<Acquired, Failure> {
         let script = &self.0.scripts.acquire;
         // Who joins no queue need not say which names it tries once.
-        let channel = self.0.calls.get().filter(|_| once.len() < names.len());
+        let channel = self.0.channel.get().filter(|_| once.len() < names.len());
         let once = if channel.is_some() { once } else { &[] };
         let mut call = self.call(script);
         call.arg(session.to_string()).arg(match self.0.config.tokens {
@@ -213,7 +217,7 @@ impl Backend for RedisBackend {
         }
         let answer = self.run(self.slot_for(names.len()), script, &call, limit).await?;
         let answer = self.parsed(replies::acquired(answer))?;
-        Ok(self.ends_era_if(answer == Acquired::Expired, answer))
+        Ok(self.ends_epoch_if(answer == Acquired::Expired, answer))
     }
 
     async fn leave_queues(
@@ -248,7 +252,7 @@ impl Backend for RedisBackend {
         }
         let answer = self.repeatable(self.slot_for(grants.len()), script, &call, limit).await?;
         let answer = self.parsed(replies::released(&answer, grants.len()))?;
-        Ok(self.ends_era_if(answer.step.is_none(), answer))
+        Ok(self.ends_epoch_if(answer.step.is_none(), answer))
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
@@ -379,7 +383,7 @@ impl Backend for RedisBackend {
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {
-        watch::watch(&self.0.config, &self.0.calls, sink).await
+        watch::watch(&self.0.config, &self.0.channel, sink).await
     }
 }
 
@@ -393,6 +397,6 @@ mod tests {
         let config = |url| RedisConfig::from_url(url).expect("a URL");
         let store = RedisBackend::new(config("redis+sentinel://:one@h/main")).expect("a store");
         let renewed = store.renewed(config("redis+sentinel://:two@h/main")).expect("a store");
-        assert!(Arc::ptr_eq(&store.0.era, &renewed.0.era));
+        assert!(Arc::ptr_eq(&store.0.epoch, &renewed.0.epoch));
     }
 }

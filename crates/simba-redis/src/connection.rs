@@ -24,14 +24,14 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct ConnectionSlot {
     config: Arc<RedisConfig>,
-    era: Arc<Era>,
+    epoch: Arc<MasterEpoch>,
     line: Arc<Line>,
     open: Mutex<Option<OpenConnection>>,
 }
 
 #[derive(Debug)]
 struct OpenConnection {
-    era: u64,
+    epoch: u64,
     at: Endpoint,
     connection: MultiplexedConnection,
     last_use: LastUse,
@@ -50,17 +50,17 @@ impl OpenConnection {
     }
 }
 
-/// The connections of one era lead to the same master, as far as the store knows.
+/// The connections of one epoch lead to the same master, as far as the store knows.
 ///
 /// After a failover, the old master may resume and serve for a while. A connection from before the failover would then grant
-/// leases that the new master has granted to others. So the era ends when a new connection finds another master, and when any
-/// server reports that a session is over. Every connection of an earlier era is replaced.
+/// leases that the new master has granted to others. So the epoch ends when a new connection finds another master, and when any
+/// server reports that a session is over. Every connection of an earlier epoch is replaced.
 #[derive(Debug, Default)]
-pub(crate) struct Era(Lock<MasterHistory>);
+pub(crate) struct MasterEpoch(Lock<MasterHistory>);
 
 #[derive(Debug, Default)]
 struct MasterHistory {
-    era: u64,
+    epoch: u64,
     master: Option<Endpoint>,
     /// The one before, and until when it may still serve: a Sentinel that was cut off together with it still names it.
     deposed: Option<(Endpoint, Deadline)>,
@@ -69,16 +69,16 @@ struct MasterHistory {
 /// Sentinels demote a master that is back after about ten seconds.
 const DEPOSED_SERVES: Duration = Duration::from_secs(12);
 
-impl Era {
+impl MasterEpoch {
     fn history(&self) -> MutexGuard<'_, MasterHistory> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn end(&self) {
-        self.history().era += 1;
+        self.history().epoch += 1;
     }
 
-    /// The era of a new connection to the master `at`. The search for it began in the era `begun`. Returns none if another
+    /// The epoch of a new connection to the master `at`. The search for it began in the epoch `begun`. Returns none if another
     /// search has found another master meanwhile, because either may be the later one.
     fn found(&self, begun: u64, at: &Endpoint) -> Option<u64> {
         let mut history = self.history();
@@ -87,16 +87,16 @@ impl Era {
         }
         if history.master.is_some() {
             let deposed = history.deposed.as_ref();
-            if history.era != begun
+            if history.epoch != begun
                 || deposed.is_some_and(|(old, until)| old == at && !until.left().is_zero())
             {
                 return None;
             }
-            history.era += 1;
+            history.epoch += 1;
         }
         let before = history.master.replace(at.clone());
         history.deposed = before.map(|before| (before, Deadline::after(DEPOSED_SERVES)));
-        Some(history.era)
+        Some(history.epoch)
     }
 
     fn has_replaced(&self, at: &Endpoint) -> bool {
@@ -105,13 +105,13 @@ impl Era {
 }
 
 impl ConnectionSlot {
-    pub(crate) fn new(config: Arc<RedisConfig>, era: Arc<Era>, line: Arc<Line>) -> Self {
-        Self { config, era, line, open: Mutex::new(None) }
+    pub(crate) fn new(config: Arc<RedisConfig>, epoch: Arc<MasterEpoch>, line: Arc<Line>) -> Self {
+        Self { config, epoch, line, open: Mutex::new(None) }
     }
 
     /// A slot for a new connection beside this one.
     pub(crate) fn another(&self) -> Self {
-        Self::new(Arc::clone(&self.config), Arc::clone(&self.era), Arc::clone(&self.line))
+        Self::new(Arc::clone(&self.config), Arc::clone(&self.epoch), Arc::clone(&self.line))
     }
 
     pub(crate) fn is_busy(&self) -> bool {
@@ -133,9 +133,9 @@ impl ConnectionSlot {
         let Ok(mut slot) = tokio::time::timeout_at(deadline.0, self.open.lock()).await else {
             return Err(late(Effect::None));
         };
-        let era = self.era.history().era;
+        let epoch = self.epoch.history().epoch;
         let kept = match slot.take() {
-            Some(mut open) if open.era == era && self.line.is_fresh(open.last_use) => {
+            Some(mut open) if open.epoch == epoch && self.line.is_fresh(open.last_use) => {
                 open.is_open().await.then_some(open)
             }
             Some(_) | None => None,
@@ -143,11 +143,11 @@ impl ConnectionSlot {
         let mut open = match kept {
             Some(open) => open,
             // In a box, because every call would carry its size.
-            None => Box::pin(self.connect(era, deadline)).await?,
+            None => Box::pin(self.connect(epoch, deadline)).await?,
         };
         match tokio::time::timeout_at(deadline.0, act(open.connection.clone())).await {
             // A frozen master answers its old questions when it resumes, after its replacement.
-            Ok(Ok(_)) if self.era.has_replaced(&open.at) => {
+            Ok(Ok(_)) if self.epoch.has_replaced(&open.at) => {
                 let text = format!("{}: {} was replaced during the call", self.config.shown(), open.at);
                 Err(Failure::new(FailureKind::Unreachable, Effect::Unknown, text))
             }
@@ -169,8 +169,8 @@ impl ConnectionSlot {
 
     async fn connect(&self, begun: u64, deadline: Deadline) -> Result<OpenConnection, Failure> {
         let (at, connection) = connect_to_master(&self.config, deadline).await?;
-        match self.era.found(begun, &at) {
-            Some(era) => Ok(OpenConnection { era, at, connection, last_use: self.line.used() }),
+        match self.epoch.found(begun, &at) {
+            Some(epoch) => Ok(OpenConnection { epoch, at, connection, last_use: self.line.used() }),
             None => Err(replaced(&self.config, &at)),
         }
     }

@@ -1,4 +1,4 @@
-//! Learns of releases, and of calls from the queues, from the server's channels.
+//! Subscribes to releases and to the notifications of queues.
 //!
 //! A subscription has its own connection. A connection that was lost without notice looks like a quiet store, so the watch pings
 //! the server after a quiet time.
@@ -20,11 +20,11 @@ const STEP: Duration = Duration::from_secs(5);
 /// The quiet time before a ping.
 const QUIET: Duration = Duration::from_secs(3);
 
-/// The channel on which this client is called from the queues, without its prefix.
-pub(crate) type CallChannel = CallAddress<String>;
+/// The channel on which queues notify this client, without its prefix.
+pub(crate) type NotifyChannel = CallAddress<String>;
 
-pub(crate) async fn watch(config: &RedisConfig, calls: &CallChannel, sink: HintSink) -> Failure {
-    match listen(config, calls, &sink).await {
+pub(crate) async fn watch(config: &RedisConfig, channel: &NotifyChannel, sink: HintSink) -> Failure {
+    match listen(config, channel, &sink).await {
         Ok(()) => {
             let text = format!("{}: the subscription ended; subscribing again", config.shown());
             Failure::new(FailureKind::Unreachable, Effect::None, text)
@@ -33,18 +33,18 @@ pub(crate) async fn watch(config: &RedisConfig, calls: &CallChannel, sink: HintS
     }
 }
 
-async fn listen(config: &RedisConfig, calls: &CallChannel, sink: &HintSink) -> Result<(), Failure> {
+async fn listen(config: &RedisConfig, channel: &NotifyChannel, sink: &HintSink) -> Result<(), Failure> {
     let late = |_| no_answer(config.shown(), Effect::None);
     let at = locate::master(config, STEP).await?;
     let client = locate::client(config, &at, Login::UserInDatabase)?;
     let subscription = tokio::time::timeout(STEP, client.get_async_pubsub()).await.map_err(late)?;
     let (mut commands, messages) = subscription.map_err(|error| before(config, &error))?.split();
-    let id = calls.get_or(new_session_id()?.to_string());
+    let id = channel.get_or(new_session_id()?.to_string());
     let prefix = config.prefix();
     let channels = [format!("{prefix}freed"), format!("{prefix}turn:{id}")];
     let subscribed = tokio::time::timeout(STEP, commands.subscribe(&channels)).await.map_err(late)?;
     subscribed.map_err(|error| before(config, &error))?;
-    let _listener = calls.listen();
+    let _listener = channel.listen();
     // Releases before this moment were not heard.
     sink.send(Hint::Missed);
     let mut messages = pin!(messages);

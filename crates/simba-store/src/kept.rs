@@ -43,11 +43,11 @@ impl Stays {
 pub struct Kept<C> {
     line: Arc<Line>,
     stays: Stays,
-    seat: Arc<Mutex<Seat<C>>>,
+    state: Arc<Mutex<SlotState<C>>>,
 }
 
 #[derive(Debug)]
-struct Seat<C> {
+struct SlotState<C> {
     idle: Option<(C, LastUse)>,
     /// When the last call has ended.
     ended: Option<LastUse>,
@@ -60,39 +60,39 @@ struct Seat<C> {
 #[derive(Debug)]
 pub struct Turn<C> {
     line: Arc<Line>,
-    seat: OwnedMutexGuard<Seat<C>>,
+    state: OwnedMutexGuard<SlotState<C>>,
 }
 
 impl<C: Send + 'static> Kept<C> {
     /// Keeps no connection yet.
     #[must_use]
     pub fn new(line: &Arc<Line>, stays: Stays) -> Self {
-        let seat = Seat { idle: None, ended: None, stays: stays.least(), closing: None };
-        Self { line: Arc::clone(line), stays, seat: Arc::new(Mutex::new(seat)) }
+        let state = SlotState { idle: None, ended: None, stays: stays.least(), closing: None };
+        Self { line: Arc::clone(line), stays, state: Arc::new(Mutex::new(state)) }
     }
 
     /// Waits until no other call has its turn.
     pub async fn turn(&self) -> Turn<C> {
-        self.begin(Arc::clone(&self.seat).lock_owned().await)
+        self.begin(Arc::clone(&self.state).lock_owned().await)
     }
 
     /// The turn, unless another call has it.
     #[must_use]
     pub fn try_turn(&self) -> Option<Turn<C>> {
-        Arc::clone(&self.seat).try_lock_owned().ok().map(|seat| self.begin(seat))
+        Arc::clone(&self.state).try_lock_owned().ok().map(|state| self.begin(state))
     }
 
-    fn begin(&self, seat: OwnedMutexGuard<Seat<C>>) -> Turn<C> {
-        let mut turn = Turn { line: Arc::clone(&self.line), seat };
+    fn begin(&self, state: OwnedMutexGuard<SlotState<C>>) -> Turn<C> {
+        let mut turn = Turn { line: Arc::clone(&self.line), state };
         // Calls come in bursts, such as an acquire and its release. The pause before the burst still counts.
-        let left: Duration = turn.seat.stays.saturating_sub(turn.pause());
-        turn.seat.stays = self.stays.after(turn.pause()).max(left);
+        let left: Duration = turn.state.stays.saturating_sub(turn.pause());
+        turn.state.stays = self.stays.after(turn.pause()).max(left);
         turn
     }
 
     /// Takes over the connection that another one keeps, unless a call has its turn here.
     pub fn inherit(&self, from: &Self) {
-        if let Some(connection) = from.try_turn().and_then(|mut turn| turn.seat.idle.take())
+        if let Some(connection) = from.try_turn().and_then(|mut turn| turn.state.idle.take())
             && let Some(mut turn) = self.try_turn()
         {
             turn.put(connection.0);
@@ -104,41 +104,41 @@ impl<C: Send + 'static> Turn<C> {
     /// Takes the connection, if there is one that may be used again.
     #[must_use]
     pub fn take(&mut self) -> Option<C> {
-        self.seat.idle.take().filter(|(_, last)| self.line.is_fresh(*last)).map(|(connection, _)| connection)
+        self.state.idle.take().filter(|(_, last)| self.line.is_fresh(*last)).map(|(connection, _)| connection)
     }
 
     /// Announces that the next call comes within this time. [`put`](Self::put) then keeps the connection for it, unless the time is long.
     pub fn expect_call(&mut self, within: Duration) {
         if within < QUIET {
-            self.seat.stays = self.seat.stays.max(Stays::Briefly.after(within));
+            self.state.stays = self.state.stays.max(Stays::Briefly.after(within));
         }
     }
 
     /// The time since the call before.
     #[must_use]
     pub fn pause(&self) -> Duration {
-        self.seat.ended.map_or(Duration::ZERO, |ended| ended.elapsed())
+        self.state.ended.map_or(Duration::ZERO, |ended| ended.elapsed())
     }
 
     /// Keeps a connection for the next call.
     pub fn put(&mut self, connection: C) {
         let used = self.line.used();
-        self.seat.idle = Some((connection, used));
-        self.seat.ended = Some(used);
-        let closing = close(Arc::downgrade(OwnedMutexGuard::mutex(&self.seat)), self.seat.stays);
-        if let Some(before) = self.seat.closing.replace(tokio::spawn(closing)) {
+        self.state.idle = Some((connection, used));
+        self.state.ended = Some(used);
+        let closing = close(Arc::downgrade(OwnedMutexGuard::mutex(&self.state)), self.state.stays);
+        if let Some(before) = self.state.closing.replace(tokio::spawn(closing)) {
             before.abort();
         }
     }
 }
 
 /// Closes the connection unless a call uses it within `stays`. The end of that call starts another of these tasks.
-async fn close<C>(seat: Weak<Mutex<Seat<C>>>, stays: Duration) {
+async fn close<C>(state: Weak<Mutex<SlotState<C>>>, stays: Duration) {
     tokio::time::sleep(stays).await;
-    let Some(seat) = seat.upgrade() else { return };
-    let mut seat = seat.lock().await;
-    if seat.ended.is_some_and(|ended| ended.elapsed() >= stays) {
-        seat.idle = None;
+    let Some(state) = state.upgrade() else { return };
+    let mut state = state.lock().await;
+    if state.ended.is_some_and(|ended| ended.elapsed() >= stays) {
+        state.idle = None;
     }
 }
 
@@ -163,7 +163,7 @@ mod tests {
         assert!(!call(&kept, 20).await, "nobody could know that there would be another one");
         assert!(call(&kept, 30).await, "such pauses are usual");
         tokio::time::sleep(QUIET * 2).await;
-        assert!(kept.turn().await.seat.idle.is_none(), "it is closed, not only left unused");
+        assert!(kept.turn().await.state.idle.is_none(), "it is closed, not only left unused");
         assert!(!call(&kept, 3_600).await);
         assert!(!call(&kept, 4).await, "an old pause says nothing");
     }

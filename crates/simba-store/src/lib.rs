@@ -1,6 +1,6 @@
 //! Code that several stores share: random ids, raised tokens and when a renewal is late; with the feature `server` also the
 //! URLs of servers, the limits of calls, the failures that every server can cause, and whether several servers are one store,
-//! and how queues call a client.
+//! and how queues notify a client.
 //!
 //! Only the crates of the stores use it. `simba-backend` says what a store promises.
 
@@ -20,6 +20,7 @@ mod identity;
 mod kept;
 #[cfg(feature = "server")]
 mod line;
+mod notify;
 mod pace;
 #[cfg(feature = "server")]
 mod queues;
@@ -31,7 +32,6 @@ mod steps;
 #[cfg(feature = "server")]
 mod store_url;
 mod tokens;
-mod turns;
 
 #[cfg(feature = "server")]
 pub use call::{Deadline, again_if_cut, lease_micros, round_trip};
@@ -49,6 +49,7 @@ pub use identity::{Need, identity, other_store};
 pub use kept::{Kept, Stays, Turn};
 #[cfg(feature = "server")]
 pub use line::{LastUse, Line, SIGNS_OF_LIFE};
+pub use notify::{CallAddress, Listener, read_turn};
 pub use pace::Pace;
 #[cfg(feature = "server")]
 pub use queues::{Followers, MOST_PLACES, PAUSES};
@@ -60,4 +61,3 @@ pub use steps::Steps;
 #[cfg(feature = "server")]
 pub use store_url::{Address, CertificateCheck, StoreKind, StoreKind as Kind, StoreUrl, TlsFiles, UrlError};
 pub use tokens::{Era, next_token};
-pub use turns::{CallAddress, Listener, read_turn};

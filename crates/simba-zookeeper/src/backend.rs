@@ -17,7 +17,7 @@ use simba_store::{Deadline, again_if_cut};
 
 use crate::{
     admin, config::ZooKeeperConfig, connection::SharedConnection, doctor, free_leases::FreeLeases, identity,
-    ledger, places::Places, session::Session, tick::LastTick, watch,
+    ledger, places::QueueNodes, session::Session, tick::LastTick, watch,
 };
 
 /// Leases on ZooKeeper. Clones share the connections, which belong to the runtime of the first call.
@@ -29,7 +29,7 @@ struct Inner {
     /// For people, and for reports of finished runs.
     shared: SharedConnection,
     free: Arc<FreeLeases>,
-    places: Arc<Places>,
+    places: Arc<QueueNodes>,
     last_tick: Arc<LastTick>,
 }
 

@@ -28,8 +28,8 @@ use crate::{
     config::ZooKeeperConfig,
     failure::{Fault, disconnected, timed_out, tls_failed},
     layout::Layout,
+    permissions::{self, Permissions},
     relay::{LastRefusal, TlsRelay},
-    rights::{self, Rights},
 };
 
 /// The longest silence of a server before the library tries another one.
@@ -82,7 +82,7 @@ pub(crate) struct Connection {
     config: Arc<ZooKeeperConfig>,
     client: Client,
     refusal: LastRefusal,
-    rights: std::sync::Mutex<Rights>,
+    permissions: std::sync::Mutex<Permissions>,
     over: watch::Sender<bool>,
     /// New calls need a new connection.
     retired: AtomicBool,
@@ -141,11 +141,11 @@ impl Connection {
                     config: Arc::clone(config),
                     client,
                     refusal,
-                    rights: std::sync::Mutex::new(rights::at_first(config)),
+                    permissions: std::sync::Mutex::new(permissions::at_first(config)),
                     over: watch::Sender::new(false),
                     retired: AtomicBool::new(false),
                 };
-                connection.learn_rights(deadline).await?;
+                connection.learn_permissions(deadline).await?;
                 Ok(connection)
             }
             Ok(Err(Error::SessionExpired | Error::ClientClosed | Error::ConnectionLoss)) => {
@@ -156,7 +156,7 @@ impl Connection {
         }
     }
 
-    /// Gives the session the rights of another user too. The servers check no password here, only at the nodes.
+    /// Gives the session the permissions of another user too. The servers check no password here, only at the nodes.
     pub(crate) fn log_in_too(&self, config: &ZooKeeperConfig) {
         let Some(digest) = digest(config) else { return };
         let client = self.client.clone();
@@ -381,14 +381,14 @@ impl Connection {
         self.answer(deadline, Effect::Unknown, self.client.mkdir(path, options)).await
     }
 
-    /// Reads the rights of the node that holds all others, if new nodes have the same.
-    async fn learn_rights(&self, deadline: Deadline) -> Result<(), Fault> {
-        if !rights::are_inherited(&self.config) {
+    /// Reads the permissions of the node that holds all others, if new nodes have the same.
+    async fn learn_permissions(&self, deadline: Deadline) -> Result<(), Fault> {
+        if !permissions::are_inherited(&self.config) {
             return Ok(());
         }
         for path in [self.config.base(), self.config.chroot.clone()] {
-            if let Some(found) = self.rights_of(&path, deadline).await? {
-                self.set_rights(found);
+            if let Some(found) = self.permissions_of(&path, deadline).await? {
+                self.set_permissions(found);
                 break;
             }
         }
@@ -397,20 +397,20 @@ impl Connection {
 
     /// Creates the nodes that hold the others, and those above them.
     pub(crate) async fn folders(&self, deadline: Deadline) -> Result<(), Fault> {
-        if rights::are_inherited(&self.config) {
+        if permissions::are_inherited(&self.config) {
             for path in [self.config.chroot.clone(), self.config.base()] {
                 match self.folder(&path, deadline).await {
                     // The servers may not ask for certificates, and so know no owner.
                     Err(Fault::Failed(failure))
                         if failure.kind == FailureKind::Denied && failure.effect == Effect::None =>
                     {
-                        self.set_rights(rights::everybody());
+                        self.set_permissions(permissions::everybody());
                         self.folder(&path, deadline).await?;
                     }
                     made => made?,
                 }
                 // Another process may have created it first.
-                self.learn_rights(deadline).await?;
+                self.learn_permissions(deadline).await?;
             }
         }
         for path in self.config.layout().folders() {
@@ -420,29 +420,33 @@ impl Connection {
     }
 
     async fn folder(&self, path: &str, deadline: Deadline) -> Result<(), Fault> {
-        let rights = self.rights();
-        let options = CreateMode::Persistent.with_acls(Acls::new(&rights));
+        let permissions = self.permissions();
+        let options = CreateMode::Persistent.with_acls(Acls::new(&permissions));
         self.make(path, &options, deadline).await
     }
 
-    /// The rights of a node; `None` if it is missing, or this connection may not see them.
-    pub(crate) async fn rights_of(&self, path: &str, deadline: Deadline) -> Result<Option<Rights>, Fault> {
+    /// The permissions of a node; `None` if it is missing, or this connection may not see them.
+    pub(crate) async fn permissions_of(
+        &self,
+        path: &str,
+        deadline: Deadline,
+    ) -> Result<Option<Permissions>, Fault> {
         self.ready(deadline).await?;
         match self.answer(deadline, Effect::None, self.client.get_acl(path)).await {
-            Ok((rights, _)) => Ok(Some(rights.into())),
+            Ok((permissions, _)) => Ok(Some(permissions.into())),
             Err(Fault::Node { .. }) => Ok(None),
             Err(Fault::Failed(failure)) if failure.kind == FailureKind::Denied => Ok(None),
             Err(fault) => Err(fault),
         }
     }
 
-    /// The rights for new nodes.
-    fn rights(&self) -> Rights {
-        Arc::clone(&self.rights.lock().unwrap_or_else(PoisonError::into_inner))
+    /// The permissions for new nodes.
+    fn permissions(&self) -> Permissions {
+        Arc::clone(&self.permissions.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    fn set_rights(&self, rights: Rights) {
-        *self.rights.lock().unwrap_or_else(PoisonError::into_inner) = rights;
+    fn set_permissions(&self, permissions: Permissions) {
+        *self.permissions.lock().unwrap_or_else(PoisonError::into_inner) = permissions;
     }
 
     /// Carries out all steps or none. Returns the state of each node that was set, in their order.
@@ -465,17 +469,17 @@ impl Connection {
 
     fn transaction(&self, ops: &[Op]) -> Result<MultiWriter<'_>, Fault> {
         let mut writer = self.client.new_multi_writer();
-        let rights = self.rights();
-        let with_rights = |mode: CreateMode| mode.with_acls(Acls::new(&rights));
+        let permissions = self.permissions();
+        let with_acls = |mode: CreateMode| mode.with_acls(Acls::new(&permissions));
         for op in ops {
             let added = match op {
                 Op::Check(path, version) => writer.add_check_version(path, *version),
-                Op::Create(path, data) => writer.add_create(path, data, &with_rights(CreateMode::Persistent)),
+                Op::Create(path, data) => writer.add_create(path, data, &with_acls(CreateMode::Persistent)),
                 Op::CreateEphemeral(path, data) => {
-                    writer.add_create(path, data, &with_rights(CreateMode::Ephemeral))
+                    writer.add_create(path, data, &with_acls(CreateMode::Ephemeral))
                 }
                 Op::CreateInOrder(path) => {
-                    writer.add_create(path, &[], &with_rights(CreateMode::EphemeralSequential))
+                    writer.add_create(path, &[], &with_acls(CreateMode::EphemeralSequential))
                 }
                 Op::Set(path, data, version) => writer.add_set_data(path, data, Some(*version)),
                 Op::Delete(path, version) => writer.add_delete(path, Some(*version)),

@@ -10,9 +10,9 @@ use simba_store::{Address, Deadline, Need};
 use crate::{
     config::ZooKeeperConfig,
     connection::{Connection, SharedConnection},
-    four_letters::{ask, settings, time},
+    four_letter_words::{ask, settings, time},
     identity::split,
-    rights::are_open,
+    permissions::are_open,
     tick::Tick,
 };
 
@@ -97,7 +97,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
     } else {
         "waiting nodes find releases by polling"
     }));
-    findings.extend(rights(config, &connection, deadline).await);
+    findings.extend(permissions(config, &connection, deadline).await);
     if config.tls.is_none() {
         let advice = "write zks:// in the URL, and the servers' secureClientPort";
         findings.push(Finding::new(Level::Note, "the connection is not encrypted", advice));
@@ -137,9 +137,13 @@ fn unknown_tick(config: &ZooKeeperConfig, tick: Tick) -> Finding {
 }
 
 /// Whether everybody may delete leases.
-async fn rights(config: &ZooKeeperConfig, connection: &Connection, deadline: Deadline) -> Option<Finding> {
+async fn permissions(
+    config: &ZooKeeperConfig,
+    connection: &Connection,
+    deadline: Deadline,
+) -> Option<Finding> {
     let base = config.base();
-    let found = connection.rights_of(&base, deadline).await.ok()??;
+    let found = connection.permissions_of(&base, deadline).await.ok()??;
     if !are_open(&found) {
         return Some(Finding::ok(format!("only those who own {base} may change leases")));
     }

@@ -1,4 +1,4 @@
-//! Calls a session of this process when a lease becomes free for which it waits.
+//! Notifies a session of this process when the lease that it waits for becomes free.
 //!
 //! The servers tell everybody of a release who watches the lease. So each waiting client watches only the two places
 //! before its own, and the first two of a queue watch the lease. A release then reaches two clients, however many wait:
@@ -21,7 +21,7 @@ use crate::{
     failure::Fault,
     free_leases::FreeLeases,
     layout::{Layout, session_id},
-    places::{Place, Places},
+    places::{Place, QueueNodes},
     queue::in_order,
     records::LeaseState,
 };
@@ -30,7 +30,7 @@ use crate::{
 pub(crate) struct Follower {
     pub(crate) place: Place,
     pub(crate) layout: Layout,
-    pub(crate) places: Arc<Places>,
+    pub(crate) places: Arc<QueueNodes>,
     pub(crate) free: Arc<FreeLeases>,
     pub(crate) connection: Arc<Connection>,
     pub(crate) sink: HintSink,
@@ -42,7 +42,7 @@ pub(crate) const STEP: Duration = Duration::from_secs(5);
 type Change = Pin<Box<dyn Future<Output = WatchedEvent> + Send>>;
 
 impl Follower {
-    /// Calls the session until the place is given up, and this future is dropped. Returns why it cannot continue.
+    /// Notifies the session until the place is given up, and this future is dropped. Returns why it cannot continue.
     pub(crate) async fn follow(self) -> Fault {
         let ended: Result<(), Fault> = tokio::select! {
             ended = self.move_up() => ended,
@@ -59,10 +59,10 @@ impl Follower {
 
     /// Returns when this place is gone.
     async fn move_up(&self) -> Result<(), Fault> {
-        let mut called: Option<(i32, bool)> = None;
+        let mut notified: Option<(i32, bool)> = None;
         let mut before: Vec<String> = self.before().await?;
         loop {
-            match self.step(&before, &mut called).await? {
+            match self.step(&before, &mut notified).await? {
                 Some(gone) if gone == self.place.path => return Ok(()),
                 // Nobody joins a queue before others, and the list of a long one is costly.
                 Some(_) if before.len() < 2 => before.clear(),
@@ -82,12 +82,12 @@ impl Follower {
         Ok(places[at.saturating_sub(2)..at].iter().map(|place| format!("{queue}/{place}")).collect())
     }
 
-    /// Waits until the lease, this place or one of those `before` it changes. Returns the path of a place that is gone. `called` is the
-    /// last version of the lease for which the session was called.
+    /// Waits until the lease, this place or one of those `before` it changes. Returns the path of a place that is gone. `notified` is the
+    /// last version of the lease for which the session was notified.
     async fn step(
         &self,
         before: &[String],
-        called: &mut Option<(i32, bool)>,
+        notified: &mut Option<(i32, bool)>,
     ) -> Result<Option<String>, Fault> {
         let Place { name, path, .. } = &self.place;
         let queue = self.layout.lease(name);
@@ -112,13 +112,13 @@ impl Follower {
             return Ok(Some(gone.clone()));
         }
         if is_near && !exists(&held) {
-            self.call(before.is_empty(), lease, called);
+            self.notify(before.is_empty(), lease, notified);
         }
         let mut changes: Vec<Change> =
             found.into_iter().map(|(_, change)| Box::pin(change.changed()) as Change).collect();
         let event = first_of(&mut changes).await;
         match event.event_type {
-            EventType::NodeDeleted if event.path == held => self.call(before.is_empty(), lease, called),
+            EventType::NodeDeleted if event.path == held => self.notify(before.is_empty(), lease, notified),
             EventType::NodeDeleted => return Ok(Some(event.path)),
             _ => {}
         }
@@ -126,13 +126,13 @@ impl Follower {
     }
 
     /// The lease is free in this state, which no release changes.
-    fn call(&self, is_first: bool, lease: Option<LeaseState>, called: &mut Option<(i32, bool)>) {
+    fn notify(&self, is_first: bool, lease: Option<LeaseState>, notified: &mut Option<(i32, bool)>) {
         let Some(lease) = lease else { return };
         // A follower ends a moment after its session has left.
         if !self.places.all().contains(&self.place) {
             return;
         }
-        if called.replace((lease.version, is_first)) == Some((lease.version, is_first)) {
+        if notified.replace((lease.version, is_first)) == Some((lease.version, is_first)) {
             return;
         }
         let Place { session, name, .. } = &self.place;

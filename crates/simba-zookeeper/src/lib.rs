@@ -27,7 +27,7 @@
 //!
 //! # Cost
 //! A keep-alive, a release and a batch of releases take one transaction each. An acquire takes a read and a
-//! transaction, or only the transaction if the session was called from the queue, or had the lease last and nobody waits.
+//! transaction, or only the transaction if the session was notified in the queue, or had the lease last and nobody waits.
 //! A refused session that waits needs another transaction for its place in the queue. Each session sends one beat per
 //! tick: half a write per second at the usual tick, which changes no data.
 //!
@@ -52,7 +52,7 @@ mod doctor;
 mod failure;
 pub mod fence;
 mod follower;
-mod four_letters;
+mod four_letter_words;
 mod free_leases;
 mod identity;
 mod keep_alive;
@@ -61,11 +61,11 @@ mod lease;
 mod ledger;
 mod mutex;
 mod owners;
+mod permissions;
 mod places;
 mod queue;
 mod records;
 mod relay;
-mod rights;
 mod session;
 mod stall;
 mod tick;

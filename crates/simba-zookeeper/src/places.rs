@@ -44,7 +44,7 @@ pub(crate) enum Leave {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Places {
+pub(crate) struct QueueNodes {
     state: Mutex<State>,
     changed: watch::Sender<()>,
 }
@@ -60,7 +60,7 @@ struct State {
     has_none: bool,
 }
 
-impl Places {
+impl QueueNodes {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_free_lease_is_kept_for_those_who_wait() {
-        let (places, name) = (Places::default(), LeaseName::new("a").unwrap());
+        let (places, name) = (QueueNodes::default(), LeaseName::new("a").unwrap());
         let place = |session| Place { session, name: name.clone(), path: String::new() };
         let may_take = |session, version, waiting| places.may_take(session, &name, version, waiting);
         assert_eq!(may_take(1, 7, 0), Leave::Granted, "nobody waits");

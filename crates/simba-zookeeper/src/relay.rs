@@ -28,7 +28,7 @@ use tokio::{
 };
 use zookeeper_client::StateWatcher;
 
-use crate::tls::{RenewedFiles, advice, dial, refusal};
+use crate::tls::{ReloadingTls, advice, dial, refusal};
 
 /// The longest time for the beginning of a connection, on either side.
 const BEGIN: Duration = Duration::from_secs(4);
@@ -61,7 +61,7 @@ pub(crate) struct TlsRelay {
 #[derive(Clone)]
 struct Route {
     to: Address,
-    tls: RenewedFiles,
+    tls: ReloadingTls,
     secret: [u8; 16],
     refusal: LastRefusal,
 }
@@ -72,7 +72,7 @@ impl TlsRelay {
             let text = format!("cannot open a local port for TLS: {error}");
             Failure::new(FailureKind::Unreachable, Effect::None, text)
         };
-        let tls = RenewedFiles::new(tls)?;
+        let tls = ReloadingTls::new(tls)?;
         let (secret, refusal) = (random()?, LastRefusal::default());
         let mut relay = Self { ports: Vec::new(), secret, refusal, routes: JoinSet::new() };
         for to in servers {

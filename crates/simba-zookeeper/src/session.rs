@@ -32,7 +32,7 @@ use crate::{
     free_leases::FreeLeases,
     layout::{Layout, session_id},
     mutex::lock,
-    places::Places,
+    places::QueueNodes,
     records::{LeaseState, SessionRecord},
     tick::LastTick,
     timeout_check::{AskAgain, GrantedNow, granted_now},
@@ -50,7 +50,7 @@ pub(crate) struct Session {
     pub(crate) config: Arc<ZooKeeperConfig>,
     pub(crate) layout: Layout,
     pub(crate) free: Arc<FreeLeases>,
-    pub(crate) places: Arc<Places>,
+    pub(crate) places: Arc<QueueNodes>,
     pub(crate) id: i64,
     granted: Duration,
     timeout: Duration,
@@ -98,7 +98,7 @@ const SAMPLE: usize = 8;
 impl Session {
     pub(crate) async fn open(
         config: &Arc<ZooKeeperConfig>,
-        (free, places): (&Arc<FreeLeases>, &Arc<Places>),
+        (free, places): (&Arc<FreeLeases>, &Arc<QueueNodes>),
         last_tick: &LastTick,
         lease: Duration,
         owner: &Owner,

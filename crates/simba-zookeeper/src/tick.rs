@@ -21,7 +21,7 @@ use crate::{
     clock::now,
     config::ZooKeeperConfig,
     connection::Connection,
-    four_letters::{ask, settings, time},
+    four_letter_words::{ask, settings, time},
     mutex::lock,
 };
 

@@ -13,14 +13,14 @@ use simba_store::{Address, TlsFiles, cryptography};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-/// The files of certificates, read anew for each connection: people renew them while a session lives.
+/// Reloads the TLS files for each connection, because operators rotate certificates while a session lives.
 #[derive(Clone)]
-pub(crate) struct RenewedFiles {
+pub(crate) struct ReloadingTls {
     files: TlsFiles,
     last: Arc<Mutex<TlsConnector>>,
 }
 
-impl RenewedFiles {
+impl ReloadingTls {
     pub(crate) fn new(files: &TlsFiles) -> Result<Self, Failure> {
         Ok(Self { files: files.clone(), last: Arc::new(Mutex::new(connector(files)?)) })
     }

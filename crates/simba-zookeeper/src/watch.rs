@@ -17,7 +17,7 @@ use crate::{
     follower::Follower,
     free_leases::FreeLeases,
     layout::name_of,
-    places::Places,
+    places::QueueNodes,
 };
 
 /// The longest time for the beginning of the watch.
@@ -28,7 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) async fn watch(
     config: &Arc<ZooKeeperConfig>,
     free: &Arc<FreeLeases>,
-    places: &Arc<Places>,
+    places: &Arc<QueueNodes>,
     sink: HintSink,
 ) -> Failure {
     let ended = listen(config, free, places, &sink).await;
@@ -45,7 +45,7 @@ pub(crate) async fn watch(
 async fn listen(
     config: &Arc<ZooKeeperConfig>,
     free: &Arc<FreeLeases>,
-    places: &Arc<Places>,
+    places: &Arc<QueueNodes>,
     sink: &HintSink,
 ) -> Result<(), Fault> {
     let deadline = Deadline::after(BEGIN);
@@ -114,7 +114,7 @@ async fn next(watch: &mut Option<PersistentWatcher>) -> WatchedEvent {
 }
 
 /// Reports what has happened to a lease. Returns whether the watch goes on.
-fn report(event: &WatchedEvent, free: &FreeLeases, places: &Places, sink: &HintSink) -> bool {
+fn report(event: &WatchedEvent, free: &FreeLeases, places: &QueueNodes, sink: &HintSink) -> bool {
     let name = name_of(&event.path);
     match event.event_type {
         EventType::NodeDeleted => match name {

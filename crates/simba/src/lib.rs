@@ -154,7 +154,7 @@
 
 pub mod rules;
 
-// The rooms, from the ground up. Each uses only those before it.
+// The layers, from the bottom up. Each uses only those before it.
 pub mod clock;
 mod error;
 mod executor;
@@ -163,8 +163,8 @@ mod runtime;
 mod user_code;
 
 pub mod blocking;
+mod counters;
 mod queue;
-mod tally;
 mod wait;
 
 mod driver;

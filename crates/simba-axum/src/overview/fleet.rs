@@ -1,4 +1,4 @@
-//! What one look at a store shows of its leases, nodes, groups and jobs.
+//! What one scan of a store shows of its leases, nodes, groups and jobs.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     journal::Journal,
-    scan::Look,
+    scan::Scan,
     view::{Session, instant, is_idle, is_slot, local, next_run, pattern, result_in_words, sessions},
 };
 
@@ -32,7 +32,7 @@ const MOST_FREE: usize = 200;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Fleet {
-    /// When the look began, by this host's wall clock.
+    /// When the scan began, by this host's wall clock.
     pub now: PlannedInstant,
     at: Instant,
     /// What asks for a person.
@@ -54,27 +54,27 @@ pub struct Fleet {
 }
 
 impl Fleet {
-    pub(super) fn new(look: &Look, journal: &Journal) -> Self {
+    pub(super) fn new(scan: &Scan, journal: &Journal) -> Self {
         let is_partition = |record: &LeaseRecord| {
             is_slot(&record.name)
                 || record.name.as_str().rsplit_once('.').is_some_and(|(group, index)| {
-                    index.parse::<u32>().is_ok() && look.groups.iter().any(|known| known.name == group)
+                    index.parse::<u32>().is_ok() && scan.groups.iter().any(|known| known.name == group)
                 })
         };
-        let shown = || look.leases.iter().filter(|record| !is_idle(&record.name) && !is_partition(record));
+        let shown = || scan.leases.iter().filter(|record| !is_idle(&record.name) && !is_partition(record));
         let held = || shown().filter(|record| record.held.is_some());
         let free = || shown().filter(|record| record.held.is_none());
         Self {
-            now: look.now,
-            at: look.at,
-            troubles: troubles(look, journal),
+            now: scan.now,
+            at: scan.at,
+            troubles: troubles(scan, journal),
             leases: held().take(MOST_LEASES).cloned().collect(),
             held: held().count(),
             free_names: free().take(MOST_FREE).map(|record| record.name.clone()).collect(),
             free: free().count(),
-            nodes: nodes(look),
-            groups: look.groups.clone(),
-            jobs: look.jobs.iter().map(|job| JobState::new(job, look.now)).collect(),
+            nodes: nodes(scan),
+            groups: scan.groups.clone(),
+            jobs: scan.jobs.iter().map(|job| JobState::new(job, scan.now)).collect(),
         }
     }
 
@@ -84,7 +84,7 @@ impl Fleet {
         BootClock.now().saturating_since(self.at)
     }
 
-    /// The time of the look, as `12:34:56 UTC`.
+    /// The time of the scan, as `12:34:56 UTC`.
     #[must_use]
     pub fn clock(&self) -> String {
         let text = instant(self.now);
@@ -141,9 +141,9 @@ pub struct NodeState {
     pub next: HeldRecord,
 }
 
-fn nodes(look: &Look) -> Vec<NodeState> {
+fn nodes(scan: &Scan) -> Vec<NodeState> {
     let mut nodes: BTreeMap<String, Vec<Session>> = BTreeMap::new();
-    for session in sessions(&look.leases) {
+    for session in sessions(&scan.leases) {
         nodes.entry(session.held.owner.node.to_string()).or_default().push(session);
     }
     let node = |(label, processes): (String, Vec<Session>)| {

@@ -58,7 +58,7 @@ impl Observer {
     /// Looks at the store, and returns what is known after so much time at the latest. Old data have a [failure](Overview::failure), or
     /// are [late](Overview::is_late).
     ///
-    /// One look serves for a second, or longer if the store is slow: each reads every lease.
+    /// One scan serves for a second, or longer if the store is slow: each reads every lease.
     ///
     /// # Panics
     /// Outside of a tokio runtime.
@@ -67,13 +67,13 @@ impl Observer {
     }
 }
 
-/// The last successful look at a store, and what has happened since the first.
+/// The last successful scan of a store, and what has happened since the first.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Overview {
     /// What the store held. `None` if it has never answered.
     pub fleet: Option<Fleet>,
-    /// Why the last look failed.
+    /// Why the last scan failed.
     pub failure: Option<Arc<str>>,
     /// Why the last terms ended, the latest first.
     pub ends: Vec<Arc<Entry>>,
@@ -87,16 +87,16 @@ pub struct Overview {
 
 impl Overview {
     pub(crate) fn new(seen: &Seen, journal: &Journal) -> Self {
-        let owners = seen.look.iter().flat_map(|look| &look.leases).filter_map(|lease| lease.held.as_ref());
+        let owners = seen.scan.iter().flat_map(|scan| &scan.leases).filter_map(|lease| lease.held.as_ref());
         let ends = journal.latest(MOST_ENDS, Note::is_end);
         let events = journal.latest(MOST_EVENTS, |note| !note.is_end());
         let gone = ends.iter().chain(&events).filter_map(|entry| entry.note.node.as_deref());
         let letters = Letters::new(owners.map(|held| held.owner.node.as_str()).chain(gone));
-        let fleet = seen.look.as_ref().map(|look| Fleet::new(look, journal));
+        let fleet = seen.scan.as_ref().map(|scan| Fleet::new(scan, journal));
         Self { fleet, failure: seen.failure.clone(), ends, events, letters, late: seen.late() }
     }
 
-    /// Whether the data are so old that the store must have trouble, although no look has failed yet.
+    /// Whether the data are so old that the store must have trouble, although no scan has failed yet.
     #[must_use]
     pub fn is_late(&self) -> bool {
         self.fleet.as_ref().is_some_and(|fleet| fleet.age() > self.late)

@@ -10,7 +10,7 @@ use simba::{
 use super::show;
 use crate::{
     journal::{Journal, Level, Note},
-    scan::Look,
+    scan::Scan,
     view::{RunResult, instant, local, pattern, result_in_words, sessions},
 };
 
@@ -37,9 +37,9 @@ impl Trouble {
 }
 
 /// Everything in the store that asks for a person.
-pub(super) fn troubles(look: &Look, journal: &Journal) -> Vec<Trouble> {
-    let mut all = orphans(look, journal);
-    for session in sessions(&look.leases) {
+pub(super) fn troubles(scan: &Scan, journal: &Journal) -> Vec<Trouble> {
+    let mut all = orphans(scan, journal);
+    for session in sessions(&scan.leases) {
         let held = session.held;
         // A healthy process renews when a third of the time has passed.
         if held.remaining < held.renewed_ago && held.renewed_ago > Duration::from_millis(500) {
@@ -51,7 +51,7 @@ pub(super) fn troubles(look: &Look, journal: &Journal) -> Vec<Trouble> {
             all.push(Trouble::new(format!("{}/{}", held.owner.node, held.owner.pid), text));
         }
     }
-    for group in &look.groups {
+    for group in &scan.groups {
         let owned = u32::try_from(group.owners.len()).unwrap_or(u32::MAX);
         if owned < group.partitions {
             let text =
@@ -59,7 +59,7 @@ pub(super) fn troubles(look: &Look, journal: &Journal) -> Vec<Trouble> {
             all.push(Trouble::new(group.name.clone(), text));
         }
     }
-    for job in &look.jobs {
+    for job in &scan.jobs {
         let mut add = |text| all.push(Trouble::new(job.name.to_string(), text));
         let Some(last) = &job.last else { continue };
         if matches!(RunResult::of(job, last), RunResult::Failed | RunResult::Interrupted) {
@@ -69,7 +69,7 @@ pub(super) fn troubles(look: &Look, journal: &Journal) -> Vec<Trouble> {
         if let Some((when, due)) = due
             && job.leader.is_some()
             && !job.is_running()
-            && due.as_millis().saturating_add(LATE) < look.now.as_millis()
+            && due.as_millis().saturating_add(LATE) < scan.now.as_millis()
         {
             add(format!("has not run since {}, though it was due at {}", instant(last.at), local(when, due)));
         }
@@ -85,8 +85,8 @@ pub(super) fn troubles(look: &Look, journal: &Journal) -> Vec<Trouble> {
 }
 
 /// Leases whose owner was lost, and that nobody has taken since.
-fn orphans(look: &Look, journal: &Journal) -> Vec<Trouble> {
-    let held = look.leases.iter().filter(|record| record.held.is_some());
+fn orphans(scan: &Scan, journal: &Journal) -> Vec<Trouble> {
+    let held = scan.leases.iter().filter(|record| record.held.is_some());
     let held: BTreeSet<&str> = held.map(|record| record.name.as_str()).collect();
     let is_lost = |note: &Note| note.is_end() && note.level == Level::Error;
     let mut named = BTreeSet::new();

@@ -12,7 +12,7 @@ use crate::{
     duration::show,
     exit::Exit,
     http,
-    keeper::{self, Handoff, Keeper, Outcome, Plan, Setbacks},
+    keeper::{self, FailureStreak, Handoff, Keeper, Outcome, Plan},
     log,
     sd_notify::{ready, status},
     settings::Settings,
@@ -44,7 +44,7 @@ async fn stand_by(keeper: &Keeper, args: &LeadArgs, signals: &mut Signals) -> Re
         .run_while_leader(to, keeper::hand_off)?;
     log::info(format!("standing by for {name:?}"));
     ready("standing by");
-    let mut setbacks = Setbacks::new(keeper.client.timing().renew());
+    let mut failure_streak = FailureStreak::new(keeper.client.timing().renew());
     loop {
         let (term, done) = match keeper.next_work(signals, &election, &mut queue).await? {
             ControlFlow::Continue(work) => work,
@@ -52,7 +52,7 @@ async fn stand_by(keeper: &Keeper, args: &LeadArgs, signals: &mut Signals) -> Re
         };
         log::info(format!("leading {name:?} with token {}", term.token()));
         status(&format!("leading, token {}", term.token()));
-        let end = run_term(keeper, args, signals, &election, &term, &mut setbacks).await;
+        let end = run_term(keeper, args, signals, &election, &term, &mut failure_streak).await;
         // The end of the term has begun, and completes after this work. If the work ended first, the election would take that for the
         // end of the work itself.
         let reason = term.revoked().await;
@@ -94,7 +94,7 @@ async fn run_term(
     signals: &mut Signals,
     election: &Election,
     term: &Term,
-    setbacks: &mut Setbacks,
+    failure_streak: &mut FailureStreak,
 ) -> TermEnd {
     let step_down = || election.step_down(keeper.client.timing().renew());
     loop {
@@ -117,7 +117,7 @@ async fn run_term(
             return TermEnd::GivenUp(step_down(), why());
         }
         if args.on_exit != OnExit::Quit
-            && let Some(pause) = setbacks.after(outcome, lasted)
+            && let Some(pause) = failure_streak.after(outcome, lasted)
         {
             let why =
                 format!("{}; another host can lead, and this one tries again in {}", why(), show(pause));

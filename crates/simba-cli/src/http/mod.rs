@@ -3,7 +3,7 @@
 //! A process that runs a command may lose neither a renewal nor its command to a reader of the page. So the server has a thread of its own, and
 //! takes a limited number of connections.
 
-mod door;
+mod auth;
 mod server;
 
 use std::sync::OnceLock;

@@ -16,7 +16,7 @@ use hyper_util::{
 };
 use tokio::{runtime::Builder, sync::Semaphore, time::sleep};
 
-use super::door::Door;
+use super::auth::Auth;
 use crate::{
     address::Address,
     args::LoginArgs,
@@ -37,12 +37,12 @@ const REFUSED: Duration = Duration::from_millis(100);
 pub(crate) struct Server {
     listener: TcpListener,
     address: SocketAddr,
-    door: Door,
+    auth: Auth,
 }
 
 impl Server {
     pub(crate) fn open(address: Address, login: &LoginArgs, settings: &Settings) -> Result<Self, Exit> {
-        let door = Door::new(address, login, settings)?;
+        let auth = Auth::new(address, login, settings)?;
         let open = || {
             let listener = TcpListener::bind(address.0)?;
             listener.set_nonblocking(true)?;
@@ -57,7 +57,7 @@ impl Server {
             };
             Exit::new(code, format!("cannot listen on {address}: {error}{advice}"))
         })?;
-        Ok(Self { listener, address, door })
+        Ok(Self { listener, address, auth })
     }
 
     /// Where a person on this host finds the page.
@@ -86,7 +86,7 @@ impl Server {
                 sleep(REFUSED).await;
                 continue;
             };
-            let service = TowerToHyperService::new(self.door.clone().before(routes()));
+            let service = TowerToHyperService::new(self.auth.clone().protect(routes()));
             tokio::spawn(async move {
                 let mut server = http1::Builder::new();
                 let server = server.timer(TokioTimer::new()).header_read_timeout(IDLE);

@@ -1,18 +1,18 @@
 //! The keeper: the process that holds a lease, while a guard runs a command under it.
 
+mod failure_streak;
 mod handoff;
 mod lockout;
-mod place;
 mod plan;
+mod presence;
 mod program;
-mod setbacks;
 mod supervise;
 
+pub(crate) use failure_streak::FailureStreak;
 use handoff::next_work;
 pub(crate) use handoff::{Handoff, NOT_STARTED, hand_off, refuse_all, try_hand_off};
 pub(crate) use plan::{Plan, Variables, check_timing};
 pub(crate) use program::Program;
-pub(crate) use setbacks::Setbacks;
 pub(crate) use supervise::{Outcome, loss};
 
 use std::{ops::ControlFlow, process::ExitCode, time::Duration};
@@ -55,7 +55,7 @@ impl Keeper {
         }
         while_drained(&mut signals).await?;
         let keeper = Self::connect(settings, plan, Patience::Endless, &mut signals).await?;
-        tokio::spawn(place::hold(keeper.client.clone()));
+        tokio::spawn(presence::hold(keeper.client.clone()));
         Ok((keeper, signals))
     }
 

@@ -1,10 +1,10 @@
 //! The settings: from a flag, an environment variable, `./simba.toml`, the user's file, `/etc/simba.toml` or the default, in this
 //! order. All faults are found before anything else happens.
 
+mod environment;
 mod keys;
 mod paths;
 mod sources;
-mod variables;
 
 use std::{
     env, io,
@@ -24,11 +24,11 @@ use crate::{
     exit::{CONFIG, Exit, USAGE},
     secret::hide_in_url,
 };
+use environment::foreign_value;
 pub(crate) use keys::PAGE_PASSWORD;
 pub(crate) use paths::read_text;
 use paths::{SettingsFile, whole_path, whole_url};
 use sources::{Faults, SourcedText, Sources};
-use variables::foreign_value;
 
 /// A setting for people, without passwords.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]

@@ -12,9 +12,9 @@ use simba::jobs::{
 };
 
 use super::{
+    environment::{foreign_value, misspelled, unless_foreign},
     keys::{KEYS, Key},
     paths::{SettingsFile, read_text},
-    variables::{foreign_value, misspelled, unless_foreign},
 };
 use crate::{
     args::Global,

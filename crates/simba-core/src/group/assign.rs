@@ -45,9 +45,9 @@ pub(super) fn assign_after<M: Copy + Ord>(
             claims.wished += 1;
         }
     }
-    let mut room = rooms(&claims, owners.len());
+    let mut capacity = capacities(&claims, owners.len());
     let mut take = |member: Option<M>| {
-        let left = room.get_mut(&member?)?;
+        let left = capacity.get_mut(&member?)?;
         *left = left.checked_sub(1)?;
         member
     };
@@ -57,7 +57,7 @@ pub(super) fn assign_after<M: Copy + Ord>(
             *slot = take(*wish);
         }
     }
-    let mut left = room.into_iter().flat_map(|(member, left)| core::iter::repeat_n(member, left));
+    let mut left = capacity.into_iter().flat_map(|(member, left)| core::iter::repeat_n(member, left));
     for slot in &mut target {
         if slot.is_none() {
             *slot = left.next();
@@ -101,7 +101,7 @@ struct Claims {
 /// How many partitions each member gets. If they do not divide evenly, those that own more than the others keep one
 /// more, so that fewest move. Next come those that the last target gave more, so that moves in progress keep their
 /// direction.
-fn rooms<M: Copy + Ord>(claims: &BTreeMap<M, Claims>, partitions: usize) -> BTreeMap<M, usize> {
+fn capacities<M: Copy + Ord>(claims: &BTreeMap<M, Claims>, partitions: usize) -> BTreeMap<M, usize> {
     let (each, odd) = (partitions / claims.len(), partitions % claims.len());
     let mut order: Vec<(M, Claims)> = claims.iter().map(|(member, claims)| (*member, *claims)).collect();
     order.sort_by_key(|(member, Claims { owned, wished })| {

@@ -30,29 +30,30 @@ const MOST_NAMES: usize = 2;
 const CALL: Duration = Duration::from_secs(1);
 
 /// The connection for one name. It is here only while it has no named lock.
-type Seat = Arc<tokio::sync::Mutex<Option<ConnectionSlot>>>;
+type LockConnection = Arc<tokio::sync::Mutex<Option<ConnectionSlot>>>;
 
 pub(super) struct NamedLocks {
     config: Arc<MysqlConfig>,
     line: Arc<Line>,
     names: StoredNames,
-    seats: Mutex<HashMap<LeaseName, Seat>>,
+    connections: Mutex<HashMap<LeaseName, LockConnection>>,
 }
 
 impl NamedLocks {
     pub(super) fn new(config: &Arc<MysqlConfig>, line: &Arc<Line>) -> Self {
         let names = StoredNames(config.namespace.clone());
-        Self { config: Arc::clone(config), line: Arc::clone(line), names, seats: Mutex::default() }
+        Self { config: Arc::clone(config), line: Arc::clone(line), names, connections: Mutex::default() }
     }
 
     /// Returns `None` if other names use all connections.
-    fn seat(&self, name: &LeaseName) -> Option<Seat> {
-        let mut seats = self.seats.lock().unwrap_or_else(PoisonError::into_inner);
-        if seats.len() == MOST_NAMES && !seats.contains_key(name) {
-            let (_, unused) = seats.extract_if(|_, seat| Arc::strong_count(seat) == 1).next()?;
-            seats.insert(name.clone(), unused);
+    fn connection_for(&self, name: &LeaseName) -> Option<LockConnection> {
+        let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        if connections.len() == MOST_NAMES && !connections.contains_key(name) {
+            let (_, unused) =
+                connections.extract_if(|_, connection| Arc::strong_count(connection) == 1).next()?;
+            connections.insert(name.clone(), unused);
         }
-        Some(Arc::clone(seats.entry(name.clone()).or_default()))
+        Some(Arc::clone(connections.entry(name.clone()).or_default()))
     }
 
     /// The name of the lock, as an expression. All databases of a server share these names, which have 64 characters at most.
@@ -63,10 +64,13 @@ impl NamedLocks {
     async fn admit(&self, name: &LeaseName, wait: Duration) -> Result<Option<Admission>, Failure> {
         // MySQL waits whole seconds.
         let seconds @ 1.. = wait.as_secs() else { return Ok(None) };
-        let Some(seat) = self.seat(name) else { return Ok(None) };
-        let Ok(mut seat) = tokio::time::timeout(CALL, seat.lock_owned()).await else { return Ok(None) };
-        let slot =
-            seat.take().unwrap_or_else(|| ConnectionSlot::new(&self.config, &self.line, Stays::Briefly));
+        let Some(connection) = self.connection_for(name) else { return Ok(None) };
+        let Ok(mut connection) = tokio::time::timeout(CALL, connection.lock_owned()).await else {
+            return Ok(None);
+        };
+        let slot = connection
+            .take()
+            .unwrap_or_else(|| ConnectionSlot::new(&self.config, &self.line, Stays::Briefly));
         let lock = self.lock_of(name);
         let enter = format!(
             "set wait_timeout = 1; select is_used_lock({lock}) is not null, get_lock({lock}, {seconds}) <=> 1"
@@ -78,7 +82,7 @@ impl NamedLocks {
             let leave = format!("do release_lock({lock}); set wait_timeout = default");
             // A call that fails closes its connection, which frees the lock too.
             drop(slot.run(leave, MissingTables::Ignore, CALL).await);
-            *seat = Some(slot);
+            *connection = Some(slot);
         });
         if !is_admitted {
             // So the next visit finds the connection open.

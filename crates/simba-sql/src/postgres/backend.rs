@@ -22,7 +22,7 @@ use super::{
     doctor, identity,
     replies::{self, Param},
     schema,
-    watch::{self, CallNumber},
+    watch::{self, NotifyChannel},
 };
 use crate::{names::StoredNames, parts, server::Parsed};
 
@@ -30,9 +30,9 @@ use crate::{names::StoredNames, parts, server::Parsed};
 const PLAN_LASTS: Duration = Duration::from_secs(1);
 const FEW: usize = 64;
 
-/// The places in queues that an acquire asks for.
-struct Places {
-    /// Where the client is called. Without it, the call joins no queue.
+/// Which queues an acquire joins if it is refused.
+struct QueueRequest {
+    /// The channel on which the client is notified. Without it, the call joins no queue.
     listener: Option<i64>,
     /// The names for which nobody waits.
     once: Vec<String>,
@@ -52,8 +52,8 @@ struct Inner {
     planned: Mutex<Option<LastUse>>,
     /// For calls that leases must not wait for.
     admin: ConnectionSlot,
-    /// Where this client is called from queues.
-    calls: CallNumber,
+    /// The channel on which queues notify this client.
+    channel: NotifyChannel,
 }
 
 impl fmt::Debug for PostgresBackend {
@@ -72,8 +72,8 @@ impl PostgresBackend {
         let connector = Arc::new(Connector::new(config)?);
         let [sessions, leases, admin] =
             [Stays::Long, Stays::Briefly, Stays::Briefly].map(|stays| ConnectionSlot::new(&connector, stays));
-        let (planned, calls) = (Mutex::default(), CallNumber::default());
-        Ok(Self(Arc::new(Inner { connector, names, sessions, leases, planned, admin, calls })))
+        let (planned, channel) = (Mutex::default(), NotifyChannel::default());
+        Ok(Self(Arc::new(Inner { connector, names, sessions, leases, planned, admin, channel })))
     }
 
     /// The configuration.
@@ -207,12 +207,12 @@ impl Backend for PostgresBackend {
         limit: Duration,
     ) -> Result<Acquired, Failure> {
         let waits: bool = once.len() < names.len();
-        let listener = self.0.calls.get().copied().filter(|_| waits);
+        let listener = self.0.channel.get().copied().filter(|_| waits);
         // A session that joins no queue need not say which names it tries once.
         let once = if listener.is_some() { self.keys(once.iter()) } else { Vec::new() };
-        let places = Places { listener, once };
+        let queueing = QueueRequest { listener, once };
         let acquired: Acquired =
-            parts::acquire(names, limit, |part, limit| self.acquire_part(session, part, &places, limit))
+            parts::acquire(names, limit, |part, limit| self.acquire_part(session, part, &queueing, limit))
                 .await?;
         if waits && has_refusal(&acquired) {
             // A candidate retries within a renew interval, which is also the limit of its calls. A crowd must not log in for that.
@@ -378,7 +378,7 @@ impl Backend for PostgresBackend {
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {
-        watch::watch(&self.0.sessions, || self.spare(), &self.0.calls, &self.0.names, &sink).await
+        watch::watch(&self.0.sessions, || self.spare(), &self.0.channel, &self.0.names, &sink).await
     }
 }
 
@@ -401,11 +401,11 @@ impl PostgresBackend {
         &self,
         session: SessionId,
         names: &[LeaseName],
-        places: &Places,
+        queueing: &QueueRequest,
         limit: Duration,
     ) -> Result<Acquired, Failure> {
         if let [name] = names {
-            return self.acquire_one(session, name, places, limit).await;
+            return self.acquire_one(session, name, queueing, limit).await;
         }
         let keys = self.keys(names.iter());
         let params: &[Param<'_>] = &[
@@ -413,8 +413,8 @@ impl PostgresBackend {
             (&keys, Type::TEXT_ARRAY),
             (&self.config().broadcast, Type::BOOL),
             (&lock_wait(limit), Type::INT4),
-            (&places.once, Type::TEXT_ARRAY),
-            (&places.listener, Type::INT8),
+            (&queueing.once, Type::TEXT_ARRAY),
+            (&queueing.listener, Type::INT8),
         ];
         const ACQUIRE: Either = Either(
             "select *, array[]::text[] from simba_acquire($1::text::uuid, $2, $3, $4)",
@@ -448,11 +448,11 @@ impl PostgresBackend {
         &self,
         session: SessionId,
         name: &LeaseName,
-        places: &Places,
+        queueing: &QueueRequest,
         limit: Duration,
     ) -> Result<Acquired, Failure> {
         let key = self.0.names.key(name);
-        let listener = places.listener.filter(|_| !places.once.contains(&key));
+        let listener = queueing.listener.filter(|_| !queueing.once.contains(&key));
         let params: &[Param<'_>] = &[
             (&session.to_string(), Type::TEXT),
             (&key, Type::TEXT),

@@ -36,7 +36,7 @@ use super::{
     hosts::{Hosts, Wire, may_refuse_options},
     late_login::LateLogin,
     schema,
-    tls::RenewedFiles,
+    tls::ReloadingTls,
 };
 use crate::server::not_made;
 
@@ -44,7 +44,7 @@ use crate::server::not_made;
 pub(crate) struct Connector {
     pub(crate) config: PostgresConfig,
     pub(crate) line: Arc<Line>,
-    tls: RenewedFiles,
+    tls: ReloadingTls,
     hosts: Hosts,
     /// Whether the last connection found tables without queues, or none that its user may use.
     lacks_queues: AtomicBool,
@@ -114,7 +114,7 @@ fn lacks_the_standby(notice: &DbError) -> bool {
 
 impl Connector {
     pub(crate) fn new(config: PostgresConfig) -> Result<Self, Failure> {
-        let tls = RenewedFiles::new(&config)?;
+        let tls = ReloadingTls::new(&config)?;
         Ok(Self {
             config,
             line: Arc::default(),
@@ -125,7 +125,7 @@ impl Connector {
         })
     }
 
-    /// Whether waiting clients are called from queues, as far as is known.
+    /// Whether queues notify waiting clients, as far as is known.
     pub(crate) fn keeps_queues(&self) -> bool {
         self.config.broadcast && !self.lacks_queues.load(Ordering::Relaxed)
     }

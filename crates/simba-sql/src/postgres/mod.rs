@@ -16,7 +16,7 @@
 //!   it off. A release does not wait for the disk. If a crash undoes it, the next renewal lists the lease to its owner, who releases
 //!   it again.
 //! * **Triggers** raise the version of a session. So its owner also notices a change at the `psql` prompt.
-//! * **Queues** are a later addition to the tables. A release calls the next waiting client by `NOTIFY`, in the same transaction. If nobody
+//! * **Queues** are a later addition to the tables. A release notifies the next waiter with `NOTIFY`, in the same transaction. If nobody
 //!   is in the queue, or the tables have none, it announces the lease to everybody. The head of `queues.sql` explains this.
 //! * **Behind a pooler**, add `?broadcast=off` to the URL. Waiting clients then find free leases by polling.
 //!

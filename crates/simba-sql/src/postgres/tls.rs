@@ -23,10 +23,10 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::config::{PostgresConfig, Roots, Tls};
 
-/// The files of TLS, read again for each connection: people renew them while a session lives.
-pub(crate) struct RenewedFiles(Mutex<MakeRustlsConnect>);
+/// Reloads the TLS files for each connection, because operators rotate certificates while a session lives.
+pub(crate) struct ReloadingTls(Mutex<MakeRustlsConnect>);
 
-impl RenewedFiles {
+impl ReloadingTls {
     pub(crate) fn new(config: &PostgresConfig) -> Result<Self, Failure> {
         Ok(Self(Mutex::new(MakeRustlsConnect::new(client(config)?))))
     }

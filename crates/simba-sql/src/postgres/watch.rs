@@ -30,20 +30,20 @@ const SOON: Duration = Duration::from_secs(1);
 /// Subscribes a connection to the releases of all leases.
 pub(crate) const LISTEN: &str = "listen simba_freed";
 
-/// The number of the channel on which the store calls this client from queues.
-pub(crate) type CallNumber = CallAddress<i64>;
+/// The number of the channel on which queues notify this client.
+pub(crate) type NotifyChannel = CallAddress<i64>;
 
 /// `spare` returns a connection for a short call.
 pub(crate) async fn watch<'a>(
     sessions: &ConnectionSlot,
     spare: impl Fn() -> &'a ConnectionSlot + Send,
-    calls: &CallNumber,
+    channel: &NotifyChannel,
     names: &StoredNames,
     sink: &HintSink,
 ) -> Failure {
     loop {
         let soon = Deadline::after(SOON);
-        if let Err(failure) = listen(sessions, &spare, calls, names, sink).await {
+        if let Err(failure) = listen(sessions, &spare, channel, names, sink).await {
             return failure;
         }
         // Servers and poolers end quiet connections.
@@ -61,7 +61,7 @@ pub(crate) async fn watch<'a>(
 async fn listen<'a>(
     sessions: &ConnectionSlot,
     spare: &(impl Fn() -> &'a ConnectionSlot + Send),
-    calls: &CallNumber,
+    channel: &NotifyChannel,
     names: &StoredNames,
     sink: &HintSink,
 ) -> Result<(), Failure> {
@@ -72,7 +72,7 @@ async fn listen<'a>(
         return Err(behind_a_pooler(config));
     }
     let _listener =
-        if client.has_queues { Some(listen_for_calls(config, &client, calls).await?) } else { None };
+        if client.has_queues { Some(listen_on_own_channel(config, &client, channel).await?) } else { None };
     if let Some(new) = new {
         sessions.replace(new).await;
     }
@@ -112,20 +112,20 @@ async fn step<T>(
 }
 
 /// Listens to a channel of its own. `queues.sql` says what the lock and the setting are for.
-async fn listen_for_calls<'a>(
+async fn listen_on_own_channel<'a>(
     config: &PostgresConfig,
     client: &MarkedClient,
-    calls: &'a CallNumber,
+    channel: &'a NotifyChannel,
 ) -> Result<Listener<'a>, Failure> {
     // Half of a random id.
     let new = i64::try_from(new_session_id()?.get() >> 65).unwrap_or_default();
-    let number = calls.get_or(new);
+    let number = channel.get_or(new);
     let sql = format!(
         "listen simba_turn_{number}; \
          select pg_advisory_lock_shared({number}), set_config('simba.listener', '{number}', false)"
     );
     step(config, client.run_short(&sql)).await?;
-    Ok(calls.listen())
+    Ok(channel.listen())
 }
 
 fn pass_on(word: &str, names: &StoredNames, sink: &HintSink) {

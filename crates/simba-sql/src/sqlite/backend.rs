@@ -11,7 +11,6 @@ use simba_backend::{
 use simba_store::{new_session_id, next_token};
 
 use super::{
-    bells::{Bells, Listening},
     clock::{Limit, StoreClock},
     config::SqliteConfig,
     connection::{ConnectionSlot, Create, Durability},
@@ -19,9 +18,10 @@ use super::{
     failure::unsuitable,
     file::check_file,
     identity,
-    queues::{newest, ring_bells},
+    queues::{newest, send_notifications},
     schema,
     statements::{Applied, Statements},
+    wakeup::{Listening, WakeupSockets},
     watch,
     worker::Worker,
 };
@@ -38,7 +38,7 @@ struct Inner {
     sessions: Worker,
     /// For everything else.
     leases: Worker,
-    bells: Arc<Bells>,
+    wakeups: Arc<WakeupSockets>,
 }
 
 impl fmt::Debug for SqliteBackend {
@@ -63,8 +63,8 @@ impl SqliteBackend {
         let config = Arc::new(config.anchored());
         let sessions = Worker::new("simba-sqlite-session", Arc::clone(&config));
         let leases = Worker::new("simba-sqlite-lease", Arc::clone(&config));
-        let bells: Arc<Bells> = Bells::new(StoredNames(config.namespace.clone()));
-        Ok(Self(Arc::new(Inner { config, statements, sessions, leases, bells })))
+        let wakeups: Arc<WakeupSockets> = WakeupSockets::new(StoredNames(config.namespace.clone()));
+        Ok(Self(Arc::new(Inner { config, statements, sessions, leases, wakeups })))
     }
 
     /// The configuration.
@@ -83,16 +83,16 @@ impl SqliteBackend {
         let (config, statements) = (Arc::clone(&self.0.config), Arc::clone(&self.0.statements));
         worker
             .call(limit, move |slot, limit| {
-                let (value, has_news) = slot.write(how.0, how.1, limit, |tx| {
+                let (value, has_announcement) = slot.write(how.0, how.1, limit, |tx| {
                     let before: i64 = newest(tx)?;
                     let Applied { value, freed } = act(&statements, tx)?;
                     if freed {
-                        statements.call_heirs(tx, before)?;
-                        ring_bells(tx, before)?;
+                        statements.notify_next_waiters(tx, before)?;
+                        send_notifications(tx, before)?;
                     }
                     Ok((value, freed && newest(tx)? != before))
                 })?;
-                if has_news {
+                if has_announcement {
                     watch::touch(&config.leads_to());
                 }
                 Ok(value)
@@ -143,7 +143,7 @@ impl Backend for SqliteBackend {
             move |statements: &Statements, tx: &Transaction<'_>| statements.keep_alive(tx, session, known);
         let renewed: KeepAlive = self.write(&self.0.sessions, how, limit, renew).await?;
         if matches!(renewed, KeepAlive::Expired) {
-            self.0.bells.remove(session);
+            self.0.wakeups.remove(session);
         }
         Ok(renewed)
     }
@@ -179,7 +179,7 @@ impl Backend for SqliteBackend {
             let waits: Vec<_> =
                 refused.map(|(name, _)| name).filter(|name| !once.contains(name)).cloned().collect();
             if !waits.is_empty() {
-                self.0.bells.install(session);
+                self.0.wakeups.install(session);
                 // In a transaction of its own, which does not wait for the disk. Without a place, the client finds the lease by itself.
                 let join = move |statements: &Statements, tx: &Transaction<'_>| {
                     statements.join_queues(tx, session, &waits)
@@ -188,7 +188,7 @@ impl Backend for SqliteBackend {
                 drop(self.write(&self.0.leases, how, until.left(), join).await);
             }
         } else {
-            self.0.bells.remove(session);
+            self.0.wakeups.remove(session);
         }
         Ok(acquired)
     }
@@ -220,7 +220,7 @@ impl Backend for SqliteBackend {
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
-        self.0.bells.remove(session);
+        self.0.wakeups.remove(session);
         let how = (Create::No, Durability::Relaxed);
         self.write(&self.0.sessions, how, limit, move |statements, tx| statements.close(tx, session)).await
     }
@@ -330,7 +330,7 @@ impl Backend for SqliteBackend {
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {
-        let _listening: Listening<'_> = self.0.bells.listen(sink.clone());
+        let _listening: Listening<'_> = self.0.wakeups.listen(sink.clone());
         watch::watch(Arc::clone(&self.0.config), Arc::clone(&self.0.statements), sink).await
     }
 }

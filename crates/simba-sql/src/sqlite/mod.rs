@@ -38,7 +38,6 @@
 
 mod admin;
 mod backend;
-mod bells;
 mod clock;
 mod config;
 mod connection;
@@ -55,6 +54,7 @@ mod pauses;
 mod queues;
 pub mod schema;
 mod statements;
+mod wakeup;
 mod watch;
 mod worker;
 

@@ -1,10 +1,11 @@
 //! Queues of waiting sessions (clause C17).
 //!
-//! A refused session that waits has a row in `simba_queue`. When a lease becomes free, the same transaction calls the first living session
-//! of its queue: it keeps the lease for that session for a moment. The call takes the place of the released name in `simba_freed`, unless
-//! it reaches the session's [bell](super::bells). Only the called one tries, and the next one if the first does not come.
+//! A refused session that waits has a row in `simba_queue`. When a lease becomes free, the same transaction reserves it briefly for the
+//! first live session of its queue, and notifies that session. The notification replaces the released name in `simba_freed`, unless it
+//! reaches the session's [wake-up socket](super::wakeup). Only the notified session tries, and the next one if the first does not.
 //!
-//! If neither comes, the next attempt of any other session calls the third. That session then asks again after each turn, until somebody comes.
+//! If neither tries, the next attempt of any other session notifies the third. That other session then retries after each turn, until
+//! somebody acquires the lease.
 //!
 //! Programs that do not know the table ignore the queues, and take a free lease whenever they ask.
 
@@ -12,15 +13,15 @@ use rusqlite::{OptionalExtension, Transaction, params};
 use simba_backend::{LeaseName, SessionId, Turn};
 
 use super::{
-    bells::ring,
     statements::{Applied, Sql, Statements, from_sql, nanos, sql_nanos},
+    wakeup::send,
 };
 
 /// The place of a living session.
 struct Place {
     number: i64,
     session: String,
-    is_called: bool,
+    is_notified: bool,
     /// Whether a session before it has just lost its place, because it let its turn pass.
     follows_a_pass: bool,
 }
@@ -30,8 +31,8 @@ pub(crate) fn newest(tx: &rusqlite::Connection) -> Sql<i64> {
     tx.prepare_cached("select coalesce(max(seq), 0) from simba_freed")?.query_row([], |row| row.get(0))
 }
 
-/// Sends the calls of this transaction to their sessions, and takes those that have arrived out of `simba_freed`.
-pub(crate) fn ring_bells(tx: &Transaction<'_>, newest_before: i64) -> Sql<()> {
+/// Sends the notifications of this transaction to their sessions, and takes those that have arrived out of `simba_freed`.
+pub(crate) fn send_notifications(tx: &Transaction<'_>, newest_before: i64) -> Sql<()> {
     let rows: Vec<(i64, String)> = tx
         .prepare_cached(
             "select seq, name from simba_freed \
@@ -42,7 +43,7 @@ pub(crate) fn ring_bells(tx: &Transaction<'_>, newest_before: i64) -> Sql<()> {
     let Some(&(first, _)) = rows.first() else { return Ok(()) };
     // The others move up, because a watch takes a gap for rows that it has missed.
     tx.prepare_cached("delete from simba_freed where seq >= ?1")?.execute([first])?;
-    for (seq, (_, row)) in (first..).zip(rows.iter().filter(|(_, row)| !ring(row))) {
+    for (seq, (_, row)) in (first..).zip(rows.iter().filter(|(_, row)| !send(row))) {
         tx.prepare_cached("insert into simba_freed (seq, name) values (?1, ?2)")?
             .execute(params![seq, row])?;
     }
@@ -50,13 +51,13 @@ pub(crate) fn ring_bells(tx: &Transaction<'_>, newest_before: i64) -> Sql<()> {
 }
 
 impl Statements {
-    /// Whether it is another session's turn to get this free lease. If that session has not been called, it is called now.
+    /// Whether it is another session's turn to get this free lease. If that session has not been notified, it is notified now.
     pub(crate) fn gives_way(
         &self,
         tx: &Transaction<'_>,
         me: &str,
         key: &str,
-        called: &mut bool,
+        notified: &mut bool,
     ) -> Sql<bool> {
         match self.first(tx, key, 0)? {
             Some(first) if first.session != me => {
@@ -64,10 +65,10 @@ impl Statements {
                     // It may try only once, and the lease was kept for long enough.
                     return Ok(false);
                 }
-                let mut calls: Vec<String> = self.call(tx, key)?;
-                calls.extend(first.follows_a_pass.then(|| format!("{me} 1 {key}")));
-                calls.dedup();
-                *called |= self.announce(tx, calls)?;
+                let mut notifications: Vec<String> = self.notify(tx, key)?;
+                notifications.extend(first.follows_a_pass.then(|| format!("{me} 1 {key}")));
+                notifications.dedup();
+                *notified |= self.announce(tx, notifications)?;
                 Ok(true)
             }
             Some(first) => {
@@ -100,7 +101,7 @@ impl Statements {
                 .execute(params![key, id.to_string()])?;
             // It may have become free since this session was refused.
             if joined > 0 {
-                freed |= self.announce(tx, self.call(tx, &key)?)?;
+                freed |= self.announce(tx, self.notify(tx, &key)?)?;
             }
         }
         Ok(Applied { value: (), freed })
@@ -114,35 +115,35 @@ impl Statements {
     ) -> Sql<Applied<()>> {
         let mut freed = false;
         for key in names.iter().map(|name| self.names.key(name)) {
-            let was_called: Option<bool> = tx
+            let was_notified: Option<bool> = tx
                 .prepare_cached(
                     "delete from simba_queue where name = ?1 and session = ?2 returning kept_ns is not null",
                 )?
                 .query_row(params![key, id.to_string()], |row| row.get(0))
                 .optional()?;
-            if was_called == Some(true) {
-                freed |= self.announce(tx, self.call(tx, &key)?)?;
+            if was_notified == Some(true) {
+                freed |= self.announce(tx, self.notify(tx, &key)?)?;
             }
         }
         Ok(Applied { value: (), freed })
     }
 
-    /// A session is over. Returns whether somebody was called in its place.
+    /// A session is over. Returns whether another waiter was notified instead.
     pub(crate) fn leave_all_queues(&self, tx: &Transaction<'_>, id: &str) -> Sql<bool> {
-        let called: Vec<String> = tx
+        let notified: Vec<String> = tx
             .prepare_cached("select name from simba_queue where session = ?1 and kept_ns is not null")?
             .query_map([id], |row| row.get(0))?
             .collect::<Sql<_>>()?;
         tx.prepare_cached("delete from simba_queue where session = ?1")?.execute([id])?;
         let mut freed = false;
-        for key in called {
-            freed |= self.announce(tx, self.call(tx, &key)?)?;
+        for key in notified {
+            freed |= self.announce(tx, self.notify(tx, &key)?)?;
         }
         Ok(freed)
     }
 
-    /// Calls those who wait for the leases that this transaction has freed, in the place of telling everybody.
-    pub(crate) fn call_heirs(&self, tx: &Transaction<'_>, newest_before: i64) -> Sql<()> {
+    /// Notifies the next waiter for each lease that this transaction has freed, instead of announcing it to all.
+    pub(crate) fn notify_next_waiters(&self, tx: &Transaction<'_>, newest_before: i64) -> Sql<()> {
         let freed: Vec<(i64, String)> = tx
             .prepare_cached(
                 "select seq, name from simba_freed \
@@ -151,29 +152,29 @@ impl Statements {
             .query_map([newest_before], |row| Ok((row.get(0)?, row.get(1)?)))?
             .collect::<Sql<_>>()?;
         for (seq, key) in freed {
-            let mut calls = self.call(tx, &key)?.into_iter();
-            if let Some(first) = calls.next() {
+            let mut notifications = self.notify(tx, &key)?.into_iter();
+            if let Some(first) = notifications.next() {
                 tx.prepare_cached("update simba_freed set name = ?2 where seq = ?1")?
                     .execute(params![seq, first])?;
-                self.announce(tx, calls.collect())?;
+                self.announce(tx, notifications.collect())?;
             }
         }
         Ok(())
     }
 
-    fn announce(&self, tx: &Transaction<'_>, calls: Vec<String>) -> Sql<bool> {
-        for call in &calls {
-            tx.prepare_cached("insert into simba_freed (name) values (?1)")?.execute([call])?;
+    fn announce(&self, tx: &Transaction<'_>, notifications: Vec<String>) -> Sql<bool> {
+        for row in &notifications {
+            tx.prepare_cached("insert into simba_freed (name) values (?1)")?.execute([row])?;
         }
-        if !calls.is_empty() {
+        if !notifications.is_empty() {
             self.prune_freed(tx)?;
         }
-        Ok(!calls.is_empty())
+        Ok(!notifications.is_empty())
     }
 
-    /// Keeps a free lease for the first living session of its queue. Returns the calls for it and for the next one, in the form of
+    /// Reserves a free lease for the first live session of its queue. Returns the notifications for it and the next one, in the form of
     /// [`read_turn`](simba_store::read_turn).
-    fn call(&self, tx: &Transaction<'_>, key: &str) -> Sql<Vec<String>> {
+    fn notify(&self, tx: &Transaction<'_>, key: &str) -> Sql<Vec<String>> {
         let is_free: Option<bool> = tx
             .prepare_cached(
                 "select s.id is null from simba_lease l left join simba_session s on s.id = l.session where l.name = ?1",
@@ -183,7 +184,7 @@ impl Statements {
         if is_free != Some(true) {
             return Ok(Vec::new());
         }
-        let Some(first) = self.first(tx, key, 0)?.filter(|first| !first.is_called) else {
+        let Some(first) = self.first(tx, key, 0)?.filter(|first| !first.is_notified) else {
             return Ok(Vec::new());
         };
         let until = self.clock.now().saturating_add(nanos(Turn::LASTS));
@@ -212,7 +213,7 @@ impl Statements {
                     let place = Place {
                         number: row.get(0)?,
                         session: row.get(1)?,
-                        is_called: kept.is_some(),
+                        is_notified: kept.is_some(),
                         follows_a_pass,
                     };
                     Ok((place, lives && kept.is_none_or(|kept| lasts(from_sql(kept), now))))
@@ -221,7 +222,7 @@ impl Statements {
             match found {
                 Some((place, true)) => return Ok(Some(place)),
                 Some((place, false)) => {
-                    follows_a_pass |= place.is_called;
+                    follows_a_pass |= place.is_notified;
                     tx.prepare_cached("delete from simba_queue where name = ?1 and place = ?2")?
                         .execute(params![key, place.number])?;
                 }

@@ -17,7 +17,7 @@ use super::{
     store_options::StoreOptions,
 };
 #[cfg(unix)]
-use crate::control::{self, Place};
+use crate::control::{self, Location};
 use crate::{
     clock::{ClientClock, Clock},
     driver::{Driver, Event, Parts},
@@ -55,7 +55,7 @@ pub struct Builder {
     store_id: Option<StoreId>,
     drainable: Option<bool>,
     #[cfg(unix)]
-    place: Option<Place>,
+    location: Option<Location>,
 }
 
 impl Simba {
@@ -78,7 +78,7 @@ impl Simba {
             store_id: None,
             drainable: None,
             #[cfg(unix)]
-            place: None,
+            location: None,
         }
     }
 
@@ -107,7 +107,7 @@ impl Simba {
     pub fn builder_with(url: &str, options: &StoreOptions) -> Result<Builder, Error> {
         let builder = Self::builder_on(open_store(url, options)?);
         #[cfg(unix)]
-        let builder = Builder { place: Some(Place::new(url, options.namespace.as_ref())), ..builder };
+        let builder = Builder { location: Some(Location::new(url, options.namespace.as_ref())), ..builder };
         Ok(builder)
     }
 
@@ -285,7 +285,7 @@ impl Builder {
         let feed = crate::metrics::Feed::new(&shared).run();
         #[cfg(unix)]
         if self.drainable.unwrap_or_else(|| control::is_wanted(&shared)) {
-            control::start(&shared, self.place);
+            control::start(&shared, self.location);
         }
         if let Some(runtime) = ambient {
             for observer in observers {

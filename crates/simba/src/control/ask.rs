@@ -15,9 +15,9 @@ use tokio::{
 };
 
 use super::{
-    folder::{Folder, short, to_ask_in},
+    directory::{Directory, short, to_ask_in},
+    location::Location,
     mark,
-    place::Place,
     wire::{Harmless, Health, LONGEST, Patience, Question, Reply, Request, millis},
 };
 
@@ -46,7 +46,7 @@ impl Wanted {
     /// The lease of this name on the store at a URL. Processes recognise the store by its URL.
     #[must_use]
     pub fn new(name: &LeaseName, url: &str, namespace: Option<&Namespace>) -> Self {
-        Self { name: name.clone(), store: Place::new(url, namespace).hash(), session: None }
+        Self { name: name.clone(), store: Location::new(url, namespace).hash(), session: None }
     }
 
     /// Names the owner's session as the store has it. So its process recognises the lease however it writes the URL.
@@ -63,7 +63,7 @@ impl Wanted {
 /// [step-down](crate::Election::step_down). What takes longer is reported, and its handover continues.
 ///
 /// # Errors
-/// If there is no folder for the sockets, or the mark cannot be written.
+/// If there is no directory for the sockets, or the mark cannot be written.
 ///
 /// # Cancel safety
 /// If you drop the future, the drain continues.
@@ -90,7 +90,7 @@ pub async fn end_drain(patience: Duration) -> io::Result<Vec<Answer>> {
 /// older than this question.
 ///
 /// # Errors
-/// If there is no folder for the sockets.
+/// If there is no directory for the sockets.
 ///
 /// # Cancel safety
 /// You may drop the future at any time.
@@ -103,7 +103,7 @@ pub async fn health(patience: Duration) -> io::Result<Vec<Answer<Health>>> {
 /// within `patience`.
 ///
 /// # Errors
-/// If there is no folder for the sockets.
+/// If there is no directory for the sockets.
 ///
 /// # Cancel safety
 /// If you drop the future, the handover continues.
@@ -131,12 +131,12 @@ async fn ask<R: Harmless + DeserializeOwned + Send + 'static>(
 ) -> io::Result<Vec<Answer<R>>> {
     let line = serde_json::to_string(request)? + "\n";
     let mut asked = JoinSet::new();
-    for folder in to_ask_in()? {
+    for directory in to_ask_in()? {
         // One of another user may be gone by now.
-        for (process, path) in sockets(&folder.path).unwrap_or_default() {
-            let (folder, line) = (folder.clone(), line.clone());
+        for (process, path) in sockets(&directory.path).unwrap_or_default() {
+            let (directory, line) = (directory.clone(), line.clone());
             asked.spawn(async move {
-                match timeout(patience.saturating_add(ON_THE_WAY), exchange(&folder, &path, &line)).await {
+                match timeout(patience.saturating_add(ON_THE_WAY), exchange(&directory, &path, &line)).await {
                     Ok(Ok((peer, reply))) => Answer { process: peer.unwrap_or(process), reply: Ok(reply) },
                     Ok(Err(error)) => Answer { process, reply: Err(error) },
                     Err(_) => {
@@ -163,13 +163,13 @@ async fn ask<R: Harmless + DeserializeOwned + Send + 'static>(
 
 /// Sends a request over a socket. Returns the reply, and the process that gave it if the kernel knows its id here.
 async fn exchange<R: Harmless + DeserializeOwned>(
-    folder: &Folder,
+    directory: &Directory,
     path: &Path,
     line: &str,
 ) -> io::Result<(Option<u32>, R)> {
-    let mut stream = connect(folder, path).await?;
+    let mut stream = connect(directory, path).await?;
     let peer = stream.peer_cred()?;
-    if peer.uid() != folder.owner {
+    if peer.uid() != directory.owner {
         let text = format!("not asked: its socket is a link to a process of user {}", peer.uid());
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, text));
     }
@@ -190,21 +190,21 @@ async fn exchange<R: Harmless + DeserializeOwned>(
     Ok((process, reply.harmless()))
 }
 
-/// Connects to a socket, or removes it if its process is gone. Root removes nothing in the folders of others.
-async fn connect(folder: &Folder, path: &Path) -> io::Result<UnixStream> {
-    let (short, _folder) = short(path)?;
+/// Connects to a socket, or removes it if its process is gone. Root removes nothing in the directories of others.
+async fn connect(directory: &Directory, path: &Path) -> io::Result<UnixStream> {
+    let (short, _directory) = short(path)?;
     UnixStream::connect(short).await.inspect_err(|error| {
-        if error.kind() == io::ErrorKind::ConnectionRefused && folder.is_own() {
+        if error.kind() == io::ErrorKind::ConnectionRefused && directory.is_own() {
             // Another process may have been faster.
             drop(fs::remove_file(path));
         }
     })
 }
 
-/// The sockets in a folder, each with the pid in its name.
-pub(super) fn sockets(folder: &Path) -> io::Result<Vec<(u32, PathBuf)>> {
+/// The sockets in a directory, each with the pid in its name.
+pub(super) fn sockets(directory: &Path) -> io::Result<Vec<(u32, PathBuf)>> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         let name = path.file_name().and_then(|name| name.to_str()).and_then(|name| name.split_once('.'));
         let process = name.and_then(|(process, _)| process.parse().ok());
@@ -221,12 +221,12 @@ mod tests {
     /// A user could make a link to the socket of another one, and answer for him.
     #[tokio::test]
     async fn a_socket_counts_only_for_the_owner_of_its_folder() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("1.1");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("1.1");
         let listener = UnixListener::bind(&path).unwrap();
         let own = rustix::process::geteuid().as_raw();
         for (owner, is_asked) in [(own, true), (own + 1, false)] {
-            let folder = Folder { path: folder.path().to_owned(), owner };
+            let directory = Directory { path: directory.path().to_owned(), owner };
             let answers = async {
                 let (mut stream, _) = listener.accept().await.unwrap();
                 let mut read = [0; 4];
@@ -235,7 +235,7 @@ mod tests {
                 drop(stream.write_all(b"{\"answer\":\"not_mine\"}\n").await);
                 got > 0
             };
-            let (reply, was_asked) = tokio::join!(exchange::<Reply>(&folder, &path, "ask\n"), answers);
+            let (reply, was_asked) = tokio::join!(exchange::<Reply>(&directory, &path, "ask\n"), answers);
             assert_eq!((reply.is_ok(), was_asked), (is_asked, is_asked), "{reply:?}");
             if let Ok((process, _)) = reply {
                 assert_eq!(process, Some(std::process::id()), "not the number in the name");

@@ -10,12 +10,12 @@ use tokio::{
 };
 
 use super::{
+    location::Location,
     mark::drained,
-    place::Place,
     wire::{Health, Patience, Reply, Request, State},
 };
 use crate::{
-    driver::{AdminCall, AtWork, Event, Events, Input, Occupant, Pause, Shared},
+    driver::{AdminCall, AtWork, Event, Events, Input, Pause, Registration, Shared},
     wait::lock,
 };
 
@@ -32,23 +32,23 @@ const MOST_LEASES: usize = 400;
 #[derive(Clone)]
 pub(super) struct Asked {
     client: Arc<Shared>,
-    place: Option<Place>,
+    location: Option<Location>,
 }
 
 /// A handover under way. It continues if this is dropped.
 struct Handover {
     name: LeaseName,
-    occupant: Arc<dyn Occupant>,
+    registration: Arc<dyn Registration>,
     /// The token of the term before.
     token: Option<FencingToken>,
     task: JoinHandle<()>,
 }
 
 impl Handover {
-    fn begin((name, occupant): (LeaseName, Arc<dyn Occupant>), pause: Pause, waits: bool) -> Self {
-        let token = occupant.token();
-        let task = tokio::spawn(Arc::clone(&occupant).hand_over(pause, waits));
-        Self { name, occupant, token, task }
+    fn begin((name, registration): (LeaseName, Arc<dyn Registration>), pause: Pause, waits: bool) -> Self {
+        let token = registration.token();
+        let task = tokio::spawn(Arc::clone(&registration).hand_over(pause, waits));
+        Self { name, registration, token, task }
     }
 }
 
@@ -56,8 +56,8 @@ impl Handover {
 type Kept = (LeaseName, String);
 
 impl Asked {
-    pub(super) fn new(client: &Arc<Shared>, place: Option<Place>) -> Self {
-        Self { client: Arc::clone(client), place }
+    pub(super) fn new(client: &Arc<Shared>, location: Option<Location>) -> Self {
+        Self { client: Arc::clone(client), location }
     }
 
     pub(super) const fn client(&self) -> &Arc<Shared> {
@@ -71,7 +71,7 @@ impl Asked {
             Request::Drain { for_ms, patience } => self.drain(Duration::from_millis(for_ms), &patience).await,
             Request::StepDown { store, name, cooldown_ms, session, patience } => {
                 let is_mine = session.is_some_and(|session| self.is_session(&session))
-                    || self.place.as_ref().is_some_and(|place| place.hash() == store);
+                    || self.location.as_ref().is_some_and(|location| location.hash() == store);
                 if !is_mine {
                     return Reply::NotMine;
                 }
@@ -98,19 +98,19 @@ impl Asked {
     }
 
     /// The elections, locks, schedules and groups. What belongs to a group leaves with it.
-    fn occupants(&self) -> Vec<(LeaseName, Arc<dyn Occupant>)> {
-        let mut occupants = self.client.occupants();
-        let groups = occupants.iter().filter(|(_, occupant)| occupant.is_group());
+    fn registrations(&self) -> Vec<(LeaseName, Arc<dyn Registration>)> {
+        let mut registrations = self.client.registrations();
+        let groups = registrations.iter().filter(|(_, registration)| registration.is_group());
         let groups: Vec<_> = groups.map(|(name, _)| format!("{name}.")).collect();
-        occupants.retain(|(name, _)| !groups.iter().any(|group| name.as_str().starts_with(group)));
-        occupants.sort_by(|(one, _), (other, _)| one.cmp(other));
-        occupants
+        registrations.retain(|(name, _)| !groups.iter().any(|group| name.as_str().starts_with(group)));
+        registrations.sort_by(|(one, _), (other, _)| one.cmp(other));
+        registrations
     }
 
     fn resume(&self) -> Reply {
-        let mut occupants = self.occupants();
-        occupants.retain(|(_, occupant)| occupant.at_work() != Some(AtWork::Term));
-        let name = list(occupants.iter().map(|(name, _)| name));
+        let mut registrations = self.registrations();
+        registrations.retain(|(_, registration)| registration.at_work() != Some(AtWork::Term));
+        let name = list(registrations.iter().map(|(name, _)| name));
         // A user ends his own drain, and not that of root.
         if let Some(left) = drained() {
             return Reply::Cannot { name, why: format!("this host is still drained for {left:.0?}") };
@@ -123,14 +123,14 @@ impl Asked {
         // First, so that no election that starts now is missed.
         self.client.begin_drain(long);
         let pause = Pause::Until(self.client.clock.now().saturating_add(long));
-        let occupants = self.occupants();
-        let names = match list(occupants.iter().map(|(name, _)| name)) {
+        let registrations = self.registrations();
+        let names = match list(registrations.iter().map(|(name, _)| name)) {
             names if names.is_empty() => "any lease".to_owned(),
             names => names,
         };
         let waits = patience.wait_ms.is_some();
         let (tasks, others): (Vec<_>, Vec<_>) =
-            occupants.into_iter().partition(|(_, occupant)| occupant.is_task());
+            registrations.into_iter().partition(|(_, registration)| registration.is_task());
         let is_task_at_work = tasks.iter().any(|(_, task)| task.at_work().is_some());
         let mut handovers: Vec<_> =
             others.into_iter().map(|one| Handover::begin(one, pause, waits)).collect();
@@ -144,8 +144,8 @@ impl Asked {
         };
         within(patience.limit(), ended).await;
         let mut kept = self.kept(&handovers, patience);
-        let mut tasks = self.occupants();
-        tasks.retain(|(_, occupant)| occupant.at_work() == Some(AtWork::Term));
+        let mut tasks = self.registrations();
+        tasks.retain(|(_, registration)| registration.at_work() == Some(AtWork::Term));
         kept.extend(tasks.into_iter().map(|(name, _)| (name, ends_by_itself())));
         let token = match &handovers[..] {
             [only] => only.token,
@@ -155,18 +155,19 @@ impl Asked {
     }
 
     async fn step_down(&self, name: &str, cooldown: Duration, patience: &Patience) -> Reply {
-        let occupants = self.client.occupants();
-        let of_group = |(group, occupant): &(LeaseName, Arc<dyn Occupant>)| {
+        let registrations = self.client.registrations();
+        let of_group = |(group, registration): &(LeaseName, Arc<dyn Registration>)| {
             let behind = name.strip_prefix(group.as_str());
-            occupant.is_group() && behind.is_some_and(|behind| behind.is_empty() || behind.starts_with('.'))
+            registration.is_group()
+                && behind.is_some_and(|behind| behind.is_empty() || behind.starts_with('.'))
         };
         let cannot = |why: String| Reply::Cannot { name: name.to_owned(), why };
-        if occupants.iter().any(of_group) {
+        if registrations.iter().any(of_group) {
             return cannot(
                 "the group assigns its partitions; use `simba drain` to make this member leave".to_owned(),
             );
         }
-        let Some(wanted) = occupants.into_iter().find(|(of, _)| of.as_str() == name) else {
+        let Some(wanted) = registrations.into_iter().find(|(of, _)| of.as_str() == name) else {
             return Reply::NotMine;
         };
         // A candidate goes on competing after a step-down: it is to take over.
@@ -184,8 +185,8 @@ impl Asked {
     /// another lock: who holds one may need a second one to finish.
     async fn end_tasks(self, pause: Pause) {
         loop {
-            let mut tasks = self.occupants();
-            tasks.retain(|(_, occupant)| occupant.is_task());
+            let mut tasks = self.registrations();
+            tasks.retain(|(_, registration)| registration.is_task());
             let at_work = tasks.iter().find(|(_, task)| task.at_work().is_some());
             match at_work {
                 Some((_, task)) => Arc::clone(task).hand_over(pause, true).await,
@@ -207,7 +208,7 @@ impl Asked {
     async fn all_ended(&self, handovers: &mut [Handover], patience: &Patience) {
         let is_within = self.is_asked_from_within(patience);
         for handover in handovers {
-            if !is_within || handover.occupant.at_work().is_none() {
+            if !is_within || handover.registration.at_work().is_none() {
                 // It fails only if this client has ended.
                 drop((&mut handover.task).await);
             }
@@ -217,8 +218,8 @@ impl Asked {
     /// What was not handed over in time, or not at all.
     fn kept(&self, handovers: &[Handover], patience: &Patience) -> Vec<Kept> {
         let why = |handover: &Handover| {
-            let is_same_term = || handover.token.is_some() && handover.occupant.token() == handover.token;
-            match (handover.task.is_finished(), handover.occupant.at_work()) {
+            let is_same_term = || handover.token.is_some() && handover.registration.token() == handover.token;
+            match (handover.task.is_finished(), handover.registration.at_work()) {
                 (false, Some(_)) => Some(
                     "a run is at work, and it hands over afterwards; use a longer --timeout to wait for that"
                         .to_owned(),
@@ -307,8 +308,10 @@ impl Asked {
     /// Whether this client works. The answer takes the same way as a renewal: through the engine's thread to the store. It waits for no
     /// handover, which may take minutes: a probe that fails then would end the process in the middle of it.
     pub(super) async fn health(&self, limit: Duration) -> Health {
-        let occupants = self.occupants();
-        let any = |is: fn(&dyn Occupant) -> bool| occupants.iter().any(|(_, occupant)| is(&**occupant));
+        let registrations = self.registrations();
+        let any = |is: fn(&dyn Registration) -> bool| {
+            registrations.iter().any(|(_, registration)| is(&**registration))
+        };
         let state = if any(|one| !one.is_task() && one.token().is_some()) {
             State::Leading
         } else if any(|one| one.is_task() || one.is_group()) {
@@ -317,7 +320,7 @@ impl Asked {
             State::StandingBy
         };
         let (reply, answer) = oneshot::channel();
-        let prefix = occupants.first().map_or_else(String::new, |(name, _)| name.to_string());
+        let prefix = registrations.first().map_or_else(String::new, |(name, _)| name.to_string());
         let query = InspectQuery { prefix, after: None, limit: 1 };
         self.client.send(Input::Admin { call: AdminCall::List(query), limit, reply });
         let answer = timeout(limit, answer).await;
@@ -328,9 +331,9 @@ impl Asked {
             (Ok(Ok(Ok(_))), SessionStatus::Live) => None,
             (Ok(Ok(Ok(_))), _) => Some("it has no session with the store, or cannot renew it".to_owned()),
         };
-        let store = self.place.as_ref().map_or_else(String::new, Place::hash);
-        let name = list(occupants.iter().map(|(name, _)| name));
-        let leases = occupants.iter().take(MOST_LEASES).map(|(name, _)| name.to_string()).collect();
+        let store = self.location.as_ref().map_or_else(String::new, Location::hash);
+        let name = list(registrations.iter().map(|(name, _)| name));
+        let leases = registrations.iter().take(MOST_LEASES).map(|(name, _)| name.to_string()).collect();
         Health::new(leases, name, store, state, trouble)
     }
 }

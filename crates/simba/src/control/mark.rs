@@ -1,6 +1,6 @@
 //! The mark of a drain, for processes that start during it: a file that holds the end of the drain, in milliseconds since 1970.
 //!
-//! Root marks the whole host with a file that only root can write. So it need not write in the folders of other users, who could lead it
+//! Root marks the whole host with a file that only root can write. So it need not write in the directories of other users, who could lead it
 //! astray with a link.
 
 use rustix::fs::{AtFlags, Mode, OFlags, fchmod, openat, renameat, unlinkat};
@@ -13,7 +13,7 @@ use std::{
 };
 
 use super::{
-    folder::{entered, is_for_all_users, own, present},
+    directory::{entered, is_for_all_users, own, present},
     wire::millis,
 };
 use crate::clock::{BootClock, Clock};
@@ -27,8 +27,8 @@ const HOST: (&str, &str) = ("/run", "simba.drained");
 pub(super) fn begin(long: Duration) -> io::Result<()> {
     let long = long.max(drained().unwrap_or_default());
     let until = BootClock.unix_millis().saturating_add(millis(long));
-    for folder in own()? {
-        write(&folder.path, FILE, until)?;
+    for directory in own()? {
+        write(&directory.path, FILE, until)?;
     }
     if is_for_all_users() {
         unless_missing(write(Path::new(HOST.0), HOST.1, until))?;
@@ -38,8 +38,8 @@ pub(super) fn begin(long: Duration) -> io::Result<()> {
 
 /// Removes the marks of [`begin`].
 pub(super) fn end() -> io::Result<()> {
-    for folder in own()? {
-        unless_missing(remove(&folder.path, FILE))?;
+    for directory in own()? {
+        unless_missing(remove(&directory.path, FILE))?;
     }
     if is_for_all_users() {
         unless_missing(remove(Path::new(HOST.0), HOST.1))?;
@@ -47,7 +47,7 @@ pub(super) fn end() -> io::Result<()> {
     Ok(())
 }
 
-/// A container may have no such folder, or may not write there.
+/// A container may have no such directory, or may not write there.
 fn unless_missing(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error)
@@ -64,28 +64,28 @@ fn unless_missing(result: io::Result<()>) -> io::Result<()> {
 pub fn drained() -> Option<Duration> {
     let host = Path::new(HOST.0).join(HOST.1);
     let by_root = fs::symlink_metadata(&host).is_ok_and(|found| found.is_file() && found.uid() == 0);
-    let marks = present().map(|folder| folder.path.join(FILE)).chain(by_root.then_some(host));
+    let marks = present().map(|directory| directory.path.join(FILE)).chain(by_root.then_some(host));
     let until = marks.filter_map(|path| fs::read_to_string(path).ok()?.trim().parse::<u64>().ok()).max()?;
     let left = until.checked_sub(BootClock.unix_millis()).filter(|left| *left > 0)?;
     Some(Duration::from_millis(left))
 }
 
-fn remove(folder: &Path, name: &str) -> io::Result<()> {
-    Ok(unlinkat(entered(folder)?, name, AtFlags::empty())?)
+fn remove(directory: &Path, name: &str) -> io::Result<()> {
+    Ok(unlinkat(entered(directory)?, name, AtFlags::empty())?)
 }
 
 /// Replaces a mark as a whole.
-fn write(folder: &Path, name: &str, until: u64) -> io::Result<()> {
-    let folder = entered(folder)?;
+fn write(directory: &Path, name: &str, until: u64) -> io::Result<()> {
+    let directory = entered(directory)?;
     let part = format!("{name}.{}", std::process::id());
     // One that a killed process of this number has left.
-    let _missing = unlinkat(&folder, &part, AtFlags::empty());
+    let _missing = unlinkat(&directory, &part, AtFlags::empty());
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let mut file = File::from(openat(&folder, &part, flags, Mode::from_raw_mode(0o644))?);
+    let mut file = File::from(openat(&directory, &part, flags, Mode::from_raw_mode(0o644))?);
     // Also with a strict umask: all users read the mark of the host.
     fchmod(&file, Mode::from_raw_mode(0o644))?;
     file.write_all(until.to_string().as_bytes())?;
-    Ok(renameat(&folder, &part, &folder, name)?)
+    Ok(renameat(&directory, &part, &directory, name)?)
 }
 
 #[cfg(test)]
@@ -93,11 +93,11 @@ mod tests {
     use super::*;
     use std::os::unix::fs::symlink;
 
-    /// The folder may belong to a user who wants root to write elsewhere.
+    /// The directory may belong to a user who wants root to write elsewhere.
     #[test]
     fn a_mark_follows_no_link() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = |name: &str| folder.path().join(name);
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
         fs::write(path("precious"), "kept").unwrap();
         fs::create_dir(path("run")).unwrap();
         for link in [FILE.to_owned(), format!("{FILE}.{}", std::process::id())] {

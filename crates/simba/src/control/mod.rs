@@ -4,13 +4,13 @@
 //! [`drainable`](crate::Builder::drainable).
 //!
 //! # Access
-//! Each client has a socket `PID.INSTANT.CLIENT` in a folder that only its user may enter: `SIMBA_RUN_DIR`, or `/run/simba` for root, or
+//! Each client has a socket `PID.INSTANT.CLIENT` in a directory that only its user may enter: `SIMBA_RUN_DIR`, or `/run/simba` for root, or
 //! `simba` below `XDG_RUNTIME_DIR` or `/run/user/UID`, or `/tmp/simba-UID`. So only users that could also signal the process can send it a
-//! request. A socket or folder that vanishes is made anew. The instant keeps sockets apart where containers share the folder: each process
+//! request. A socket or directory that vanishes is made anew. The instant keeps sockets apart where containers share the directory: each process
 //! may have the same pid there.
 //!
-//! Root looks in the folders of all users too. There it writes nothing, and it asks only sockets whose process belongs to the owner of the
-//! folder. The kernel names that process. So a user can answer for nobody else.
+//! Root looks in the directories of all users too. There it writes nothing, and it asks only sockets whose process belongs to the owner of the
+//! directory. The kernel names that process. So a user can answer for nobody else.
 //!
 //! # Protocol
 //! A request and a reply, each a line of JSON. A step-down names the lease, and the store by a hash or the owner by its session, so that
@@ -19,16 +19,16 @@
 //! A killed process leaves its socket behind. The next process of its user that finds nobody there removes it.
 
 mod ask;
-mod folder;
+mod directory;
 mod handover;
+mod location;
 mod mark;
-mod place;
 mod socket;
 mod wire;
 
 pub use ask::{Answer, Wanted, drain, end_drain, health, step_down};
+pub(crate) use location::Location;
+pub use location::location;
 pub use mark::drained;
-pub(crate) use place::Place;
-pub use place::location;
 pub(crate) use socket::{is_wanted, start};
 pub use wire::{Health, Reply, State};

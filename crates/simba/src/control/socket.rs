@@ -14,10 +14,10 @@ use tokio::{
 
 use super::{
     ask::sockets,
-    folder::{short, to_serve_in},
+    directory::{short, to_serve_in},
     handover::Asked,
+    location::Location,
     mark,
-    place::Place,
     wire::{LONGEST, Question, Received},
 };
 use crate::{
@@ -45,19 +45,19 @@ impl Drop for SocketFile {
     }
 }
 
-/// Makes a socket for this client, in the first folder that this user can have.
+/// Makes a socket for this client, in the first directory that this user can have.
 fn open(client: u64) -> io::Result<(UnixListener, SocketFile)> {
-    let folder = to_serve_in()?.path;
+    let directory = to_serve_in()?.path;
     let own = std::process::id();
-    for (_, old) in sockets(&folder)?.into_iter().filter(|(process, _)| *process == own) {
+    for (_, old) in sockets(&directory)?.into_iter().filter(|(process, _)| *process == own) {
         // A killed process with the same pid may have left it.
-        let (short, _folder) = short(&old)?;
+        let (short, _directory) = short(&old)?;
         if UnixStream::connect(short).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
             drop(fs::remove_file(&old));
         }
     }
-    let path = folder.join(format!("{own}.{}.{client}", BootClock.now().as_nanos()));
-    let (short, _folder) = short(&path)?;
+    let path = directory.join(format!("{own}.{}.{client}", BootClock.now().as_nanos()));
+    let (short, _directory) = short(&path)?;
     let listener = UnixListener::bind(short)?;
     listener.set_nonblocking(true)?;
     Ok((listener, SocketFile(path)))
@@ -78,15 +78,15 @@ pub(crate) fn is_wanted(shared: &Shared) -> bool {
 }
 
 /// Lets operators ask this client, on a thread of its own. A drain of this host holds for the client from now on.
-pub(crate) fn start(shared: &Arc<Shared>, place: Option<Place>) {
-    let mut door = Door { asked: Asked::new(shared, place), path: None, is_reported: false };
-    let listener = door.open();
+pub(crate) fn start(shared: &Arc<Shared>, location: Option<Location>) {
+    let mut control = ControlSocket { asked: Asked::new(shared, location), path: None, is_reported: false };
+    let listener = control.open();
     // After the socket is there: a later drain asks it.
     if let Some(left) = mark::drained() {
         shared.begin_drain(left);
     }
     let thread = runtime::spawn_with_own("simba-control", move |own| {
-        own.block_on(door.keep(listener));
+        own.block_on(control.keep(listener));
         own.shutdown_background();
     });
     if let Err(error) = thread {
@@ -97,14 +97,14 @@ pub(crate) fn start(shared: &Arc<Shared>, place: Option<Place>) {
 }
 
 /// Keeps a socket for as long as the client is open.
-struct Door {
+struct ControlSocket {
     asked: Asked,
     /// The path of the present socket, which no other socket ever has.
     path: Option<PathBuf>,
     is_reported: bool,
 }
 
-impl Door {
+impl ControlSocket {
     /// Makes the socket, and takes part in a drain that has begun without it.
     fn open(&mut self) -> Option<UnixListener> {
         let shared = self.asked.client();

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use simba_backend::Namespace;
 use std::time::Duration;
 
-use super::place::Place;
+use super::location::Location;
 
 /// The longest request or reply.
 pub(super) const LONGEST: u64 = 64 * 1024;
@@ -134,7 +134,7 @@ impl Health {
     /// Whether the client uses the store at this URL. A client whose program names no URL may use any.
     #[must_use]
     pub fn may_use(&self, url: &str, namespace: Option<&Namespace>) -> bool {
-        self.store.is_empty() || self.store == Place::new(url, namespace).hash()
+        self.store.is_empty() || self.store == Location::new(url, namespace).hash()
     }
 
     /// Whether the client has an election, lock, schedule or group of this name.

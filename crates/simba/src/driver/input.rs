@@ -22,7 +22,7 @@ pub(crate) enum Input {
     Start {
         name: LeaseName,
         id: LateId,
-        news: Box<dyn ElectionNews>,
+        observer: Box<dyn ElectionObserver>,
     },
     Stop(LateId),
     /// Stops the election of a lock, and then ends its holder's work. Two inputs would often wake the engine's thread twice.
@@ -39,7 +39,7 @@ pub(crate) enum Input {
         result: Result<Reply, Failure>,
     },
     Hint(Hint),
-    /// The store calls a session from the queue of a lease.
+    /// The store notifies a session in the queue of a lease.
     Turn(Turn),
     WorkExited(TermId),
     Refused(TermId),
@@ -75,8 +75,8 @@ pub(crate) enum Input {
     Accompany(Pin<Box<dyn Future<Output = ()> + Send>>),
 }
 
-/// How the driver reports the news of one election. It runs on the engine's thread, so it neither blocks nor runs user code.
-pub(crate) trait ElectionNews: Send {
+/// Receives the state changes of one election from the driver. It runs on the engine's thread, so it neither blocks nor runs user code.
+pub(crate) trait ElectionObserver: Send {
     fn name(&self) -> &LeaseName;
 
     /// Whether the election waits for a lease that somebody else has. Otherwise it tries once.
@@ -88,13 +88,13 @@ pub(crate) trait ElectionNews: Send {
     /// A term has ended for its readers.
     fn ended(&mut self, id: TermId, reason: RevokeReason);
 
-    /// The end of a term may be told: the engine has nothing more to do before it.
+    /// The end of a term may be reported: the engine has nothing more to do before it.
     fn revoked(&mut self, id: TermId, reason: RevokeReason);
 
     /// An attempt has not won the lease.
     fn not_elected(&self, attempt: &dyn Fn() -> FailedAttempt);
 
-    /// Drops `done` after everything before it has been told.
+    /// Drops `done` after everything before it has been delivered.
     fn finish(&self, done: DropGuard);
 
     /// The election is over.

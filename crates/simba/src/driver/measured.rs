@@ -4,7 +4,7 @@ use simba_backend::{Acquired, Failure, KeepAlive, Outcome as Judged};
 use simba_core::{Instant, Reply, Request};
 
 use super::{renewals::Sent, shared::Shared};
-use crate::tally::{Outcome, Times};
+use crate::counters::{Outcome, Times};
 
 /// A call without a result yet.
 pub(super) struct Measured {
@@ -43,7 +43,7 @@ impl Measured {
                     Ok(_) => Outcome::Succeeded,
                     Err(_) => Outcome::Failed,
                 };
-                observe(&shared.tally.renewals, outcome, 1);
+                observe(&shared.counters.renewals, outcome, 1);
             }
             Kind::Acquire(names) => {
                 let (won, failed) = match result {
@@ -53,9 +53,9 @@ impl Measured {
                     Ok(_) => (0, 0),
                     Err(_) => (0, names),
                 };
-                observe(&shared.tally.acquires, Outcome::Succeeded, won);
-                observe(&shared.tally.acquires, Outcome::Refused, names.saturating_sub(won + failed));
-                observe(&shared.tally.acquires, Outcome::Failed, failed);
+                observe(&shared.counters.acquires, Outcome::Succeeded, won);
+                observe(&shared.counters.acquires, Outcome::Refused, names.saturating_sub(won + failed));
+                observe(&shared.counters.acquires, Outcome::Failed, failed);
             }
             Kind::Other => {}
         }

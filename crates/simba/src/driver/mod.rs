@@ -15,9 +15,9 @@ mod lockout;
 mod loss;
 mod low_tokens;
 mod measured;
-mod occupant;
 mod places;
 mod process;
+mod registration;
 mod renewals;
 mod shared;
 mod store_calls;
@@ -32,9 +32,9 @@ pub(crate) use events::Entry;
 pub use events::{Event, Events};
 pub(crate) use identity::new_store_id;
 pub(crate) use input::{
-    AdminCall, AdminReply, ElectionNews, FailedAttempt, Input, LateId, LedgerCall, LedgerReply,
+    AdminCall, AdminReply, ElectionObserver, FailedAttempt, Input, LateId, LedgerCall, LedgerReply,
 };
 pub use loss::{EndedTerm, Loss};
-pub(crate) use occupant::{AtWork, Occupant, Pause, Use};
+pub(crate) use registration::{AtWork, Pause, Registration, Use};
 pub(crate) use shared::Shared;
 pub(crate) use task::{Driver, Parts};

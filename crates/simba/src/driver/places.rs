@@ -1,6 +1,6 @@
 //! The places of a client in the queues of the store.
 //!
-//! A refused candidate gets a place, if the store has queues. When it stops waiting, it must leave, or the store would call it
+//! A refused candidate gets a place, if the store has queues. When it stops waiting, it must leave, or the store would notify it
 //! for nothing while others wait.
 
 use simba_backend::LeaseName;
@@ -9,14 +9,14 @@ use std::collections::BTreeSet;
 
 /// By their names: a client has one election for each.
 #[derive(Debug, Default)]
-pub(super) struct Places {
+pub(super) struct JoinedQueues {
     /// The names that are tried once, and not waited for.
     once: BTreeSet<LeaseName>,
     /// The names that were refused, so that the store may have a place for them.
     refused: BTreeSet<LeaseName>,
 }
 
-impl Places {
+impl JoinedQueues {
     /// An election tries once, and never joins a queue.
     pub(super) fn tries_once(&mut self, name: LeaseName) {
         self.once.insert(name);

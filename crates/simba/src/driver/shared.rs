@@ -20,13 +20,13 @@ use super::{
     identity::KnownStore,
     input::{Input, LedgerCall, LedgerReply},
     loss::EndedTerms,
-    occupant::{AtWork, Names, Occupant},
     process::Process,
+    registration::{AtWork, Names, Registration},
     renewals::Renewals,
     terms::TermTable,
     wakers::Wakers,
 };
-use crate::{clock::ClientClock, error::Error, queue::Queues, tally::Tally, wait::lock};
+use crate::{clock::ClientClock, counters::Counters, error::Error, queue::Queues, wait::lock};
 
 pub(crate) struct Shared {
     /// Greater than zero, and different for every client of the process.
@@ -56,7 +56,7 @@ pub(crate) struct Shared {
     pub(crate) queues: Arc<Queues>,
     pub(crate) wakers: Arc<Wakers>,
     pub(crate) crowds: Option<Crowds>,
-    pub(crate) tally: Tally,
+    pub(crate) counters: Counters,
     pub(crate) renewals: Renewals,
     pub(crate) ended: EndedTerms,
     pub(super) closing: AtomicBool,
@@ -113,8 +113,8 @@ impl Shared {
     /// How long an election that starts now waits for the end of a drain. A task that holds a lock may need another one to finish.
     pub(super) fn pause_of(&self, name: &LeaseName) -> Option<Duration> {
         let left = self.drained()?;
-        let occupant = lock(&self.names).get(name)?.upgrade()?;
-        match (occupant.is_note(), occupant.is_task()) {
+        let registration = lock(&self.names).get(name)?.upgrade()?;
+        match (registration.is_note(), registration.is_task()) {
             (true, _) => None,
             (false, true) => self.drained_for_tasks(),
             (false, false) => Some(left),
@@ -124,17 +124,19 @@ impl Shared {
     /// How long this client takes no lock, if it is drained and holds none.
     pub(crate) fn drained_for_tasks(&self) -> Option<Duration> {
         let left = self.drained()?;
-        let is_at_work = |occupant: &Arc<dyn Occupant>| occupant.at_work() == Some(AtWork::Term);
-        (!self.occupants().iter().any(|(_, occupant)| is_at_work(occupant))).then_some(left)
+        let is_at_work = |registration: &Arc<dyn Registration>| registration.at_work() == Some(AtWork::Term);
+        (!self.registrations().iter().any(|(_, registration)| is_at_work(registration))).then_some(left)
     }
 
     /// The names in use, each with its user, and without notes.
-    pub(crate) fn occupants(&self) -> Vec<(LeaseName, Arc<dyn Occupant>)> {
+    pub(crate) fn registrations(&self) -> Vec<(LeaseName, Arc<dyn Registration>)> {
         let names = lock(&self.names);
-        let mut occupants: Vec<_> =
-            names.iter().filter_map(|(name, occupant)| Some((name.clone(), occupant.upgrade()?))).collect();
-        occupants.retain(|(_, occupant)| !occupant.is_note());
-        occupants
+        let mut registrations: Vec<_> = names
+            .iter()
+            .filter_map(|(name, registration)| Some((name.clone(), registration.upgrade()?)))
+            .collect();
+        registrations.retain(|(_, registration)| !registration.is_note());
+        registrations
     }
 
     /// The group of which this client is a member, if the name is that of one of its partitions.
@@ -142,8 +144,8 @@ impl Shared {
         let (group, index) = name.as_str().rsplit_once('.')?;
         index.parse::<u32>().ok()?;
         let group = LeaseName::new(group).ok()?;
-        let occupant = lock(&self.names).get(&group)?.upgrade()?;
-        occupant.is_group().then_some(group)
+        let registration = lock(&self.names).get(&group)?.upgrade()?;
+        registration.is_group().then_some(group)
     }
 
     /// Takes no lease for so long. The longer one of two drains counts. What is held already is for the caller to hand over.
@@ -157,7 +159,7 @@ impl Shared {
     /// Ends a drain early.
     pub(crate) fn end_drain(&self) {
         self.drain.send_replace(None);
-        self.occupants().iter().for_each(|(_, occupant)| occupant.resume());
+        self.registrations().iter().for_each(|(_, registration)| registration.resume());
     }
 
     /// Calls the ledger of the store once.

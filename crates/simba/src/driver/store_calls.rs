@@ -97,7 +97,7 @@ async fn call_store(
     })
 }
 
-/// Leaves the queue of a lease. Nobody waits for that: if it fails, the store calls in vain, and goes on after a moment.
+/// Leaves the queue of a lease. Nobody waits for that: if it fails, the store notifies this client in vain, and then the next waiter.
 pub(super) fn leave_queue(
     shared: &Arc<Shared>,
     backend: &Arc<dyn DynBackend>,

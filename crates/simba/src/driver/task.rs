@@ -23,11 +23,11 @@ use super::{
     guesses::Guesses,
     hints,
     identity::KnownStore,
-    input::{ElectionNews, FailedAttempt, Input, LateId},
+    input::{ElectionObserver, FailedAttempt, Input, LateId},
     lockout::Lockout,
     loss::EndedTerms,
     low_tokens::LowTokens,
-    places::Places,
+    places::JoinedQueues,
     process::Process,
     renewals::Renewals,
     shared::{Session, Shared},
@@ -36,7 +36,7 @@ use super::{
     timers::Timers,
     wake,
 };
-use crate::{clock::ClientClock, tally::Tally, user_code::caught_sync, wait::lock};
+use crate::{clock::ClientClock, counters::Counters, user_code::caught_sync, wait::lock};
 
 /// The most inputs that are taken before the outputs are looked at.
 const MOST_INPUTS: usize = 1_024;
@@ -64,15 +64,15 @@ pub(crate) struct Driver {
     owner: Arc<Owner>,
     batches: Batches,
     overlaps_from: Option<usize>,
-    elections: HashMap<ElectionId, Box<dyn ElectionNews>>,
+    elections: HashMap<ElectionId, Box<dyn ElectionObserver>>,
     held: HashMap<TermId, ElectionId>,
     tickets: HashMap<Ticket, Waiting>,
-    /// Who rests, by the instant at which they are woken.
+    /// Timers on the client's clock, ordered by deadline.
     sleepers: BTreeMap<Instant, Vec<oneshot::Sender<()>>>,
     timers: Timers,
     watch: Option<AbortHandle>,
     seed: u64,
-    places: Places,
+    places: JoinedQueues,
     guesses: Guesses,
     low_tokens: LowTokens,
     lockout: Lockout,
@@ -112,7 +112,7 @@ impl Driver {
             queues: Arc::default(),
             wakers: Arc::default(),
             crowds: Crowds::on(&backend),
-            tally: Tally::default(),
+            counters: Counters::default(),
             renewals: Renewals::default(),
             ended: EndedTerms::default(),
             closing: AtomicBool::new(false),
@@ -142,7 +142,7 @@ impl Driver {
             timers: Timers::default(),
             watch: None,
             seed,
-            places: Places::default(),
+            places: JoinedQueues::default(),
             guesses: Guesses::new(&timing),
             low_tokens: LowTokens::default(),
             lockout: Lockout::new(&timing),
@@ -292,7 +292,7 @@ impl Driver {
 
     fn take(&mut self, input: Input) {
         match input {
-            Input::Start { name, id, news } => self.start(name, &id, news),
+            Input::Start { name, id, observer } => self.start(name, &id, observer),
             Input::Stop(id) => self.stop(&id),
             Input::Unlock(id, term) => {
                 self.stop(&id);
@@ -346,25 +346,25 @@ impl Driver {
         }
     }
 
-    fn start(&mut self, name: LeaseName, late: &LateId, news: Box<dyn ElectionNews>) {
+    fn start(&mut self, name: LeaseName, late: &LateId, observer: Box<dyn ElectionObserver>) {
         // Every election counts as one with work: only what really runs under a term is waited for, and a term
         // without any is reported as free of work in the same turn in which it ends.
         let pause = self.shared.pause_of(&name);
         match self.engine(|engine, now| engine.start(now, name, StartOptions { work: true })) {
             Ok(id) => {
-                if !news.waits() {
-                    self.places.tries_once(news.name().clone());
+                if !observer.waits() {
+                    self.places.tries_once(observer.name().clone());
                 }
                 let first = late.set(id);
                 debug_assert!(first.is_ok(), "the driver starts each election once");
-                self.elections.insert(id, news);
+                self.elections.insert(id, observer);
                 if let Some(left) = pause {
                     // Nobody waits for this: there is no term yet.
                     let _ticket = self.engine(|engine, now| engine.step_down(now, id, left));
                 }
             }
             // Closed meanwhile; the handle learns that its election is over.
-            Err(_) => news.over(),
+            Err(_) => observer.over(),
         }
     }
 
@@ -378,11 +378,11 @@ impl Driver {
 
     /// An election stops waiting, so it leaves the queue of the store.
     fn gives_up(&mut self, id: ElectionId) {
-        if let Some(news) = self.elections.get(&id)
-            && self.places.ends(news.name())
+        if let Some(observer) = self.elections.get(&id)
+            && self.places.ends(observer.name())
             && let Some(session) = self.engine(|engine, _| engine.session().id)
         {
-            store_calls::leave_queue(&self.shared, &self.backend, session, news.name().clone());
+            store_calls::leave_queue(&self.shared, &self.backend, session, observer.name().clone());
         }
     }
 
@@ -398,22 +398,22 @@ impl Driver {
                 self.places.ends(term.name());
                 self.guesses.ends(term.name());
                 self.held.insert(id, election);
-                if !self.elections.get_mut(&election).is_some_and(|news| news.elected(term)) {
+                if !self.elections.get_mut(&election).is_some_and(|observer| observer.elected(term)) {
                     self.backlog.push(Input::Refused(id));
                 }
             }
             Output::Ended { term, reason } => {
                 let election = self.held.remove(&term);
-                if let Some(news) = election.and_then(|election| self.elections.get_mut(&election)) {
-                    news.ended(term, reason);
+                if let Some(observer) = election.and_then(|election| self.elections.get_mut(&election)) {
+                    observer.ended(term, reason);
                 }
                 if self.shared.terms.ended(term) {
                     self.backlog.push(Input::WorkExited(term));
                 }
             }
             Output::Revoked { election, term, reason } => {
-                if let Some(news) = self.elections.get_mut(&election) {
-                    news.revoked(term, reason);
+                if let Some(observer) = self.elections.get_mut(&election) {
+                    observer.revoked(term, reason);
                 }
             }
             Output::Finished { ticket } => self.finished(ticket),
@@ -424,14 +424,14 @@ impl Driver {
     fn finished(&mut self, ticket: Ticket) {
         match self.tickets.remove(&ticket) {
             Some(Waiting::Stop(id)) => {
-                if let Some(news) = self.elections.remove(&id) {
-                    self.places.over(news.name());
-                    self.guesses.ends(news.name());
-                    news.over();
+                if let Some(observer) = self.elections.remove(&id) {
+                    self.places.over(observer.name());
+                    self.guesses.ends(observer.name());
+                    observer.over();
                 }
             }
             Some(Waiting::StepDown(id, done)) => match self.elections.get(&id) {
-                Some(news) => news.finish(done),
+                Some(observer) => observer.finish(done),
                 // Stopped meanwhile: the end of the election completes it.
                 None => drop(done.disarm()),
             },
@@ -442,8 +442,8 @@ impl Driver {
 
     /// Ends every election that is left, and with the last of them the client.
     fn end_all(&mut self) {
-        for (_, news) in self.elections.drain() {
-            news.over();
+        for (_, observer) in self.elections.drain() {
+            observer.over();
         }
         let open = {
             let mut at_close = lock(&self.shared.at_close);
@@ -516,8 +516,8 @@ impl Driver {
 
     fn report_failed(&self, name: &LeaseName, attempt: &dyn Fn() -> FailedAttempt) {
         let id = self.engine(|engine, _| engine.election(name));
-        if let Some(news) = id.and_then(|id| self.elections.get(&id)) {
-            news.not_elected(attempt);
+        if let Some(observer) = id.and_then(|id| self.elections.get(&id)) {
+            observer.not_elected(attempt);
         }
     }
 

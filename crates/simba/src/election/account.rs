@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::{contender::Contender, term::Term};
 use crate::{
-    driver::{EndedTerm, Event, Occupant, Use},
-    tally::LeaseKind,
+    counters::LeaseKind,
+    driver::{EndedTerm, Event, Registration, Use},
 };
 
 impl Contender {
@@ -20,7 +20,7 @@ impl Contender {
             Use::Election if shared.group_of(&self.name).is_some() => LeaseKind::Partition,
             Use::Election | Use::Group { .. } => LeaseKind::Election,
         };
-        shared.tally.ended(kind, reason);
+        shared.counters.ended(kind, reason);
         if kind == LeaseKind::Lock && !reason.is_loss() {
             return;
         }

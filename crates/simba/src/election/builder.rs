@@ -84,7 +84,7 @@ impl ElectionBuilder {
     /// [`Error::AlreadyStarted`], [`Error::Closed`], [`Error::Forked`].
     pub fn start(self) -> Result<Election, Error> {
         let contender =
-            Reporter::start(self.client.shared(), self.name, None, Attempts::Untold, self.finishes)?;
+            Reporter::start(self.client.shared(), self.name, None, Attempts::Unreported, self.finishes)?;
         Ok(Election::new(contender, self.client, true))
     }
 
@@ -156,7 +156,7 @@ impl ElectionBuilder {
         Fut: Future<Output = Result<Flow<T>, E>>,
         E: fmt::Display,
     {
-        let mailbox = Mailbox::start(&self.client, self.name, Attempts::Untold, self.finishes)?;
+        let mailbox = Mailbox::start(&self.client, self.name, Attempts::Unreported, self.finishes)?;
         let client = self.client.shared().id;
         let work = CallersWork(|term, guard| begin_in_caller(client, term, guard, &mut work));
         Runner::new(mailbox, work, self.policy).run().await.into_result()
@@ -217,7 +217,7 @@ impl ElectionBuilder {
         self,
         run: impl FnOnce(Mailbox, u64) -> Result<(), Error>,
     ) -> Result<Election, Error> {
-        let mailbox = Mailbox::start(&self.client, self.name, Attempts::Untold, self.finishes)?;
+        let mailbox = Mailbox::start(&self.client, self.name, Attempts::Unreported, self.finishes)?;
         let contender = Arc::clone(mailbox.contender());
         run(mailbox, self.client.shared().id)?;
         Ok(Election::new(contender, self.client, false))

@@ -15,7 +15,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{finish::Finishes, term::Term};
 use crate::{
-    driver::{AtWork, FailedAttempt, Input, LateId, Occupant, Pause, Shared, Use},
+    driver::{AtWork, FailedAttempt, Input, LateId, Pause, Registration, Shared, Use},
     error::Error,
     queue::QueuePlace,
     wait::{Completion, lock},
@@ -136,8 +136,8 @@ impl Contender {
         match lock(&shared.names).entry(name.clone()) {
             Entry::Occupied(_) => return Err(Error::AlreadyStarted(name.clone())),
             Entry::Vacant(entry) => {
-                let occupant: Weak<Self> = Arc::downgrade(&contender);
-                entry.insert(occupant);
+                let registration: Weak<Self> = Arc::downgrade(&contender);
+                entry.insert(registration);
             }
         }
         let end = EndGuard { contender: Arc::clone(&contender), open };
@@ -292,7 +292,7 @@ impl Contender {
     }
 }
 
-impl Occupant for Contender {
+impl Registration for Contender {
     fn used_as(&self) -> Use {
         match &self.finishes {
             Finishes::Nothing | Finishes::Work => Use::Election,
@@ -302,7 +302,7 @@ impl Occupant for Contender {
             }
             Finishes::Term => Use::Lock,
             Finishes::Note => Use::Note,
-            Finishes::Run(runs) => Use::Schedule(Arc::clone(&runs.tally)),
+            Finishes::Run(runs) => Use::Schedule(Arc::clone(&runs.counters)),
         }
     }
 

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 
-use crate::{tally::RunTally, wait::lock};
+use crate::{counters::RunCounters, wait::lock};
 
 /// What a handover waits for.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +27,7 @@ pub(crate) enum Finishes {
 /// The runs of a schedule: at most one at a time, and none while a handover is about to end the term.
 #[derive(Debug, Default)]
 pub(crate) struct Runs {
-    pub(crate) tally: Arc<RunTally>,
+    pub(crate) counters: Arc<RunCounters>,
     state: Mutex<RunState>,
     changed: Notify,
 }

@@ -1,4 +1,4 @@
-//! The news of an election for the one task that runs its user code: a queue, so that callbacks are ordered and never overlap.
+//! The messages of an election for the one task that runs its user code: a queue, so that callbacks are ordered and never overlap.
 //!
 //! Each acquire of a lock has a mailbox. A channel of Tokio would allocate room for 32 messages each time.
 
@@ -28,7 +28,7 @@ pub(crate) struct Mailbox {
 }
 
 impl Mailbox {
-    /// Starts an election whose news come here.
+    /// Starts an election whose messages arrive here.
     pub(crate) fn start(
         client: &Simba,
         name: LeaseName,

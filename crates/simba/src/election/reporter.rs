@@ -1,4 +1,4 @@
-//! Where the driver reports the news of one election: to its handles, its streams, and the one task that runs its user code.
+//! The observer of one election. It forwards state changes to its handles, its streams, and the one task that runs its user code.
 
 use futures_channel::mpsc;
 use simba_backend::LeaseName;
@@ -12,12 +12,12 @@ use super::{
     term::Term,
 };
 use crate::{
-    driver::{ElectionNews, Event, FailedAttempt, Input, Shared},
+    driver::{ElectionObserver, Event, FailedAttempt, Input, Shared},
     error::Error,
     wait::lock,
 };
 
-/// News for the task that runs the user code of an election.
+/// A message for the task that runs the user code of an election.
 #[derive(Debug)]
 pub(crate) enum Message {
     Elected(Term),
@@ -34,9 +34,9 @@ pub(crate) enum Message {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Attempts {
     /// Nobody hears of them, and the election goes on.
-    Untold,
+    Unreported,
     /// The reader of the mailbox hears of each.
-    Told,
+    Reported,
     /// The reader hears of the first one, and gives up.
     Once,
 }
@@ -54,7 +54,7 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    /// Starts an election, and reports its news to `mailbox`.
+    /// Starts an election, and sends its state changes to `mailbox`.
     pub(super) fn start(
         shared: &Arc<Shared>,
         name: LeaseName,
@@ -65,8 +65,8 @@ impl Reporter {
         shared.check()?;
         let (contender, end) = Contender::new(shared, name.clone(), finishes)?;
         let (current, refused) = (None, None);
-        let news = Self { contender: Arc::clone(&contender), mailbox, attempts, end, current, refused };
-        shared.send(Input::Start { name, id: Arc::clone(&contender.id), news: Box::new(news) });
+        let observer = Self { contender: Arc::clone(&contender), mailbox, attempts, end, current, refused };
+        shared.send(Input::Start { name, id: Arc::clone(&contender.id), observer: Box::new(observer) });
         Ok(contender)
     }
 
@@ -88,7 +88,7 @@ impl Reporter {
     }
 }
 
-impl ElectionNews for Reporter {
+impl ElectionObserver for Reporter {
     fn name(&self) -> &LeaseName {
         &self.contender.name
     }
@@ -134,7 +134,7 @@ impl ElectionNews for Reporter {
 
     fn not_elected(&self, attempt: &dyn Fn() -> FailedAttempt) {
         self.contender.not_elected(attempt);
-        if self.attempts != Attempts::Untold {
+        if self.attempts != Attempts::Unreported {
             self.tell(Message::NotElected(attempt()));
         }
     }

@@ -125,8 +125,8 @@ impl Group {
         match lock(&shared.names).entry(self.name.clone()) {
             Entry::Occupied(_) => return Err(Error::AlreadyStarted(self.name)),
             Entry::Vacant(entry) => {
-                let occupant: Weak<Membership> = Arc::downgrade(&membership);
-                entry.insert(occupant);
+                let registration: Weak<Membership> = Arc::downgrade(&membership);
+                entry.insert(registration);
             }
         }
         let Self { client, name, partitions, grace, moves, interrupt, on_error } = self;

@@ -5,7 +5,7 @@ use std::{future::Future, pin::Pin, sync::Arc};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::driver::{AtWork, Occupant, Pause, Use};
+use crate::driver::{AtWork, Pause, Registration, Use};
 
 /// A member leaves its group by itself while its client is drained.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub(super) struct Membership {
     pub(super) left: CancellationToken,
 }
 
-impl Occupant for Membership {
+impl Registration for Membership {
     fn used_as(&self) -> Use {
         Use::Group { partitions: self.partitions }
     }

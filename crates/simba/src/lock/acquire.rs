@@ -18,11 +18,11 @@ use super::{
 };
 use crate::{
     client::Simba,
+    counters::Outcome,
     driver::FailedAttempt,
     election::{Attempts, Finishes, Mailbox, Message, Term},
     error::Error,
     queue::QueuePlace,
-    tally::Outcome,
 };
 
 /// A lock that you can acquire by its name, any number of times.
@@ -205,7 +205,7 @@ impl IntoFuture for Acquire {
             let mut attempt = Attempt::begin(&self.lock, self.limit)?;
             let shared = self.lock.client.shared();
             // Nobody waits under a note.
-            let wait = (!self.lock.is_note).then(|| shared.tally.wait(&shared.clock, attempt.begun));
+            let wait = (!self.lock.is_note).then(|| shared.counters.wait(&shared.clock, attempt.begun));
             let result = shared.wakers.join(pin!(attempt.acquire())).await;
             match (wait, &result) {
                 (Some(wait), Ok(_)) => wait.end(Outcome::Succeeded),
@@ -271,7 +271,7 @@ impl<'a> Attempt<'a> {
         let place: Arc<QueuePlace> = Arc::new(place);
         self.visit_turnstile(&place).await?;
         if self.mailbox.is_none() {
-            self.contend(Arc::clone(&place), None, Attempts::Told)?;
+            self.contend(Arc::clone(&place), None, Attempts::Reported)?;
         }
         loop {
             match self.next().await? {
@@ -325,7 +325,7 @@ impl<'a> Attempt<'a> {
         self.missed_visits = self.missed_visits.saturating_add(u32::from(inside.is_none()));
         let polls_from: Instant = if inside.is_some() { shared.clock.now() } else { now };
         self.polls_until = polls_from.saturating_add(Admission::LASTS);
-        Ok(self.contend(Arc::clone(place), inside, Attempts::Told)?)
+        Ok(self.contend(Arc::clone(place), inside, Attempts::Reported)?)
     }
 
     /// Competes for the lease. The places in the queue and in the turnstile are kept until the election is over.

@@ -6,15 +6,15 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::family::{Family, Samples, by_outcome, flag, label, seconds};
 use crate::{
+    counters::{Counters, RunCounters},
     driver::{Shared, Use},
-    tally::{RunTally, Tally},
     wait::lock,
 };
 
 pub(super) fn families(client: &Shared) -> Vec<Family> {
     let mut families = InUse::read(client).families();
     families.extend(session(client));
-    families.extend(calls(&client.tally));
+    families.extend(calls(&client.counters));
     families
 }
 
@@ -28,7 +28,7 @@ struct InUse {
 }
 
 struct Schedule {
-    runs: Arc<RunTally>,
+    runs: Arc<RunCounters>,
     /// For how long a successful run is due, in milliseconds. Only a leader knows.
     overdue: u64,
 }
@@ -42,9 +42,9 @@ struct Partitions {
 impl InUse {
     fn read(client: &Shared) -> Self {
         let mut found = Self::default();
-        for (name, occupant) in client.occupants() {
-            let leads = occupant.token().is_some();
-            match occupant.used_as() {
+        for (name, registration) in client.registrations() {
+            let leads = registration.token().is_some();
+            match registration.used_as() {
                 Use::Group { partitions } => found.groups.entry(name).or_default().all = partitions,
                 Use::Note => {}
                 Use::Lock => found.locks_held += u32::from(leads),
@@ -147,20 +147,20 @@ fn session(client: &Shared) -> [Family; 2] {
     ]
 }
 
-fn calls(tally: &Tally) -> [Family; 5] {
-    let ended = tally
+fn calls(counters: &Counters) -> [Family; 5] {
+    let ended = counters
         .all_ended()
         .map(|(kind, reason, count)| ([label("kind", kind), label("reason", reason)].concat(), count));
     [
         Family {
             name: "simba_renewal_duration_seconds",
             help: "How long renewals of the session took. Refused: the store said that the session is over.",
-            samples: Samples::Histograms(by_outcome(&Vec::new(), &tally.renewals)),
+            samples: Samples::Histograms(by_outcome(&Vec::new(), &counters.renewals)),
         },
         Family {
             name: "simba_acquire_duration_seconds",
             help: "How long attempts to acquire a lease took. Refused: another node holds it.",
-            samples: Samples::Histograms(by_outcome(&Vec::new(), &tally.acquires)),
+            samples: Samples::Histograms(by_outcome(&Vec::new(), &counters.acquires)),
         },
         Family {
             name: "simba_terms_ended_total",
@@ -170,12 +170,12 @@ fn calls(tally: &Tally) -> [Family; 5] {
         Family {
             name: "simba_lock_wait_seconds",
             help: "How long tasks waited for a lock.",
-            samples: Samples::Histograms(by_outcome(&Vec::new(), &tally.lock_waits)),
+            samples: Samples::Histograms(by_outcome(&Vec::new(), &counters.lock_waits)),
         },
         Family {
             name: "simba_lock_waiters",
             help: "The tasks that wait for a lock now.",
-            samples: Samples::Gauges(vec![(Vec::new(), tally.waiting() as f64)]),
+            samples: Samples::Gauges(vec![(Vec::new(), counters.waiting() as f64)]),
         },
     ]
 }

@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, time::Duration};
 
-use crate::tally::{Reading, Times};
+use crate::counters::{Reading, Times};
 
 /// The labels of a sample.
 pub(super) type Labels = Vec<(&'static str, Cow<'static, str>)>;

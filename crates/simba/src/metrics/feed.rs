@@ -16,8 +16,8 @@ use super::{
     family::{Family, Labels, Samples},
 };
 use crate::{
+    counters::Reading,
     driver::Shared,
-    tally::Reading,
     user_code::{caught_sync, panic_text},
 };
 
@@ -114,12 +114,12 @@ impl Feed {
 /// What was counted since an earlier reading: for each bucket the mean of its new durations, and their number.
 fn since(before: Option<&Reading>, now: &Reading) -> Vec<(f64, usize)> {
     let earlier = |at: usize| before.and_then(|before| before.get(at)).map_or((0, 0.0), |b| (b.count, b.sum));
-    let news = now.iter().enumerate().filter_map(|(at, bucket)| {
+    let added = now.iter().enumerate().filter_map(|(at, bucket)| {
         let (count, sum) = earlier(at);
         let count = usize::try_from(bucket.count.checked_sub(count)?).ok()?;
         (count > 0).then(|| (((bucket.sum - sum) / count as f64).min(bucket.most), count))
     });
-    news.collect()
+    added.collect()
 }
 
 fn key(name: &'static str, labels: &Labels) -> Key {
@@ -245,7 +245,7 @@ mod tests {
 
     #[test]
     fn the_means_of_what_is_new_keep_their_buckets_and_their_sum() {
-        let times = crate::tally::Histogram::new(&[0.1, 1.0]);
+        let times = crate::counters::Histogram::new(&[0.1, 1.0]);
         times.observe(Duration::from_millis(100));
         let before = times.read();
         assert_eq!(since(None, &before), [(0.1, 1)]);

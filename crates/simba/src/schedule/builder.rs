@@ -12,9 +12,9 @@ use std::{
 };
 
 use super::{
+    failure_streak::FailureStreak,
     request::Requests,
     runner::{AsyncRuns, BlockingRuns, Check, Plan},
-    setbacks::Setbacks,
     tick::Tick,
 };
 use crate::{
@@ -174,9 +174,9 @@ impl Schedule {
 
     fn plan<R>(self, in_turn: Arc<Runs>, runs: R) -> Arc<Plan<R>> {
         let Self { client, name, when, manner, jitter, initial_delay, check, .. } = self;
-        let setbacks = Mutex::new(Setbacks::default());
+        let failure_streak = Mutex::new(FailureStreak::default());
         let requests = Arc::new(Requests::new(&client, &name));
-        Arc::new(Plan { when, manner, jitter, initial_delay, check, setbacks, in_turn, requests, runs })
+        Arc::new(Plan { when, manner, jitter, initial_delay, check, failure_streak, in_turn, requests, runs })
     }
 }
 

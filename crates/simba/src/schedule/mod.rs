@@ -46,12 +46,12 @@
 
 mod builder;
 mod companion;
+mod failure_streak;
 mod overdue;
 mod patterns;
 mod records;
 mod request;
 mod runner;
-mod setbacks;
 mod tick;
 mod trigger;
 

@@ -11,27 +11,27 @@ use simba_core::schedule::{Calendar, LastRun, RunEnd};
 use simba_schedule::When;
 use std::time::Duration;
 
-use crate::tally::RunTally;
+use crate::counters::RunCounters;
 
 /// A new leader of a schedule with planned instants begins, with what the record says.
-pub(super) fn begin(tally: &RunTally, when: &When, last: Option<Claim>, now: PlannedInstant) {
-    let Some(claim) = last else { return tally.owes_since(next(when, now)) };
+pub(super) fn begin(counters: &RunCounters, when: &When, last: Option<Claim>, now: PlannedInstant) {
+    let Some(claim) = last else { return counters.owes_since(next(when, now)) };
     // Without a run, the schedule has only begun.
     let Some(run) = LastRun::read(claim, Some(when)) else {
-        return tally.owes_since(next(when, claim.planned));
+        return counters.owes_since(next(when, claim.planned));
     };
     let has_failed = !run.is_over || run.end.is_some_and(|end| !end.is_success());
     // A run by hand was not planned, so it is not owed.
-    tally.owes_since(if has_failed && !run.by_hand { run.at } else { next(when, run.at) });
+    counters.owes_since(if has_failed && !run.by_hand { run.at } else { next(when, run.at) });
     if run.end == Some(RunEnd::Succeeded) {
-        tally.succeeded(run.at);
+        counters.succeeded(run.at);
     }
 }
 
 /// A run has succeeded. It counts for the instants that it has missed by taking long.
-pub(super) fn succeeded(tally: &RunTally, when: &When, now: PlannedInstant) {
-    tally.succeeded(now);
-    tally.owes_since(next(when, now));
+pub(super) fn succeeded(counters: &RunCounters, when: &When, now: PlannedInstant) {
+    counters.succeeded(now);
+    counters.owes_since(next(when, now));
 }
 
 /// The next instant at which a run is due.
@@ -69,9 +69,13 @@ mod tests {
             (ended(RunEnd::of_result(true)), 120, 0),
             (ended(RunEnd::Succeeded), 180, 120),
         ] {
-            let tally = RunTally::default();
-            begin(&tally, &when, last, now);
-            assert_eq!((tally.owed(), tally.last_success()), (owed * 1_000, success * 1_000), "{last:?}");
+            let counters = RunCounters::default();
+            begin(&counters, &when, last, now);
+            assert_eq!(
+                (counters.owed(), counters.last_success()),
+                (owed * 1_000, success * 1_000),
+                "{last:?}"
+            );
         }
     }
 }

@@ -27,16 +27,16 @@ use std::{
 
 use super::{
     companion::Companion,
+    failure_streak::{self, FailureStreak},
     overdue,
     request::{Requests, TakenRequest},
-    setbacks::{self, Setbacks},
     tick::Tick,
 };
 use crate::{
     client::Simba,
+    counters::{Outcome, Timer},
     driver::{Event, LedgerCall, LedgerReply, Shared},
     election::{self, Election, Flow, RunGuard, Term, WorkOutput},
-    tally::{Outcome, Timer},
     user_code::{Panic, caught, caught_sync, panic_text},
     wait::lock,
 };
@@ -53,7 +53,7 @@ pub(super) struct Plan<R> {
     pub(super) jitter: Duration,
     pub(super) initial_delay: Option<Duration>,
     pub(super) check: Check,
-    pub(super) setbacks: Mutex<Setbacks>,
+    pub(super) failure_streak: Mutex<FailureStreak>,
     /// Shared with a handover, which waits for the run at work.
     pub(super) in_turn: Arc<election::Runs>,
     pub(super) requests: Arc<Requests>,
@@ -174,7 +174,7 @@ impl<R> Plan<R> {
 impl<R: Runs> Plan<R> {
     /// Runs what is due for as long as the term lasts.
     pub(super) async fn lead(self: Arc<Self>, term: Term) -> Flow<()> {
-        lock(&self.setbacks).leads(term.token());
+        lock(&self.failure_streak).leads(term.token());
         let lead = Lead { plan: &self, shared: term.shared(), term: &term };
         let ended = match self.when.delay() {
             Some(delay) => lead.with_delay(delay).await,
@@ -191,7 +191,7 @@ type Endless = Result<std::convert::Infallible, Over>;
 
 impl<R: Runs> Lead<'_, R> {
     async fn with_delay(&self, delay: Duration) -> Endless {
-        self.plan.in_turn.tally.owes_since(overdue::next(&self.plan.when, self.now()));
+        self.plan.in_turn.counters.owes_since(overdue::next(&self.plan.when, self.now()));
         self.sleep_and_serve(self.plan.initial_delay.unwrap_or(delay)).await?;
         loop {
             self.sleep(random_delay(self.plan.jitter)).await?;
@@ -230,7 +230,7 @@ impl<R: Runs> Lead<'_, R> {
             LedgerReply::LastClaim(last) => last,
             LedgerReply::Claimed(_) | LedgerReply::Finished => None,
         };
-        overdue::begin(&self.plan.in_turn.tally, &self.plan.when, last, self.now());
+        overdue::begin(&self.plan.in_turn.counters, &self.plan.when, last, self.now());
         let mut agenda = Agenda::new(self.plan.when.clone(), self.plan.manner, self.term.token(), last);
         if let Some(planned) = last.and_then(|last| agenda.cut_off(last)) {
             self.publish(Event::RunCutOff { name: self.term.name().clone(), planned });
@@ -399,8 +399,8 @@ impl<R: Runs> Lead<'_, R> {
         let (name, token) = (self.term.name().clone(), self.term.token());
         self.publish(Event::RunStarted { name: name.clone(), token, planned, missed });
         let tick = Tick::new(self.term.clone(), planned, missed, by_hand);
-        let tally = &self.plan.in_turn.tally;
-        let timer = Timer::begin(&tally.times, &self.shared.clock, self.shared.clock.now());
+        let counters = &self.plan.in_turn.counters;
+        let timer = Timer::begin(&counters.times, &self.shared.clock, self.shared.clock.now());
         let outcome = self.plan.runs.begin(tick.clone()).await;
         let is_over = outcome.is_ok() || self.term.is_valid();
         timer.end(match &outcome {
@@ -409,9 +409,10 @@ impl<R: Runs> Lead<'_, R> {
             Err(_) => Outcome::Interrupted,
         });
         if outcome.is_ok() {
-            overdue::succeeded(tally, &self.plan.when, self.now());
+            overdue::succeeded(counters, &self.plan.when, self.now());
         }
-        let failures = if is_over { lock(&self.plan.setbacks).ran(token, outcome.is_err()) } else { None };
+        let failures =
+            if is_over { lock(&self.plan.failure_streak).ran(token, outcome.is_err()) } else { None };
         let end = tick.end(outcome.is_err());
         let error = outcome.err().map(Into::into);
         self.publish(Event::RunFinished { name, token, planned, error });
@@ -421,11 +422,11 @@ impl<R: Runs> Lead<'_, R> {
     /// Steps down if this node cannot do the work. The instant is not claimed yet, so the next leader can run it.
     fn fit(&self) -> Result<(), Over> {
         let Some(why) = self.plan.check.unfit() else {
-            lock(&self.plan.setbacks).fit();
+            lock(&self.plan.failure_streak).fit();
             return Ok(());
         };
         self.held_up(format!("{why}; stepping down so that another node can run it, then retrying"));
-        Err(Over(Flow::StepDown(lock(&self.plan.setbacks).unfit(self.shared.timing.renew()))))
+        Err(Over(Flow::StepDown(lock(&self.plan.failure_streak).unfit(self.shared.timing.renew()))))
     }
 
     /// Steps down if too many runs in a row have failed.
@@ -434,7 +435,7 @@ impl<R: Runs> Lead<'_, R> {
         self.held_up(format!(
             "the last {failures} runs failed on this node; stepping down so that another node can lead, then retrying"
         ));
-        Err(Over(Flow::StepDown(setbacks::pause(self.shared.timing.renew()))))
+        Err(Over(Flow::StepDown(failure_streak::pause(self.shared.timing.renew()))))
     }
 
     /// Marks the run as finished. The next term reports a run without this mark as cut off, or does it again.

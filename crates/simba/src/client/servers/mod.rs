@@ -1,19 +1,19 @@
-//! Stores on servers: how to open each, and how to go on with a new login.
+//! Stores on servers: how to open each, and how to reopen it with reloaded credentials.
 
-mod place;
-mod renewal;
+mod reload;
+mod same_store;
 
 use simba_backend::DynBackend;
 use std::sync::Arc;
 
-use self::renewal::{RenewableStore, ServerStore};
+use self::reload::{ReloadingStore, ServerStore};
 use super::store_options::StoreOptions;
 use crate::error::Error;
 
 /// Returns the store at the URL of a server, without connecting to it.
 pub(super) fn open<S: ServerStore>(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBackend>, Error> {
     let store = S::at(url, options, None)?;
-    Ok(Arc::new(RenewableStore::new(store, url, options)))
+    Ok(Arc::new(ReloadingStore::new(store, url, options)))
 }
 
 #[cfg(feature = "postgres")]

@@ -24,17 +24,17 @@ const FREE: [&str; 12] = [
 /// Whether two URLs that their stores accept lead to the same leases: all is equal but the login, the hosts and the parameters of TLS,
 /// and they have a host in common.
 pub(super) fn is_same_store(one: &str, other: &str) -> bool {
-    let (one, other) = (Place::of(&plain_url(one)), Place::of(&plain_url(other)));
+    let (one, other) = (StoreLocation::of(&plain_url(one)), StoreLocation::of(&plain_url(other)));
     one.leases == other.leases && one.hosts.iter().any(|host| other.hosts.contains(host))
 }
 
-struct Place {
+struct StoreLocation {
     /// The kind of store, the path and the parameters.
     leases: Vec<String>,
     hosts: Vec<String>,
 }
 
-impl Place {
+impl StoreLocation {
     fn of(url: &str) -> Self {
         let (scheme, rest) = url.split_once("://").unwrap_or((url, ""));
         let (place, query) = rest.split_once('?').unwrap_or((rest, ""));

@@ -1,4 +1,4 @@
-//! The users of the names of a client, as a handover sees them.
+//! The registry of the lease names that a client uses. Handovers and metrics read it.
 
 use simba_backend::{FencingToken, LeaseName};
 use simba_core::Instant;
@@ -10,10 +10,10 @@ use std::{
     time::Duration,
 };
 
-use crate::tally::RunTally;
+use crate::counters::RunCounters;
 
-/// The names in use, each with its user.
-pub(crate) type Names = HashMap<LeaseName, Weak<dyn Occupant>>;
+/// The names in use, each with its registration.
+pub(crate) type Names = HashMap<LeaseName, Weak<dyn Registration>>;
 
 /// Work that ends by itself, so that a handover can wait for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl Pause {
 pub(crate) enum Use {
     /// An election, also that of a partition.
     Election,
-    Schedule(Arc<RunTally>),
+    Schedule(Arc<RunCounters>),
     Lock,
     /// A lease that shows something, and under which nobody works.
     Note,
@@ -57,7 +57,7 @@ pub(crate) enum Use {
 }
 
 /// An election, a lock, a schedule, or the membership in a group.
-pub(crate) trait Occupant: Send + Sync {
+pub(crate) trait Registration: Send + Sync {
     /// What its name is used for.
     fn used_as(&self) -> Use;
 

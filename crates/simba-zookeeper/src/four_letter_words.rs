@@ -1,4 +1,4 @@
-//! The servers' commands of four letters, on the port for clients.
+//! The servers' four-letter commands, on the client port.
 //!
 //! Their configuration must allow each command but `srvr` (`4lw.commands.whitelist`).
 

@@ -1,7 +1,7 @@
-//! Which variables are misspelled settings, and which belong to other programs.
+//! Which environment variables are misspelled settings, and which belong to other programs.
 //!
 //! `SIMBA_ULR` must not give every host its own store. But a service that is called simba has variables like `SIMBA_HOME`, and a cluster
-//! sets `SIMBA_PORT` for it. So one slip of the fingers is a fault, and any other name is not.
+//! sets `SIMBA_PORT` for it. So a name with one typo is an error, and any other name is not.
 
 use simba::jobs::text::{distance, is_slip};
 
@@ -28,7 +28,7 @@ const SET: &[&str] = &[
 const OTHERS: &[&str] =
     &["SIMBA_MODE", "SIMBA_CODE", "SIMBA_NOTE", "SIMBA_NODES", "SIMBA_PLEASE", "SIMBA_DRAFT"];
 
-/// From this length on, two slips are a fault too: no word of another program is that similar.
+/// From this length on, two typos are an error too: no word of another program is that similar.
 const LONG: usize = "SIMBA_NAMESPACE".len();
 
 /// Returns the fault of a variable that is spelled almost like a setting.

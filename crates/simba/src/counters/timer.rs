@@ -1,4 +1,4 @@
-//! Measuring what may be dropped before its end.
+//! Times an operation that may be cancelled.
 
 use simba_core::Instant;
 

@@ -1,4 +1,4 @@
-//! The events of a client in words.
+//! Describes a client's events for the journal.
 
 use simba::{
     Event, RevokeReason, SessionEnd,

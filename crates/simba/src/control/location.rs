@@ -5,17 +5,17 @@ use simba_core::group::key_hash;
 
 /// The URL and the namespace of a store.
 #[derive(Clone)]
-pub(crate) struct Place {
+pub(crate) struct Location {
     url: String,
     namespace: Option<Namespace>,
 }
 
-impl Place {
+impl Location {
     pub(crate) fn new(url: &str, namespace: Option<&Namespace>) -> Self {
         Self { url: url.to_owned(), namespace: namespace.cloned() }
     }
 
-    /// The same for all processes that write the URL alike. Computed anew each time: a link in the path of a file may lead elsewhere by
+    /// The same for all processes that write the URL alike. Computed again each time: a link in the path of a file may lead elsewhere by
     /// now.
     pub(super) fn hash(&self) -> String {
         let space = self.namespace.as_ref().map_or_else(String::new, ToString::to_string);
@@ -45,8 +45,8 @@ pub fn location(url: &str) -> String {
     };
     let (rest, parameters) = rest.split_once('?').unwrap_or((rest, ""));
     // Other parameters change how a client uses the store.
-    let place = |part: &&str| ["socket=", "db=", "prefix="].iter().any(|name| part.starts_with(name));
-    let special: String = parameters.split('&').filter(place).map(|part| format!("?{part}")).collect();
+    let is_location = |part: &&str| ["socket=", "db=", "prefix="].iter().any(|name| part.starts_with(name));
+    let special: String = parameters.split('&').filter(is_location).map(|part| format!("?{part}")).collect();
     let rest = rest.strip_prefix("//").unwrap_or(rest);
     let rest = rest.rsplit_once('@').map_or(rest, |(_, behind)| behind);
     let (servers, named) = rest.split_once('/').unwrap_or((rest, ""));

@@ -1,7 +1,7 @@
-//! What a client counts about itself, for its metrics.
+//! The counters and histograms behind a client's metrics.
 //!
-//! Every count is an atomic number that is there from the start. So counting takes no lock and no memory, however many leases there are.
-//! A schedule has counts of its own, for as long as it is started; names have none.
+//! Each counter is an atomic that exists from the start. So counting neither locks nor allocates, however many leases there are.
+//! A schedule has its own counters while it is started. Lease names have none.
 
 mod histogram;
 mod timer;
@@ -15,7 +15,7 @@ use crate::clock::ClientClock;
 pub(crate) use histogram::{Histogram, Reading};
 pub(crate) use timer::Timer;
 
-/// How something ended that took time.
+/// The result of a timed operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Succeeded,
@@ -83,9 +83,9 @@ const REASONS: [RevokeReason; 5] = [
     RevokeReason::TakenOver,
 ];
 
-/// The counts of one schedule, on one client.
+/// The counters of one schedule, on one client.
 #[derive(Debug)]
-pub(crate) struct RunTally {
+pub(crate) struct RunCounters {
     pub(crate) times: Times,
     /// When the last successful run ended, in milliseconds since the start of 1970; zero if none is known.
     last_success: AtomicU64,
@@ -93,7 +93,7 @@ pub(crate) struct RunTally {
     owed: AtomicU64,
 }
 
-impl Default for RunTally {
+impl Default for RunCounters {
     fn default() -> Self {
         let outcomes = [Outcome::Succeeded, Outcome::Failed, Outcome::Interrupted];
         let (last_success, owed) = Default::default();
@@ -101,7 +101,7 @@ impl Default for RunTally {
     }
 }
 
-impl RunTally {
+impl RunCounters {
     pub(crate) fn succeeded(&self, at: PlannedInstant) {
         self.last_success.fetch_max(at.as_millis(), Ordering::Relaxed);
     }
@@ -119,9 +119,9 @@ impl RunTally {
     }
 }
 
-/// The counts of one client.
+/// The counters of one client.
 #[derive(Debug)]
-pub(crate) struct Tally {
+pub(crate) struct Counters {
     /// Keep-alives.
     pub(crate) renewals: Times,
     /// Attempts to acquire a lease. Many may share a call, and each has its duration.
@@ -133,7 +133,7 @@ pub(crate) struct Tally {
     ended: [[AtomicU64; REASONS.len()]; LeaseKind::ALL.len()],
 }
 
-impl Default for Tally {
+impl Default for Counters {
     fn default() -> Self {
         let of_calls = [Outcome::Succeeded, Outcome::Refused, Outcome::Failed];
         let of_waits = [Outcome::Succeeded, Outcome::TimedOut, Outcome::Interrupted];
@@ -147,7 +147,7 @@ impl Default for Tally {
     }
 }
 
-impl Tally {
+impl Counters {
     /// Begins to wait for a lock.
     pub(crate) fn wait<'a>(&'a self, clock: &'a ClientClock, begun: Instant) -> Timer<'a> {
         self.lock_waits_begun.fetch_add(1, Ordering::Relaxed);

@@ -1,7 +1,7 @@
-//! When a node that cannot do the work lets another one lead.
+//! Decides when the leader of a schedule steps down after consecutive failures.
 //!
 //! # The problem
-//! A leader without the program, the rights or the disk for a job would use up every instant, while a healthy node waits.
+//! A leader without the program, the permissions or the disk for a job would use up every scheduled time, while a healthy node waits.
 //!
 //! # Wrong answers
 //! * *Step down after each failure.* A node that is alone would miss runs for nothing.
@@ -25,7 +25,7 @@ const LONGEST: Duration = Duration::from_secs(20);
 
 /// The failures of one node, over all its terms.
 #[derive(Debug)]
-pub(super) struct Setbacks {
+pub(super) struct FailureStreak {
     /// Failed runs in a row.
     failed: u32,
     /// After so many of them the node steps down.
@@ -36,13 +36,13 @@ pub(super) struct Setbacks {
     left: Option<FencingToken>,
 }
 
-impl Default for Setbacks {
+impl Default for FailureStreak {
     fn default() -> Self {
         Self { failed: 0, patience: FEW, unfit: 0, left: None }
     }
 }
 
-impl Setbacks {
+impl FailureStreak {
     /// A term begins.
     pub(super) fn leads(&mut self, token: FencingToken) {
         if let Some(left) = self.left.take() {
@@ -92,29 +92,29 @@ mod tests {
     }
 
     /// How many failures the node keeps the lease for.
-    fn failures(setbacks: &mut Setbacks, number: u64) -> u32 {
-        setbacks.leads(token(number));
-        (1..).find(|_| setbacks.ran(token(number), true).is_some()).expect("it steps down")
+    fn failures(failure_streak: &mut FailureStreak, number: u64) -> u32 {
+        failure_streak.leads(token(number));
+        (1..).find(|_| failure_streak.ran(token(number), true).is_some()).expect("it steps down")
     }
 
     #[test]
     fn a_node_that_is_alone_steps_down_less_and_less() {
-        let mut setbacks = Setbacks::default();
-        let alone = [1, 2, 3, 4, 5, 6].map(|number| failures(&mut setbacks, number));
+        let mut failure_streak = FailureStreak::default();
+        let alone = [1, 2, 3, 4, 5, 6].map(|number| failures(&mut failure_streak, number));
         assert_eq!(alone, [3, 6, 12, 24, 48, 48]);
-        assert_eq!(failures(&mut setbacks, 8), 3, "another node has led in between");
-        assert_eq!(failures(&mut setbacks, 9), 6);
-        setbacks.ran(token(10), false);
-        assert_eq!(failures(&mut setbacks, 11), 3, "a run has succeeded");
+        assert_eq!(failures(&mut failure_streak, 8), 3, "another node has led in between");
+        assert_eq!(failures(&mut failure_streak, 9), 6);
+        failure_streak.ran(token(10), false);
+        assert_eq!(failures(&mut failure_streak, 11), 3, "a run has succeeded");
     }
 
     #[test]
     fn a_node_that_cannot_work_soon_tries_again() {
-        let mut setbacks = Setbacks::default();
-        let mut pauses = |renew| [(); 5].map(|()| setbacks.unfit(Duration::from_secs(renew)).as_secs());
+        let mut failure_streak = FailureStreak::default();
+        let mut pauses = |renew| [(); 5].map(|()| failure_streak.unfit(Duration::from_secs(renew)).as_secs());
         assert_eq!(pauses(5), [10, 20, 20, 20, 20]);
         assert_eq!(pauses(100)[4], 200, "never before the others have tried");
-        setbacks.fit();
-        assert_eq!(setbacks.unfit(Duration::from_secs(5)), Duration::from_secs(10));
+        failure_streak.fit();
+        assert_eq!(failure_streak.unfit(Duration::from_secs(5)), Duration::from_secs(10));
     }
 }

@@ -1,4 +1,4 @@
-//! Who may read the page.
+//! Authentication for the web UI and the JSON endpoints.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -23,26 +23,26 @@ use crate::{
 /// The shortest password: one of eight random characters is not found by trying, one a second.
 const SHORTEST: usize = 8;
 
-/// How long a wrong password takes. All of them wait in one line.
+/// How long a wrong password takes. All wrong passwords wait in one queue.
 const PENALTY: Duration = Duration::from_secs(1);
 
-/// What a reader must show.
+/// What a request must present.
 #[derive(Clone, Debug)]
-pub(super) enum Door {
-    /// A name that only this host has. A web page elsewhere may lead a name of its own to this host, and let the browser of a person here read
-    /// it. Its requests have that name.
-    OwnName,
+pub(super) enum Auth {
+    /// A `Host` header with `localhost` or an IP address. This defeats DNS rebinding, in which a foreign web page points its own name at
+    /// this host and reads the UI through a local browser.
+    LocalHost,
     Password(Arc<Password>),
 }
 
 #[derive(Debug)]
 pub(super) struct Password {
     text: String,
-    line: Mutex<()>,
+    queue: Mutex<()>,
 }
 
-impl Door {
-    /// The door for this address. Each but those of this host needs a password.
+impl Auth {
+    /// Chooses the method for this address. Every address except loopback needs a password.
     pub(super) fn new(address: Address, args: &LoginArgs, settings: &Settings) -> Result<Self, Exit> {
         let password = match &args.password_file {
             Some(path) => Some((read(path)?, format!("the first line of {}", path.display()))),
@@ -54,8 +54,8 @@ impl Door {
                     format!("{origin} is too short for a password; use at least {SHORTEST} characters");
                 Err(Exit::new(USAGE, text))
             }
-            Some((text, _)) => Ok(Self::Password(Arc::new(Password { text, line: Mutex::default() }))),
-            None if address.is_of_this_host() => Ok(Self::OwnName),
+            Some((text, _)) => Ok(Self::Password(Arc::new(Password { text, queue: Mutex::default() }))),
+            None if address.is_of_this_host() => Ok(Self::LocalHost),
             None => Err(Exit::new(
                 USAGE,
                 format!(
@@ -67,15 +67,15 @@ impl Door {
         }
     }
 
-    /// Puts this door before all routes but those for load balancers and orchestrators, which only answer yes or no.
-    pub(super) fn before(self, routes: Router) -> Router {
-        routes.layer(from_fn_with_state(self, enter))
+    /// Protects all endpoints except the health probes, which only answer yes or no.
+    pub(super) fn protect(self, routes: Router) -> Router {
+        routes.layer(from_fn_with_state(self, authenticate))
     }
 
     async fn refuse(&self, headers: &HeaderMap) -> Option<Response> {
         match self {
-            Self::OwnName if is_own_name(headers) => None,
-            Self::OwnName => {
+            Self::LocalHost if is_local_host(headers) => None,
+            Self::LocalHost => {
                 let text = "this page is only for names and addresses of this host; open it as http://localhost:PORT, let your proxy send \
                             that name as Host, or start simba with --password-file\n";
                 Some((StatusCode::MISDIRECTED_REQUEST, text).into_response())
@@ -88,7 +88,7 @@ impl Door {
                     return None;
                 }
                 if given.is_some() {
-                    let _line = password.line.lock().await;
+                    let _queue = password.queue.lock().await;
                     tokio::time::sleep(PENALTY).await;
                 }
                 let ask = [(header::WWW_AUTHENTICATE, "Basic realm=\"simba\", charset=\"UTF-8\"")];
@@ -99,17 +99,17 @@ impl Door {
     }
 }
 
-async fn enter(State(door): State<Door>, request: Request, next: Next) -> Response {
+async fn authenticate(State(auth): State<Auth>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     let is_probe = matches!(path, "/healthz" | "/readyz") || path.starts_with("/leader/");
-    if !is_probe && let Some(refused) = door.refuse(request.headers()).await {
+    if !is_probe && let Some(refused) = auth.refuse(request.headers()).await {
         return refused;
     }
     next.run(request).await
 }
 
 /// Whether a request names this host, and not one by a name that somebody else may have given it. Only browsers send a name in all requests.
-fn is_own_name(headers: &HeaderMap) -> bool {
+fn is_local_host(headers: &HeaderMap) -> bool {
     let Some(host) = headers.get(header::HOST) else { return true };
     let host = host.to_str().ok().and_then(|host| host.parse::<Authority>().ok());
     host.is_some_and(|host| {

@@ -1,4 +1,4 @@
-//! How a store calls a client from the queues of leases (clause C17).
+//! How a store notifies the next waiter in the queue of a lease (clause C17).
 
 use std::{
     sync::{
@@ -10,7 +10,7 @@ use std::{
 
 use simba_backend::{LeaseName, Turn};
 
-/// The address at which a client is called. It stays the same from one watch to the next.
+/// The address at which a client is notified. It stays the same from one watch to the next.
 #[derive(Debug)]
 pub struct CallAddress<A> {
     address: OnceLock<A>,
@@ -53,7 +53,7 @@ impl Drop for Listener<'_> {
     }
 }
 
-/// Reads a call: the session, 0 if it is its turn or 1 if it is the next, and the name. No lease name has a space.
+/// Parses a notification: the session, 0 if it is its turn or 1 if it is the next, and the name. No lease name has a space.
 pub fn read_turn(text: &str, name: impl FnOnce(&str) -> Option<LeaseName>) -> Option<Turn> {
     let mut words = text.splitn(3, ' ');
     let session = words.next()?.replace('-', "").parse().ok()?;

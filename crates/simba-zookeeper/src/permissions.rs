@@ -1,9 +1,9 @@
-//! Who has rights for the nodes that this library creates.
+//! The ACLs of the nodes that this library creates.
 //!
 //! | the URL has | a new node |
 //! |---|---|
 //! | a user | belongs to that user |
-//! | a certificate, and no user | has the rights of the node that holds all others |
+//! | a certificate, and no user | has the permissions of the node that holds all others |
 //! | neither | is for everybody |
 //!
 //! With a certificate the first node, which holds all others, belongs to the certificate's owner (scheme `x509`). So
@@ -17,28 +17,28 @@ use zookeeper_client::{Acl, Acls, Permission};
 
 use crate::config::ZooKeeperConfig;
 
-/// The rights for new nodes.
-pub(crate) type Rights = Arc<[Acl]>;
+/// The permissions for new nodes.
+pub(crate) type Permissions = Arc<[Acl]>;
 
-pub(crate) fn everybody() -> Rights {
+pub(crate) fn everybody() -> Permissions {
     Arc::from(&*Acls::anyone_all())
 }
 
-fn creator() -> Rights {
+fn creator() -> Permissions {
     Arc::from(&*Acls::creator_all())
 }
 
-/// Whether somebody without any right of his own may delete nodes here.
-pub(crate) fn are_open(rights: &[Acl]) -> bool {
-    rights.iter().any(|acl| acl.scheme() == "world" && acl.permission().has(Permission::DELETE))
+/// Whether somebody without a login may delete nodes here.
+pub(crate) fn are_open(permissions: &[Acl]) -> bool {
+    permissions.iter().any(|acl| acl.scheme() == "world" && acl.permission().has(Permission::DELETE))
 }
 
-/// Whether new nodes have the rights of those above them.
+/// Whether new nodes have the permissions of those above them.
 pub(crate) fn are_inherited(config: &ZooKeeperConfig) -> bool {
     config.user.is_none() && config.has_login()
 }
 
-/// The rights before anything is known of the nodes.
-pub(crate) fn at_first(config: &ZooKeeperConfig) -> Rights {
+/// The permissions before anything is known of the nodes.
+pub(crate) fn at_first(config: &ZooKeeperConfig) -> Permissions {
     if config.has_login() { creator() } else { everybody() }
 }

@@ -1,4 +1,4 @@
-//! When a host whose command fails lets another host work.
+//! Decides when a node steps down after consecutive failures of its command.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const LONGEST: Duration = Duration::from_secs(20);
 
 /// The failures in a row of the command on this host.
 #[derive(Debug)]
-pub(crate) struct Setbacks {
+pub(crate) struct FailureStreak {
     /// Two renew intervals: every candidate tries once in that time.
     shortest: Duration,
     unstarted: u32,
@@ -26,7 +26,7 @@ pub(crate) struct Setbacks {
     patience: u32,
 }
 
-impl Setbacks {
+impl FailureStreak {
     pub(crate) fn new(renew: Duration) -> Self {
         Self { shortest: renew * 2, unstarted: 0, failed: 0, patience: FEW }
     }
@@ -66,18 +66,18 @@ mod tests {
     #[test]
     fn a_host_gives_way_for_its_own_failures() {
         let renew = Duration::from_secs(5);
-        let mut setbacks = Setbacks::new(renew);
+        let mut failure_streak = FailureStreak::new(renew);
         let mut unstarted =
-            || setbacks.after(Outcome::NotStarted(127), Duration::ZERO).map(|pause| pause.as_secs());
+            || failure_streak.after(Outcome::NotStarted(127), Duration::ZERO).map(|pause| pause.as_secs());
         assert_eq!([(); 5].map(|()| unstarted()), [10, 20, 20, 20, 20].map(Some));
-        let mut setbacks = Setbacks::new(renew);
+        let mut failure_streak = FailureStreak::new(renew);
         let mut failures =
-            |code| (1..).find(|_| setbacks.after(Outcome::Exited(code), Duration::ZERO).is_some());
+            |code| (1..).find(|_| failure_streak.after(Outcome::Exited(code), Duration::ZERO).is_some());
         assert_eq!([(); 3].map(|()| failures(127)), [3, 6, 12].map(Some));
-        assert_eq!(setbacks.after(Outcome::Exited(1), LONG), None, "it has worked");
-        assert_eq!(setbacks.after(Outcome::Exited(1), Duration::ZERO), None);
-        assert_eq!(setbacks.after(Outcome::Exited(0), Duration::ZERO), None);
-        let pauses = [(); 3].map(|()| setbacks.after(Outcome::Exited(1), Duration::ZERO));
+        assert_eq!(failure_streak.after(Outcome::Exited(1), LONG), None, "it has worked");
+        assert_eq!(failure_streak.after(Outcome::Exited(1), Duration::ZERO), None);
+        assert_eq!(failure_streak.after(Outcome::Exited(0), Duration::ZERO), None);
+        let pauses = [(); 3].map(|()| failure_streak.after(Outcome::Exited(1), Duration::ZERO));
         assert_eq!(pauses, [None, None, Some(renew * 2)]);
     }
 }

@@ -1,9 +1,9 @@
-//! A store on servers, as its users call it. All calls to a driver go through [`RenewableStore::call`]:
-//! * A panic of the driver becomes the failure of the call.
-//! * The URL is read again after a refusal, because people change passwords while a program runs.
+//! Reloads the credentials of a store on servers. Every call to a backend goes through [`ReloadingStore::call`]:
+//! * A panic in the backend becomes the failure of the call.
+//! * After the store refuses a call, the URL is read again, because operators rotate passwords while a program runs.
 //!
-//! People may write the new URL before or after they change the password on the server. So no order is right for all: the old URL serves
-//! until the store refuses it, and the new one counts once a call with it has succeeded. The store keeps the sessions, so they go on.
+//! An operator may write the new URL before or after changing the password on the server. So the old URL stays in use until the store
+//! refuses it, and the new one replaces it only after a call with it has succeeded. Sessions live in the store, so they continue.
 
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken,
@@ -19,7 +19,7 @@ use std::{
     time::Duration,
 };
 
-use super::place::is_same_store;
+use super::same_store::is_same_store;
 use crate::{
     client::{store_options::StoreOptions, usual_url::usual_url},
     clock::{BootClock, Clock},
@@ -28,7 +28,7 @@ use crate::{
     wait::lock,
 };
 
-/// The least time between two looks at the URL.
+/// The least time between two reads of the URL.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The limit of each call that tests a new URL. A login may take longer than the calls of a short lease.
@@ -36,27 +36,27 @@ const TEST: Duration = Duration::from_secs(5);
 
 /// A store on servers. Clones share its connections.
 pub(in crate::client) trait ServerStore: Backend + Clone {
-    /// The store at a URL, without a connection. It goes on with the sessions of `before`, and with what that knows of the servers.
+    /// The store at a URL, without a connection. It takes over the sessions of `before`, and what that knows of the servers.
     fn at(url: &str, options: &StoreOptions, before: Option<&Self>) -> Result<Self, Error>;
 }
 
 /// A store, and the URL that led to it.
-struct Opening<S> {
+struct OpenStore<S> {
     url: String,
     store: S,
 }
 
-pub(super) struct RenewableStore<S>(Arc<Source<S>>);
+pub(super) struct ReloadingStore<S>(Arc<Source<S>>);
 
 struct Source<S> {
     options: StoreOptions,
     /// The one that the store has accepted last.
-    current: Mutex<Arc<Opening<S>>>,
+    current: Mutex<Arc<OpenStore<S>>>,
     /// When the URL was read last. Locked while it is being read and tested.
-    looked: tokio::sync::Mutex<Option<Instant>>,
+    last_read: tokio::sync::Mutex<Option<Instant>>,
 }
 
-impl<S: fmt::Debug> fmt::Debug for RenewableStore<S> {
+impl<S: fmt::Debug> fmt::Debug for ReloadingStore<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         lock(&self.0.current).store.fmt(f)
     }
@@ -70,24 +70,24 @@ fn is_refusal(failure: &Failure) -> bool {
 }
 
 impl<S: ServerStore> Source<S> {
-    fn current(&self) -> Arc<Opening<S>> {
+    fn current(&self) -> Arc<OpenStore<S>> {
         Arc::clone(&lock(&self.current))
     }
 
     /// Uses the URL as it is now, if the store accepts it. Returns the store to use instead of the one that was refused, if there is one.
     /// An error says why the new URL cannot be used.
-    async fn renew(self: Arc<Self>, refused: Arc<Opening<S>>) -> Result<Option<S>, String> {
+    async fn reload(self: Arc<Self>, refused: Arc<OpenStore<S>>) -> Result<Option<S>, String> {
         let other =
-            |current: Arc<Opening<S>>| (!Arc::ptr_eq(&current, &refused)).then(|| current.store.clone());
+            |current: Arc<OpenStore<S>>| (!Arc::ptr_eq(&current, &refused)).then(|| current.store.clone());
         if let Some(store) = other(self.current()) {
             return Ok(Some(store));
         }
-        let Ok(mut looked) = self.looked.try_lock() else { return Ok(None) };
+        let Ok(mut last_read) = self.last_read.try_lock() else { return Ok(None) };
         let now = BootClock.now();
-        if looked.is_some_and(|at| now.saturating_since(at) < PAUSE) {
+        if last_read.is_some_and(|at| now.saturating_since(at) < PAUSE) {
             return Ok(other(self.current()));
         }
-        *looked = Some(now);
+        *last_read = Some(now);
         let Some(next) = self.changed(&refused).await? else { return Ok(None) };
         if accepts(&next.store).await {
             *lock(&self.current) = next;
@@ -96,7 +96,7 @@ impl<S: ServerStore> Source<S> {
     }
 
     /// The store at the URL as it is now; `None` if the URL is the same.
-    async fn changed(&self, before: &Opening<S>) -> Result<Option<Arc<Opening<S>>>, String> {
+    async fn changed(&self, before: &OpenStore<S>) -> Result<Option<Arc<OpenStore<S>>>, String> {
         let Some(read) = self.options.renewed_url.clone() else { return Ok(None) };
         let unreadable = |why: &dyn fmt::Display| format!("cannot read the store's URL again: {why}");
         let url = tokio::task::spawn_blocking(move || (read.0)()).await;
@@ -112,7 +112,7 @@ impl<S: ServerStore> Source<S> {
             return Err("the URL has changed, and names another store or other parameters; restart this node to use it".into());
         }
         let store = open(Some(&before.store))?;
-        Ok(Some(Arc::new(Opening { url, store })))
+        Ok(Some(Arc::new(OpenStore { url, store })))
     }
 }
 
@@ -126,16 +126,16 @@ async fn accepts(store: &impl Backend) -> bool {
     }
 }
 
-impl<S: ServerStore> RenewableStore<S> {
+impl<S: ServerStore> ReloadingStore<S> {
     pub(super) fn new(store: S, url: &str, options: &StoreOptions) -> Self {
         Self(Arc::new(Source {
             options: options.clone(),
-            current: Mutex::new(Arc::new(Opening { url: url.to_owned(), store })),
-            looked: tokio::sync::Mutex::default(),
+            current: Mutex::new(Arc::new(OpenStore { url: url.to_owned(), store })),
+            last_read: tokio::sync::Mutex::default(),
         }))
     }
 
-    fn current(&self) -> Arc<Opening<S>> {
+    fn current(&self) -> Arc<OpenStore<S>> {
         self.0.current()
     }
 
@@ -155,9 +155,9 @@ impl<S: ServerStore> RenewableStore<S> {
             Err(failure) if is_refusal(&failure) && self.0.options.renewed_url.is_some() => failure,
             answered => return answered,
         };
-        // It goes on for later calls if this one has no time left.
-        let renewal = tokio::spawn(Arc::clone(&self.0).renew(used));
-        match tokio::time::timeout(left(), renewal).await {
+        // If this call runs out of time, the reload continues for later calls.
+        let reload = tokio::spawn(Arc::clone(&self.0).reload(used));
+        match tokio::time::timeout(left(), reload).await {
             Ok(Ok(Ok(Some(next)))) => caught_call(act(next, left())).await,
             Ok(Ok(Err(why))) => Err(Failure { message: format!("{refusal}; {why}"), ..refusal }),
             // The URL is the same, is still being tested, or is refused too.
@@ -166,7 +166,7 @@ impl<S: ServerStore> RenewableStore<S> {
     }
 }
 
-impl<S: ServerStore> Backend for RenewableStore<S> {
+impl<S: ServerStore> Backend for ReloadingStore<S> {
     fn capabilities(&self) -> Capabilities {
         self.current().store.capabilities()
     }
@@ -324,7 +324,7 @@ impl<S: ServerStore> Backend for RenewableStore<S> {
         let used = self.current();
         let ended = caught(used.store.watch(sink)).await.unwrap_or_else(|panic| of_store(&panic));
         if is_refusal(&ended) {
-            drop(Arc::clone(&self.0).renew(used).await);
+            drop(Arc::clone(&self.0).reload(used).await);
         }
         ended
     }

@@ -1,4 +1,4 @@
-//! The folders of the control sockets and of the files that mark a drain.
+//! The directories of the control sockets and of the files that mark a drain.
 
 use std::{
     env, fs, io,
@@ -11,15 +11,15 @@ use std::{
 
 use rustix::fs::{Mode, OFlags, open};
 
-/// A folder that only its owner may enter.
+/// A directory that only its owner may enter.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Folder {
+pub(super) struct Directory {
     pub(super) path: PathBuf,
     /// The user whose processes have their sockets in it.
     pub(super) owner: u32,
 }
 
-impl Folder {
+impl Directory {
     pub(super) fn is_own(&self) -> bool {
         self.owner == user()
     }
@@ -29,9 +29,9 @@ fn user() -> u32 {
     rustix::process::geteuid().as_raw()
 }
 
-/// The only folder to use, if somebody has named one.
+/// The only directory to use, if somebody has named one.
 fn named() -> Option<PathBuf> {
-    env::var_os("SIMBA_RUN_DIR").filter(|folder| !folder.is_empty()).map(PathBuf::from)
+    env::var_os("SIMBA_RUN_DIR").filter(|directory| !directory.is_empty()).map(PathBuf::from)
 }
 
 /// Whether this process may ask those of all users.
@@ -39,29 +39,30 @@ pub(super) fn is_for_all_users() -> bool {
     user() == 0 && named().is_none()
 }
 
-/// The possible folders of this user, the best one first. A service has fewer variables than the user's shell, and may have started
-/// before the user had a runtime folder.
+/// The possible directories of this user, the best one first. A service has fewer variables than the user's shell, and may have started
+/// before the user had a runtime directory.
 fn candidates() -> Vec<PathBuf> {
-    if let Some(folder) = named() {
-        return vec![folder];
+    if let Some(directory) = named() {
+        return vec![directory];
     }
     let user = rustix::process::getuid().as_raw();
     if user == 0 {
         return vec![PathBuf::from("/run/simba"), PathBuf::from("/tmp/simba-0")];
     }
-    let session = env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).filter(|folder| folder.is_absolute());
-    let mut folders: Vec<_> = session.into_iter().map(|folder| folder.join("simba")).collect();
-    folders.push(PathBuf::from(format!("/run/user/{user}/simba")));
-    folders.push(PathBuf::from(format!("/tmp/simba-{user}")));
-    folders.dedup();
-    folders
+    let session =
+        env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).filter(|directory| directory.is_absolute());
+    let mut directories: Vec<_> = session.into_iter().map(|directory| directory.join("simba")).collect();
+    directories.push(PathBuf::from(format!("/run/user/{user}/simba")));
+    directories.push(PathBuf::from(format!("/tmp/simba-{user}")));
+    directories.dedup();
+    directories
 }
 
-/// The folder at a path. Fails if anybody but its owner may enter it.
-fn check(path: PathBuf) -> io::Result<Folder> {
+/// The directory at a path. Fails if anybody but its owner may enter it.
+fn check(path: PathBuf) -> io::Result<Directory> {
     let found = fs::symlink_metadata(&path)?;
     if found.is_dir() && found.permissions().mode() & 0o077 == 0 {
-        return Ok(Folder { path, owner: found.uid() });
+        return Ok(Directory { path, owner: found.uid() });
     }
     Err(not_private(&path))
 }
@@ -73,11 +74,13 @@ fn not_private(path: &Path) -> io::Error {
     ))
 }
 
-fn check_own(path: PathBuf) -> io::Result<Folder> {
-    check(path).and_then(|folder| if folder.is_own() { Ok(folder) } else { Err(not_private(&folder.path)) })
+fn check_own(path: PathBuf) -> io::Result<Directory> {
+    check(path).and_then(
+        |directory| if directory.is_own() { Ok(directory) } else { Err(not_private(&directory.path)) },
+    )
 }
 
-/// Creates a folder if it is missing. One that the user has named may have lost the folders above it too.
+/// Creates a directory if it is missing. One that the user has named may have lost the directories above it too.
 fn make(path: &Path) -> io::Result<()> {
     match fs::DirBuilder::new().mode(0o700).recursive(named().is_some()).create(path) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
@@ -85,25 +88,25 @@ fn make(path: &Path) -> io::Result<()> {
     }
 }
 
-/// The folder for the sockets of this process.
-pub(super) fn to_serve_in() -> io::Result<Folder> {
+/// The directory for the sockets of this process.
+pub(super) fn to_serve_in() -> io::Result<Directory> {
     let mut last = io::Error::other("no folder for the socket");
     for path in candidates() {
         match make(&path).and_then(|()| check_own(path)) {
-            Ok(folder) => return Ok(folder),
+            Ok(directory) => return Ok(directory),
             Err(error) => last = error,
         }
     }
     Err(last)
 }
 
-/// All folders in which a process of this user may look, at least one. Root may name the folder of another user.
-pub(super) fn own() -> io::Result<Vec<Folder>> {
+/// All directories in which a process of this user may look, at least one. Root may name the directory of another user.
+pub(super) fn own() -> io::Result<Vec<Directory>> {
     let (mut found, mut last) = (Vec::new(), None);
     for path in candidates() {
         let checked = make(&path).and_then(|()| if user() == 0 { check(path) } else { check_own(path) });
         match checked {
-            Ok(folder) => found.push(folder),
+            Ok(directory) => found.push(directory),
             Err(error) => last = Some(error),
         }
     }
@@ -113,37 +116,37 @@ pub(super) fn own() -> io::Result<Vec<Folder>> {
     }
 }
 
-/// The folders of this user that are there now.
-pub(super) fn present() -> impl Iterator<Item = Folder> {
+/// The directories of this user that are there now.
+pub(super) fn present() -> impl Iterator<Item = Directory> {
     candidates().into_iter().filter_map(|path| check_own(path).ok())
 }
 
-/// All folders to ask in: [`own`], and for root those of the other users too.
-pub(super) fn to_ask_in() -> io::Result<Vec<Folder>> {
+/// All directories to ask in: [`own`], and for root those of the other users too.
+pub(super) fn to_ask_in() -> io::Result<Vec<Directory>> {
     let mut found = own()?;
     if is_for_all_users() {
-        let more: Vec<_> = of_all_users().filter(|folder| !found.contains(folder)).collect();
+        let more: Vec<_> = of_all_users().filter(|directory| !found.contains(directory)).collect();
         found.extend(more);
     }
     Ok(found)
 }
 
 /// Where processes have their sockets by default, and services of systemd with `RuntimeDirectory=simba-NAME` or `PrivateTmp=yes`.
-fn of_all_users() -> impl Iterator<Item = Folder> {
+fn of_all_users() -> impl Iterator<Item = Directory> {
     let services = entries("/run", "simba-");
     let sessions = entries("/run/user", "").map(|path| path.join("simba"));
     let temporary =
         entries("/tmp", "systemd-private-").map(|path| path.join("tmp")).chain([PathBuf::from("/tmp")]);
     // Everybody may write there, so the name must be right too.
-    let of_owner = |folder: &Folder| folder.path.ends_with(format!("simba-{}", folder.owner));
+    let of_owner = |directory: &Directory| directory.path.ends_with(format!("simba-{}", directory.owner));
     let temporary = temporary.flat_map(|path| entries(path, "simba-")).filter_map(|path| check(path).ok());
     services.chain(sessions).filter_map(|path| check(path).ok()).chain(temporary.filter(of_owner))
 }
 
-/// The entries of a folder whose names begin like this.
-fn entries(folder: impl AsRef<Path>, begin: &'static str) -> impl Iterator<Item = PathBuf> {
+/// The entries of a directory whose names begin like this.
+fn entries(directory: impl AsRef<Path>, begin: &'static str) -> impl Iterator<Item = PathBuf> {
     let is_wanted = |entry: &fs::DirEntry| entry.file_name().as_encoded_bytes().starts_with(begin.as_bytes());
-    fs::read_dir(folder).into_iter().flatten().flatten().filter(is_wanted).map(|entry| entry.path())
+    fs::read_dir(directory).into_iter().flatten().flatten().filter(is_wanted).map(|entry| entry.path())
 }
 
 /// The longest path that a socket can have on every system.
@@ -151,18 +154,18 @@ const LONGEST_PATH: usize = 100;
 
 /// A path to a socket that is short enough. It holds as long as the descriptor is open.
 pub(super) fn short(path: &Path) -> io::Result<(PathBuf, Option<OwnedFd>)> {
-    let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else {
+    let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else {
         return Ok((path.to_owned(), None));
     };
     if path.as_os_str().len() <= LONGEST_PATH {
         return Ok((path.to_owned(), None));
     }
-    let folder = entered(folder)?;
-    let short = Path::new("/proc/self/fd").join(folder.as_raw_fd().to_string()).join(name);
-    Ok((short, Some(folder)))
+    let directory = entered(directory)?;
+    let short = Path::new("/proc/self/fd").join(directory.as_raw_fd().to_string()).join(name);
+    Ok((short, Some(directory)))
 }
 
-/// Opens the folder itself, and follows no link: it may belong to another user.
-pub(super) fn entered(folder: &Path) -> io::Result<OwnedFd> {
-    Ok(open(folder, OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?)
+/// Opens the directory itself, and follows no link: it may belong to another user.
+pub(super) fn entered(directory: &Path) -> io::Result<OwnedFd> {
+    Ok(open(directory, OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?)
 }
