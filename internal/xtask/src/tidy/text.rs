@@ -33,8 +33,8 @@ const CLOCKS: &[&str] = &[
     "crates/simba-sql/src/sqlite/worker.rs",
     "crates/simba-cli/src/clock.rs",
     // The limits of calls to a server, on the runtime's clock; and the server's own beside this host's, for a person.
-    "crates/simba-store/src/call.rs",
-    "crates/simba-store/src/line.rs",
+    "crates/simba-store/src/server/call.rs",
+    "crates/simba-store/src/server/line.rs",
     "crates/simba-sql/src/server.rs",
     // Since when a lease is held, for people: etcd keeps no time of a key.
     "crates/simba-etcd/src/clock.rs",

@@ -5,7 +5,7 @@ use std::{future::Future, time::Duration};
 use simba_backend::{Failure, Finding, Identity, IdentityState, StoreId};
 use tokio::task::JoinSet;
 
-use crate::Deadline;
+use super::call::Deadline;
 
 /// Which answers a question needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

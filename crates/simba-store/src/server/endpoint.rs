@@ -2,7 +2,7 @@
 
 use std::{fmt, path::PathBuf};
 
-use crate::Address;
+use super::store_url::Address;
 
 /// A port of a host, or a socket file of this host.
 ///

@@ -22,7 +22,8 @@ use std::{
 use simba_backend::{Effect, Failure, FailureKind};
 use tokio::time::Instant;
 
-use crate::{Deadline, Pace};
+use super::call::Deadline;
+use crate::pace::Pace;
 
 /// Firewalls forget connections that were quiet for some minutes.
 pub(crate) const QUIET: Duration = Duration::from_secs(60);

@@ -13,7 +13,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-use crate::{LastUse, Line, line::QUIET};
+use super::line::{LastUse, Line, QUIET};
 
 /// How long a connection stays open at least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,0 +1,27 @@
+//! Code for stores on servers: URLs, TLS, timeouts, connection health and client-side queues.
+
+mod call;
+mod cryptography;
+mod endpoint;
+mod failure;
+mod file;
+mod identity;
+mod kept;
+mod line;
+mod queues;
+mod stalls;
+mod steps;
+mod store_url;
+
+pub use call::{Deadline, again_if_cut, lease_micros, round_trip};
+pub use cryptography::cryptography;
+pub use endpoint::Endpoint;
+pub use failure::{no_answer, unreadable};
+pub use file::read_file;
+pub use identity::{Need, identity, other_store};
+pub use kept::{Kept, Stays, Turn};
+pub use line::{LastUse, Line, SIGNS_OF_LIFE};
+pub use queues::{Followers, MOST_PLACES, PAUSES};
+pub use stalls::{STALLED, end_stalls};
+pub use steps::Steps;
+pub use store_url::{Address, CertificateCheck, StoreKind, StoreKind as Kind, StoreUrl, TlsFiles, UrlError};
