@@ -117,10 +117,10 @@ fn quick(report: &mut Report, root: &Path, extent: Extent) {
 
 fn thorough(report: &mut Report, root: &Path) {
     checks(report);
-    // The tests of both versions side by side need it, and have less time than this build may take.
+    // The compatibility tests need them, and have less time than these builds may take.
     let mut old = Command::new("internal/simba-promises/old.sh");
     old.arg("command");
-    report.run("the old command", old);
+    report.run("the old commands", old);
     tests(report, root, Extent::Thorough);
 }
 

@@ -1,7 +1,15 @@
 //! What worked with a landed version works with this one, and what it has stored opens. See `docs/compatibility.md`.
 //!
-//! What stands here and in `data/8cd6a83` is as that commit had it, and stays. A later version that adds to an interface or changes a
-//! format gets a folder of its own beside it, and both are tested from then on.
+//! The tests cover each commit in `commits.txt`. What `data/COMMIT` and `programs` expect of a commit never changes. To add a commit,
+//! append it to that list and write:
+//!
+//! | file | content |
+//! |---|---|
+//! | `data/COMMIT/flags.txt` | the commands and flags that it added |
+//! | `data/COMMIT/command.txt`, `command-redis.txt` | transcripts of what it added: exit codes, JSON fields, settings, HTTP endpoints, metrics |
+//! | a dump of each store in `data/COMMIT` | what its command wrote under `populate.sh`. On ZooKeeper, begin above the zxids of earlier dumps |
+//! | `data/COMMIT/stored.json` | what its command reports about each of these stores |
+//! | a module in `programs` | programs that use the API that it added |
 
 mod command;
 mod old;

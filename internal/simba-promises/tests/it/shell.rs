@@ -1,4 +1,4 @@
-//! A shell in a folder of its own, in which `simba` is a given program.
+//! A shell in a temporary directory, in which `simba` is a given program. It also has the commands in `tests/bin`.
 
 use std::{
     fs::{self, File},
@@ -6,6 +6,8 @@ use std::{
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
 };
+
+use crate::old;
 
 /// The command as it is built from this tree.
 pub(crate) fn today() -> &'static Path {
@@ -52,7 +54,10 @@ impl Shell {
         shell
             .args(["--kill-after=5", limit, "env", "--default-signal=HUP,INT,QUIT", "sh", "-c", line])
             .env_clear()
-            .env("PATH", format!("{}:{path}", self.path("bin").display()))
+            .env(
+                "PATH",
+                format!("{}:{}:{path}", self.path("bin").display(), old::path("tests/bin").display()),
+            )
             .env("HOME", self.folder.path())
             .env("TMPDIR", self.folder.path())
             // What a drain of one test asks is not the processes of another.
@@ -75,8 +80,7 @@ impl Shell {
             .stderr(to(&err))
             .spawn()
             .expect("timeout, of coreutils");
-        let mut shell = Background(shell);
-        let code = shell.0.wait().expect("our own process").code();
+        let code = Background(shell).wait();
         let read = |path| String::from_utf8_lossy(&fs::read(path).expect("a folder of ours")).into_owned();
         Printed { code, out: read(&out), err: read(&err) }
     }
@@ -95,6 +99,13 @@ impl Shell {
 
 /// A process group, killed at the end.
 pub(crate) struct Background(Child);
+
+impl Background {
+    /// Returns the exit code of the line.
+    pub(crate) fn wait(mut self) -> Option<i32> {
+        self.0.wait().expect("our own process").code()
+    }
+}
 
 impl Drop for Background {
     fn drop(&mut self) {

@@ -3,26 +3,58 @@
 mod flags;
 mod transcript;
 
-use crate::shell::{Shell, today};
+use std::path::Path;
 
-/// The command as of commit 8cd6a83, as text.
-const FLAGS: &str = include_str!("../../../data/8cd6a83/flags.txt");
-const TRANSCRIPT: &str = include_str!("../../../data/8cd6a83/command.txt");
+use simba_services::Redis;
+
+use crate::{
+    old::{commands, commits, data},
+    shell::{Shell, today},
+};
+
+fn has_flags(commit: &str, simba: &Path) {
+    let faults = flags::missing(&data(commit, "flags.txt"), &Shell::new(simba));
+    assert!(faults.is_empty(), "{commit}:\n{faults}");
+}
+
+fn follows_transcript(commit: &str, simba: &Path) {
+    let faults = transcript::broken(&data(commit, "command.txt"), || Shell::new(simba));
+    assert!(faults.is_empty(), "{commit}:\n{faults}");
+}
+
+fn follows_transcript_on(server: &Redis, commit: &str, simba: &Path) {
+    drop(server.cli(&["flushall"]));
+    let faults = transcript::broken(&data(commit, "command-redis.txt"), || Shell::on(simba, &server.url()));
+    assert!(faults.is_empty(), "{commit}:\n{faults}");
+}
 
 #[test]
 fn no_flag_is_missing() {
-    assert_eq!(flags::missing(FLAGS, &Shell::new(today())), "");
+    commits().iter().for_each(|commit| has_flags(commit, today()));
 }
 
 #[test]
 fn every_line_does_what_it_did() {
-    assert_eq!(transcript::broken(TRANSCRIPT, today()), "");
+    commits().iter().for_each(|commit| follows_transcript(commit, today()));
 }
 
-/// The texts above are right only if the command of that commit fits them.
+#[test]
+fn every_line_does_what_it_did_on_redis() {
+    let server = Redis::start();
+    commits().iter().for_each(|commit| follows_transcript_on(&server, commit, today()));
+}
+
+/// A commit's data is right only if its own command fits it.
 #[test]
 fn thorough_the_old_command_is_described_rightly() {
-    let old = crate::old::command();
-    assert_eq!(flags::missing(FLAGS, &Shell::new(old)), "");
-    assert_eq!(transcript::broken(TRANSCRIPT, old), "");
+    for (commit, simba) in commands() {
+        has_flags(commit, simba);
+        follows_transcript(commit, simba);
+    }
+}
+
+#[test]
+fn thorough_the_old_command_is_described_rightly_on_redis() {
+    let server = Redis::start();
+    commands().iter().for_each(|(commit, simba)| follows_transcript_on(&server, commit, simba));
 }

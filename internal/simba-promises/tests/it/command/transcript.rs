@@ -1,6 +1,6 @@
 //! Lines for the shell, with their exit codes and what they must print.
 
-use std::{path::Path, sync::Mutex, thread};
+use std::{sync::Mutex, thread};
 
 use serde_json::Value;
 
@@ -29,13 +29,13 @@ fn parse(text: &str) -> Vec<Line<'_>> {
 }
 
 /// What the command does otherwise than the transcript says.
-pub(super) fn broken(transcript: &str, simba: &Path) -> String {
+pub(super) fn broken(transcript: &str, shell: impl Fn() -> Shell + Sync) -> String {
     let lines = Mutex::new(parse(transcript).into_iter());
     let faults = Mutex::new(String::new());
     let next = || lines.lock().expect("no line panics").next();
     let work = || {
         while let Some(line) = next() {
-            let printed = Shell::new(simba).run(line.run);
+            let printed = shell().run(line.run);
             let missing =
                 line.out.iter().filter(|wanted| !printed.out.lines().any(|had| is_covered(wanted, had)));
             let missing: Vec<_> = missing.collect();

@@ -1,99 +1,124 @@
-//! What the command of commit 8cd6a83 has stored opens whole: a held lease, free ones with their last tokens, a schedule's last
-//! claim, and the size of a partition group.
+//! What the command of an earlier commit stored opens whole: held and free leases with their tokens, the last claim of a schedule, the
+//! size of a partition group and, where the commit has them, the identity, schedule notes and a queue.
 
 mod servers;
 
 use std::time::Duration;
 
+use serde_json::{Value, json};
 use simba::{
-    FencingToken, Forced, LeaseName, PlannedInstant, Simba, StoreOptions,
-    backend::Claim,
+    FencingToken, Forced, Inspector, LeaseName, Simba, StoreOptions,
     clock::{BootClock, Clock},
     open_store,
+    schedule::{RunEnd, ScheduleRecord},
 };
 
-const LIMIT: Duration = Duration::from_secs(20);
+use crate::old::{commits, data};
 
-/// The last tokens, and the claim of the schedule `nightly`.
-struct Stored {
-    free: u64,
-    held: u64,
-    nightly: u64,
-    /// In the namespace `staging`.
-    staging: u64,
-    planned: u64,
-}
+const LIMIT: Duration = Duration::from_secs(60);
 
-/// What all stores hold whose tokens are counted. Those tokens are beyond what a floating-point number tells apart.
-const COUNTED: Stored = Stored {
-    free: 9_007_199_254_740_993,
-    held: 9_007_199_254_740_995,
-    nightly: 41,
-    staging: 7,
-    planned: 1_798_038_210_000,
-};
+type Done = Result<(), Box<dyn std::error::Error>>;
 
-fn token(number: u64) -> FencingToken {
-    FencingToken::new(number).expect("a token")
-}
-
-/// The text of a store, with the present instant in microseconds.
+/// The dump of a store, with the current time in microseconds.
 fn as_of_now(text: &str) -> String {
     let now = BootClock.unix_millis() * 1_000;
     text.replace("{now}", &now.to_string()).replace("{until}", &(now + 3_600_000_000).to_string())
 }
 
-async fn opens_whole(url: &str, stored: &Stored) -> Result<(), Box<dyn std::error::Error>> {
-    let simba = Simba::connect(url).await?;
-    let people = simba.inspect();
+/// Compares a store with its entry in the commit's `stored.json`. `is_queued` reads the store without Simba, and returns whether the
+/// lease `held` has a waiter.
+async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncFn() -> bool) -> Done {
+    // The harness shows it if the test fails.
+    eprintln!("the store of commit {commit}");
+    let stored = &serde_json::from_str::<Value>(&data(commit, "stored.json"))?[kind];
+    let last = |name: &str| stored["tokens"][name].as_u64().expect("a token");
+    let simba = connect(url, &StoreOptions::default(), &stored["identity"]).await?;
+    let inspector = simba.inspect().limit(LIMIT);
+    has_leases(&inspector, stored).await?;
 
-    let leases = people.leases("").await?;
-    let tokens: Vec<_> = leases.iter().map(|lease| (lease.name.as_str(), lease.token.get())).collect();
-    for known in [("free", stored.free), ("held", stored.held), ("nightly", stored.nightly)] {
-        assert!(tokens.contains(&known), "{known:?} is not in {tokens:?}");
+    let store = open_store(url, &StoreOptions::default())?;
+    let claim = store.last_claim(&LeaseName::new("nightly")?, LIMIT).await?.ok_or("the claim is lost")?;
+    assert_eq!(json!({ "planned": claim.planned.as_millis(), "finished": claim.finished }), stored["claim"]);
+    assert_eq!(claim.token.get(), last("nightly"));
+    if let Some(expected) = stored.get("schedules") {
+        assert_eq!(&inspector.schedules("").await?.iter().map(schedule).collect::<Value>(), expected);
     }
-    assert_eq!(tokens.len(), 4, "and the record of the group: {tokens:?}");
-    let held: Vec<_> = leases.iter().filter(|lease| lease.held.is_some()).collect();
-    assert_eq!(held.len(), 1, "{held:?}");
-    let holder = held[0].held.as_ref().expect("it is held");
-    assert_eq!(
-        (held[0].name.as_str(), holder.owner.node.as_str(), holder.owner.pid),
-        ("held", "old-1", 10_183)
-    );
-    assert!(holder.remaining > Duration::from_secs(3_000), "{holder:?}");
-
-    let claim =
-        open_store(url, &StoreOptions::default())?.last_claim(&LeaseName::new("nightly")?, LIMIT).await?;
-    let planned = PlannedInstant::from_millis(stored.planned).expect("an instant");
-    assert_eq!(claim, Some(Claim { planned, token: token(stored.nightly), finished: true }));
     assert_eq!(simba.group("billing", 8)?.resize().await?, Some(4), "the group's size");
 
     // What is held stays so, and every next term has a higher token.
     assert!(simba.lock("held")?.try_acquire().await?.is_none());
-    assert!(matches!(people.force_release("held", token(stored.held)).await?, Forced::Freed { .. }));
-    for (name, last) in [("free", stored.free), ("held", stored.held), ("nightly", stored.nightly)] {
-        let term = simba.lock(name)?.acquire().wait(LIMIT).await?;
-        assert!(term.token().get() > last, "{name}: {} after {last}", term.token());
-        term.release().await?;
+    assert_eq!(is_queued().await, stored["queued"] == true, "the waiter keeps its place");
+    let forced = inspector.force_release("held", FencingToken::new(last("held")).ok_or("a token")?).await?;
+    assert!(matches!(forced, Forced::Freed { .. }), "{forced:?}");
+    let forgotten = stored["forgotten"].as_u64().map(|token| ("forgotten", token));
+    for (name, last) in
+        ["free", "held", "nightly"].map(|name| (name, last(name))).into_iter().chain(forgotten)
+    {
+        acquires_above(&simba, name, last).await?;
     }
     simba.close().await;
+    // Only a version that reads the queue removes a waiter that does not answer.
+    assert!(!is_queued().await, "the queue was ignored");
 
-    let staging = open_store(url, &StoreOptions::default().namespace("staging".parse()?))?;
-    let simba = Simba::builder_on(staging).build()?;
-    let term = simba.lock("free")?.acquire().wait(LIMIT).await?;
-    assert!(term.token().get() > stored.staging, "{}", term.token());
-    term.release().await?;
+    let staging = StoreOptions::default().namespace("staging".parse()?);
+    let simba = connect(url, &staging, &stored["staging_identity"]).await?;
+    acquires_above(&simba, "free", stored["staging"].as_u64().ok_or("a token")?).await?;
     simba.close().await;
     Ok(())
 }
 
+/// Opens a session. Afterwards the store has an identity: the stored one, if there was one.
+async fn connect(url: &str, options: &StoreOptions, stored: &Value) -> Result<Simba, simba::Error> {
+    let simba = Simba::builder_on(open_store(url, options)?).build()?;
+    simba.ready(LIMIT).await?;
+    let identity = simba.inspect().limit(LIMIT).identity().await?.id().expect("an identity").to_string();
+    assert!(stored.is_null() || *stored == identity, "the identity was {stored}, and is {identity}");
+    Ok(simba)
+}
+
+async fn has_leases(inspector: &Inspector, stored: &Value) -> Done {
+    let leases = inspector.leases("").await?;
+    let tokens: Value = leases.iter().map(|lease| (lease.name.as_str(), lease.token.get())).collect();
+    assert_eq!(tokens, stored["tokens"]);
+    let held = leases.iter().filter_map(|lease| Some((lease.name.as_str(), lease.held.as_ref()?)));
+    let holders = held.map(|(name, held)| {
+        assert!(held.remaining > Duration::from_secs(3_000), "{held:?}");
+        (name, format!("{}/{}", held.owner.node, held.owner.pid))
+    });
+    assert_eq!(holders.collect::<Value>(), stored["holders"]);
+    Ok(())
+}
+
+fn schedule(record: &ScheduleRecord) -> (&str, Value) {
+    let last = record.last.expect("a last run");
+    let (at, exit_code) = (last.at.as_millis(), last.end.map(RunEnd::to_number));
+    (
+        record.name.as_str(),
+        json!({ "pattern": record.pattern, "at": at, "by_hand": last.by_hand, "exit_code": exit_code }),
+    )
+}
+
+async fn acquires_above(simba: &Simba, name: &str, last: u64) -> Done {
+    let term = simba.lock(name)?.acquire().wait(LIMIT).await?;
+    assert!(term.token().get() > last, "{name}: {} after {last}", term.token());
+    Ok(term.release().await?)
+}
+
 #[tokio::test]
-async fn sqlite_opens_whole() -> Result<(), Box<dyn std::error::Error>> {
-    let folder = tempfile::tempdir()?;
-    let path = folder.path().join("simba.db");
+async fn sqlite_opens_whole() -> Done {
     let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
-    let text = include_str!("../../../data/8cd6a83/sqlite.sql").replace("{boot}", boot.trim());
-    let text = text.replace("{now}", &BootClock.now().as_nanos().to_string());
-    simba::sqlite::rusqlite::Connection::open(&path)?.execute_batch(&text)?;
-    opens_whole(&format!("sqlite:{}", path.display()), &COUNTED).await
+    for commit in commits() {
+        let directory = tempfile::tempdir()?;
+        let path = directory.path().join("simba.db");
+        let open = || simba::sqlite::rusqlite::Connection::open(&path).expect("a file of ours");
+        let text = data(&commit, "sqlite.sql").replace("{boot}", boot.trim());
+        open().execute_batch(&text.replace("{now}", &BootClock.now().as_nanos().to_string()))?;
+        let is_queued = async || {
+            let file = open();
+            let waiters = || file.prepare("select 1 from simba_queue where name = 'held'")?.exists([]);
+            file.table_exists(None, "simba_queue").expect("the schema") && waiters().expect("the queue")
+        };
+        opens_whole(&commit, "sqlite", &format!("sqlite:{}", path.display()), is_queued).await?;
+    }
+    Ok(())
 }

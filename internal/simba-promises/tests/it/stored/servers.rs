@@ -2,6 +2,7 @@
 //! in transactions of the same numbers.
 
 use std::{
+    collections::{BTreeMap, BTreeSet},
     io::{Read, Write},
     net::TcpStream,
     time::Duration,
@@ -17,16 +18,23 @@ use simba::{
 use simba_services::{Etcd, MariaDb, Postgres, Redis, ZooKeeper};
 use zookeeper_client::{Acls, Client, CreateMode};
 
-use super::{COUNTED, LIMIT, Stored, as_of_now, opens_whole};
-
-type Done = Result<(), Box<dyn std::error::Error>>;
+use super::{Done, LIMIT, as_of_now, opens_whole};
+use crate::old::{commits, data};
 
 #[tokio::test]
 async fn postgres_opens_whole() -> Done {
     let server = Postgres::start();
-    server.create_database("simba");
-    drop(server.sql("simba", &as_of_now(include_str!("../../../data/8cd6a83/postgres.sql"))));
-    opens_whole(&server.url("simba"), &COUNTED).await
+    for commit in commits() {
+        server.create_database(&commit);
+        let sql = |text: &str| server.sql(&commit, text);
+        drop(sql(&as_of_now(&data(&commit, "postgres.sql"))));
+        let is_queued = async || {
+            sql("select to_regclass('simba_queue')").trim() == "simba_queue"
+                && sql("select count(*) from simba_queue where name = 'held'").trim() != "0"
+        };
+        opens_whole(&commit, "postgres", &server.url(&commit), is_queued).await?;
+    }
+    Ok(())
 }
 
 /// The functions of 8cd6a83 plan for the table as a connection first sees it, which then is nearly empty.
@@ -43,7 +51,7 @@ async fn many_names_are_acquired_by_the_functions_of_postgres() -> Done {
         "auto_explain.log_nested_statements=on",
     ]);
     server.create_database("simba");
-    drop(server.sql("simba", &as_of_now(include_str!("../../../data/8cd6a83/postgres.sql"))));
+    drop(server.sql("simba", &as_of_now(&data("8cd6a83", "postgres.sql"))));
     assert_eq!(server.sql("simba", "vacuum analyze"), "");
     // Without queues it uses the old functions.
     let url = format!("{}?broadcast=off", server.url("simba"));
@@ -72,16 +80,39 @@ async fn many_names_are_acquired_by_the_functions_of_postgres() -> Done {
 #[tokio::test]
 async fn mariadb_opens_whole() -> Done {
     let server = MariaDb::start();
-    server.create_database("simba");
-    drop(server.sql("simba", &as_of_now(include_str!("../../../data/8cd6a83/mysql.sql"))));
-    opens_whole(&server.url("simba"), &COUNTED).await
+    for commit in commits() {
+        server.create_database(&commit);
+        drop(server.sql(&commit, &as_of_now(&data(&commit, "mysql.sql"))));
+        // Waiters queue at a named lock of the server, which is not stored.
+        opens_whole(&commit, "mysql", &server.url(&commit), async || false).await?;
+    }
+    Ok(())
 }
 
 #[tokio::test]
 async fn redis_opens_whole() -> Done {
     let server = Redis::start();
-    drop(server.cli(&["eval", &as_of_now(include_str!("../../../data/8cd6a83/redis.lua")), "0"]));
-    opens_whole(&server.url(), &COUNTED).await
+    for commit in commits() {
+        drop(server.cli(&["flushall"]));
+        drop(server.cli(&["eval", &as_of_now(&data(&commit, "redis.lua")), "0"]));
+        let is_queued = async || server.cli(&["exists", "simba:q:held"]).trim() == "1";
+        opens_whole(&commit, "redis", &server.url(), is_queued).await?;
+    }
+    Ok(())
+}
+
+/// Where a commit's keys or nodes are. The oldest one keeps the default.
+fn root(commit: &str) -> &str {
+    if commit == commits()[0] { "simba" } else { commit }
+}
+
+/// The dumps of all commits, each below its root.
+fn dumps(name: &str) -> String {
+    // The first `simba` of a line is the start of its key.
+    let moved = |commit: &String| -> String {
+        data(commit, name).lines().map(|line| line.replacen("simba", root(commit), 1) + "\n").collect()
+    };
+    commits().iter().map(moved).collect()
 }
 
 /// A line of what etcd or ZooKeeper hold.
@@ -89,7 +120,7 @@ struct Record<'a> {
     /// The number of the transaction.
     number: i64,
     key: &'a str,
-    /// What the record ends with, if it does.
+    /// The etcd lease or ZooKeeper session with which the record expires.
     with: Option<&'a str>,
     value: String,
 }
@@ -106,6 +137,10 @@ fn records(text: &str) -> Vec<Record<'_>> {
     lines.map(|line| read(line).unwrap_or_else(|| panic!("{line:?} is no record"))).collect()
 }
 
+fn sessions<'a>(records: &[Record<'a>]) -> BTreeSet<&'a str> {
+    records.iter().filter_map(|record| record.with).collect()
+}
+
 /// Calls etcd by its interface for programs without gRPC: a lease can have a number of our choice only there.
 fn call_etcd(server: &Etcd, path: &str, body: &Value) -> Result<Value, Box<dyn std::error::Error>> {
     let body = body.to_string();
@@ -120,15 +155,17 @@ fn call_etcd(server: &Etcd, path: &str, body: &Value) -> Result<Value, Box<dyn s
 #[tokio::test]
 async fn etcd_opens_whole() -> Done {
     let server = Etcd::start();
-    let records = records(include_str!("../../../data/8cd6a83/etcd.txt"));
+    let text = dumps("etcd.txt");
+    let records = records(&text);
     let lease = |hex: &str| i64::from_str_radix(hex, 16).expect("a lease");
-    let held = records.iter().find_map(|record| record.with).expect("a session");
-    call_etcd(&server, "lease/grant", &json!({ "ID": lease(held).to_string(), "TTL": "3600" }))?;
+    for session in sessions(&records) {
+        call_etcd(&server, "lease/grant", &json!({ "ID": lease(session).to_string(), "TTL": "3600" }))?;
+    }
     let put = |key: &str, value: &str, with: Option<&str>| {
         let [key, value] = [key, value].map(|text| BASE64_STANDARD.encode(text));
         json!({ "requestPut": { "key": key, "value": value, "lease": with.map_or(0, lease).to_string() } })
     };
-    for revision in 2..=records.last().expect("a record").number {
+    for revision in 2..=records.iter().map(|record| record.number).max().ok_or("no record")? {
         let now = records.iter().filter(|record| record.number == revision);
         let mut puts: Vec<Value> = now.map(|record| put(record.key, &record.value, record.with)).collect();
         if puts.is_empty() {
@@ -137,34 +174,56 @@ async fn etcd_opens_whole() -> Done {
         let answer = call_etcd(&server, "kv/txn", &json!({ "success": puts }))?;
         assert_eq!(answer["header"]["revision"], revision.to_string(), "somebody else writes too");
     }
-    let stored = Stored { free: 13, held: 44, nightly: 23, staging: 18, planned: 1_798_038_211_000 };
-    opens_whole(&server.url(), &stored).await
+    for commit in commits() {
+        let root = root(&commit);
+        let url = if root == "simba" { server.url() } else { format!("{}/?prefix={root}/", server.url()) };
+        let [key, range_end] = ['/', '0'].map(|end| BASE64_STANDARD.encode(format!("{root}//q/held{end}")));
+        let queue = json!({ "key": key, "range_end": range_end });
+        let is_queued =
+            async || call_etcd(&server, "kv/range", &queue).expect("the queue").get("kvs").is_some();
+        opens_whole(&commit, "etcd", &url, is_queued).await?;
+    }
+    Ok(())
 }
 
 #[tokio::test]
 async fn zookeeper_opens_whole() -> Done {
     let server = ZooKeeper::start();
-    // The session that holds the lease: what is ephemeral lives with it.
-    let session = Client::connector().with_session_timeout(Duration::from_secs(3_600));
-    let session = session.connect(&server.addr().to_string()).await?;
-    let text = include_str!("../../../data/8cd6a83/zookeeper.txt");
-    let text = text.replace("{session}", &format!("{:016x}", session.session_id().0));
+    let address = server.addr().to_string();
+    let connect =
+        async || Client::connector().with_session_timeout(Duration::from_secs(3_600)).connect(&address).await;
+    // A live session takes the place of each recorded one.
+    let recorded = dumps("zookeeper.txt");
+    let (mut text, mut owners) = (recorded.clone(), BTreeMap::new());
+    for session in sessions(&records(&recorded)) {
+        let client = connect().await?;
+        let id = format!("{:016x}", client.session_id().0);
+        text = text.replace(session, &id);
+        owners.insert(id, client);
+    }
+    let client = connect().await?;
     let all = Acls::anyone_all();
-    session.create("/other", b"", &CreateMode::Persistent.with_acls(all)).await?;
-    let mut last = session.set_data("/other", b"", None).await?.mzxid;
+    client.create("/other", b"", &CreateMode::Persistent.with_acls(all)).await?;
+    let mut last = client.set_data("/other", b"", None).await?.mzxid;
     for same in records(&text).chunk_by(|one, next| one.number == next.number) {
         while last + 1 < same[0].number {
-            last = session.set_data("/other", b"", None).await?.mzxid;
+            last = client.set_data("/other", b"", None).await?.mzxid;
         }
-        let mut transaction = session.new_multi_writer();
+        let writer = same.iter().find_map(|record| record.with).map_or(&client, |id| &owners[id]);
+        let mut transaction = writer.new_multi_writer();
         for record in same {
             let mode = if record.with.is_some() { CreateMode::Ephemeral } else { CreateMode::Persistent };
             transaction.add_create(record.key, record.value.as_bytes(), &mode.with_acls(all))?;
         }
         transaction.commit().await?;
-        last = session.check_stat(same[0].key).await?.ok_or("it was made")?.mzxid;
+        last = writer.check_stat(same[0].key).await?.ok_or("it was made")?.mzxid;
         assert!(last == same[0].number || same[0].number == 1, "somebody else writes too");
     }
-    let stored = Stored { free: 48, held: 156, nightly: 91, staging: 76, planned: 1_798_038_211_000 };
-    opens_whole(&server.url(), &stored).await
+    for commit in commits() {
+        let root = root(&commit);
+        let queue = format!("/{root}/lease/held");
+        let is_queued = async || !client.list_children(&queue).await.expect("the queue").is_empty();
+        opens_whole(&commit, "zookeeper", &server.url().replace("simba", root), is_queued).await?;
+    }
+    Ok(())
 }
