@@ -37,20 +37,38 @@ async fn get(app: &Router, path: &str) -> Answer {
     Answer { status, policy, text: String::from_utf8(bytes.to_vec()).expect("a text") }
 }
 
+/// A node that runs on the test's runtime.
+fn node(cluster: &Cluster, label: &str) -> Result<Simba, simba::Error> {
+    cluster.node(label).ambient_runtime().build()
+}
+
+/// Moves the cluster's clock in steps until the condition holds. The nodes finish each step first, because a sleep in paused time
+/// returns only when no task can run.
+async fn until(cluster: &Cluster, what: &str, holds: impl Fn() -> bool) {
+    for _ in 0..10_000 {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        if holds() {
+            return;
+        }
+        cluster.clock().advance(Duration::from_millis(50));
+    }
+    panic!("never: {what}");
+}
+
 fn nested(simba: &Simba) -> Router {
     Router::new().nest("/ops/simba", simba_axum::router(simba))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_load_balancer_finds_the_leader() -> Tested {
     let cluster = Cluster::new();
-    let (a, b) = (cluster.node("a").build()?, cluster.node("b").build()?);
+    let (a, b) = (node(&cluster, "a")?, node(&cluster, "b")?);
     let (on_a, on_b) = (nested(&a), nested(&b));
     let leader = a.election("report")?.start()?;
-    cluster.until("a leads", || leader.leadership().is_leader()).await;
+    until(&cluster, "a leads", || leader.leadership().is_leader()).await;
     let _standby = b.election("report")?.start()?;
     let stands_by = || b.snapshot().election("report").is_some() && b.status() == SessionStatus::Live;
-    cluster.until("b stands by", stands_by).await;
+    until(&cluster, "b stands by", stands_by).await;
 
     assert_eq!(get(&on_a, "/ops/simba/leader/report").await.status, StatusCode::OK);
     assert_eq!(get(&on_b, "/ops/simba/leader/report").await.status, StatusCode::SERVICE_UNAVAILABLE);
@@ -72,29 +90,22 @@ async fn a_load_balancer_finds_the_leader() -> Tested {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_json_and_the_page_show_the_whole_store() -> Tested {
     let cluster = Cluster::new();
-    let (a, b) = (cluster.node("web-a").build()?, cluster.node("web-b").build()?);
+    let (a, b) = (node(&cluster, "web-a")?, node(&cluster, "web-b")?);
     let app = nested(&b);
     let leader = a.election("report")?.start()?;
-    cluster.until("a leads", || leader.leadership().is_leader()).await;
+    until(&cluster, "a leads", || leader.leadership().is_leader()).await;
     let work = |partition: Partition, ()| async move {
         partition.term().revoked().await;
         Ok::<_, String>(())
     };
     let group = a.group("billing", 4)?.run((), work)?;
-    cluster.until("a owns all", || group.assignment().owned.len() == 4).await;
+    until(&cluster, "a owns all", || group.assignment().owned.len() == 4).await;
     let every = When::every(Duration::from_secs(3_600))?;
     let _job = a.schedule("nightly", every)?.run((), |_, ()| async { Ok::<_, String>(()) })?;
-    cluster.until("the job has a leader", || cluster.holder("nightly").is_some()).await;
-    // The job describes itself to the store apart from its election.
-    let is_described = async {
-        while b.inspect().schedule("nightly").await.is_ok_and(|job| job.is_none()) {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), is_described).await?;
+    until(&cluster, "the job has a leader", || cluster.holder("nightly").is_some()).await;
 
     let lease = get(&app, "/ops/simba/api/v1/leases/report").await.json();
     assert_eq!((&lease["state"], &lease["token"]), (&"held".into(), &"1".into()), "{lease}");
@@ -160,16 +171,16 @@ async fn events_until(app: &Router, last: Option<&str>, text: &str) -> Vec<(Stri
     whole.split("\n\n").filter_map(event).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_reader_learns_why_a_term_was_lost_and_misses_nothing() -> Tested {
     let cluster = Cluster::new();
-    let a = cluster.node("a").build()?;
+    let a = node(&cluster, "a")?;
     let app = nested(&a);
     let leader = a.election("report")?.start()?;
     let failing = a.election("broken")?.run_while_leader((), |_, ()| async {
         Err::<Flow<()>, _>("<script>alert('a')</script>\n\ndata: b")
     })?;
-    cluster.until("a leads", || leader.leadership().is_leader()).await;
+    until(&cluster, "a leads", || leader.leadership().is_leader()).await;
     let all = events_until(&app, Some("of another process"), "work_failed").await;
     let elected = all.iter().position(|(_, event)| event["event"] == "elected" && event["lease"] == "report");
     let (id, event) = &all[elected.expect("the election")];
@@ -177,7 +188,7 @@ async fn a_reader_learns_why_a_term_was_lost_and_misses_nothing() -> Tested {
     failing.stop().await;
 
     cluster.cut_off("a");
-    cluster.until("the term is lost", || !leader.leadership().is_leader()).await;
+    until(&cluster, "the term is lost", || !leader.leadership().is_leader()).await;
     let later = events_until(&app, Some(id), "deadline_passed").await;
     assert_eq!(
         all.get(elected.expect("the election") + 1).map(|next| &next.0),
@@ -195,19 +206,25 @@ async fn a_reader_learns_why_a_term_was_lost_and_misses_nothing() -> Tested {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn data_from_before_an_outage_are_no_answer() -> Tested {
     let cluster = Cluster::new();
-    let a = cluster.node("a").build()?;
+    let a = node(&cluster, "a")?;
     let app = nested(&a);
     let _leader = a.election("report")?.start()?;
-    cluster.until("a leads", || cluster.holder("report").is_some()).await;
+    until(&cluster, "a leads", || cluster.holder("report").is_some()).await;
     let leases = || get(&app, "/ops/simba/api/v1/leases/report");
     assert_eq!(leases().await.json()["state"], "held");
     cluster.cut_off("a");
-    // One answer serves for a second.
-    tokio::time::sleep(Duration::from_millis(1_100)).await;
-    let after = leases().await;
+    // The endpoints cache a reply for about a second of real time.
+    let mut after = leases().await;
+    for _ in 0..1_200 {
+        if after.status != StatusCode::OK {
+            break;
+        }
+        std::thread::sleep(Duration::from_millis(50));
+        after = leases().await;
+    }
     assert_eq!(
         (after.status, after.text.contains("cut this node off")),
         (StatusCode::SERVICE_UNAVAILABLE, true)

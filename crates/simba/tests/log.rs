@@ -10,7 +10,7 @@ use simba::SessionStatus;
 use std::sync::{Arc, atomic::Ordering};
 use support::*;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_log_warns_once_of_each_thing_and_names_lease_and_token() {
     let Capture(log) = Capture::default();
     tracing::subscriber::set_global_default(Capture(Arc::clone(&log))).unwrap();

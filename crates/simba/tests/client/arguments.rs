@@ -53,7 +53,7 @@ fn ticks_and_partitions_are_as_asked_for() {
     assert_eq!((partition.index(), partition.of()), (3, 4));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[should_panic(expected = "use a `Cluster`")]
 async fn the_term_of_a_client_is_not_lost_by_hand() {
     let simba = Lab::new().node("a");

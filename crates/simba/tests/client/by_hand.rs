@@ -25,7 +25,7 @@ impl Job {
             job.runs.lock().unwrap().push((node, planned));
             assert!(!job.is_busy.swap(true, Ordering::SeqCst), "two runs at once");
             while job.goes_on.load(Ordering::SeqCst) {
-                tokio::time::sleep(millis(1)).await;
+                tokio::time::sleep(millis(50)).await;
             }
             job.is_busy.store(false, Ordering::SeqCst);
             tick.set_exit_code(3);
@@ -45,28 +45,25 @@ fn ask(simba: &Simba, patience: u64) -> JoinHandle<Result<TriggeredRun, TriggerE
     tokio::spawn(async move { trigger.start(secs(patience)).await })
 }
 
-/// Lets the lab's time pass until a task has ended.
-async fn ended<T: Send + 'static>(lab: &Lab, task: JoinHandle<T>) -> T {
-    lab.run_until("the end of the task", || task.is_finished()).await;
-    task.await.unwrap()
+/// Lets virtual time pass until a task has returned.
+async fn ended<T>(lab: &Lab, task: JoinHandle<T>) -> T {
+    lab.run("the end of the task", task).await.unwrap()
 }
 
-async fn record(lab: &Lab, simba: &Simba) -> ScheduleRecord {
-    let inspector = simba.inspect();
-    let read = tokio::spawn(async move { inspector.schedule("nightly").await });
-    ended(lab, read).await.unwrap().expect("it has begun")
+async fn record(simba: &Simba) -> ScheduleRecord {
+    soon("the record", simba.inspect().schedule("nightly")).await.unwrap().expect("it has begun")
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_run_by_hand_comes_beside_no_planned_run_and_uses_none_up() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (a, b, person) = (lab.node("a"), lab.node("b"), lab.node("person"));
     let job = Job::default();
     led(&job.start(&a, "a", "every 60s")).await;
     drop(job.start(&b, "b", "every 60s"));
     job.goes_on.store(true, Ordering::SeqCst);
     lab.run_until("a planned run", || job.runs().len() == 1).await;
-    assert!(record(&lab, &person).await.is_running());
+    assert!(record(&person).await.is_running());
     // Both are served by one run.
     let asked = [ask(&person, 600), ask(&b, 600)];
     lab.run_for(secs(20)).await;
@@ -75,7 +72,7 @@ async fn a_run_by_hand_comes_beside_no_planned_run_and_uses_none_up() {
     for asked in asked {
         let run = ended(&lab, asked).await.unwrap();
         assert_eq!(run.leader().map(|leader| leader.node.to_string()), Some("a".to_owned()));
-        let end = ended(&lab, tokio::spawn(async move { run.end().await })).await;
+        let end = lab.run("the end of the run", run.end()).await;
         assert_eq!(end.unwrap(), RunEnd::of_code(3));
     }
     lab.run_until("the next planned run", || {
@@ -92,10 +89,10 @@ async fn a_run_by_hand_comes_beside_no_planned_run_and_uses_none_up() {
 }
 
 /// Neither a fixed delay nor the wait of a new leader is in the way.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_waits_for_its_first_run_takes_requests() {
     for (when, initial_delay) in [("86400s after each run", None), ("every 86400s", Some(secs(43_200)))] {
-        let lab = Lab::in_strides();
+        let lab = Lab::new();
         let simba = lab.node("a");
         let mut schedule = simba.schedule("nightly", when.parse().unwrap()).unwrap();
         if let Some(delay) = initial_delay {
@@ -105,16 +102,16 @@ async fn a_leader_that_waits_for_its_first_run_takes_requests() {
         led(&election.unwrap()).await;
         for _ in 0..2 {
             let run = ended(&lab, ask(&simba, 600)).await.unwrap();
-            let end = ended(&lab, tokio::spawn(async move { run.end().await })).await;
+            let end = lab.run("the end of the run", run.end()).await;
             assert_eq!(end.unwrap(), RunEnd::of_code(0), "{when}");
         }
         soon("closed", simba.close()).await;
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_run_by_hand_that_was_interrupted_is_not_repeated() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (a, b, person) = (lab.node("a"), lab.node("b"), lab.node("person"));
     let job = Job::default();
     led(&job.start(&a, "a", "every 86400s")).await;
@@ -122,11 +119,11 @@ async fn a_run_by_hand_that_was_interrupted_is_not_repeated() {
     job.goes_on.store(true, Ordering::SeqCst);
     let run = ended(&lab, ask(&person, 600)).await.unwrap();
     lab.run_until("the run", || job.runs() == [("a", None)]).await;
-    let last = record(&lab, &person).await.last.expect("a run");
+    let last = record(&person).await.last.expect("a run");
     assert!(last.by_hand && !last.is_over, "{last:?}");
     let mut events = b.events();
     soon("closed", a.close()).await;
-    let end = ended(&lab, tokio::spawn(async move { run.end().await })).await;
+    let end = lab.run("the end of the run", run.end()).await;
     assert!(matches!(end, Err(TriggerError::Lost { .. })), "{end:?}");
     lab.run_for(secs(60)).await;
     assert_eq!(job.runs(), [("a", None)], "nobody runs it again");
@@ -135,11 +132,12 @@ async fn a_run_by_hand_that_was_interrupted_is_not_repeated() {
     soon("closed", person.close()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_request_that_no_leader_takes_never_runs() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (a, person) = (lab.node("a"), lab.node("person"));
     let asked = ended(&lab, ask(&person, 20)).await;
+    assert_eq!(lab.clock.elapsed(), secs(20));
     let error = asked.unwrap_err();
     assert!(error.to_string().contains("no process leads"), "{error}");
     // This one was killed while it waited.
@@ -155,9 +153,9 @@ async fn a_request_that_no_leader_takes_never_runs() {
     soon("closed", person.close()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_with_another_pattern_hears_of_it_and_is_seen() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (a, b, c) = (lab.node("a"), lab.node("b"), lab.node("c"));
     let (job, mut events) = (Job::default(), b.events());
     led(&job.start(&a, "a", "every 60s")).await;
@@ -173,7 +171,7 @@ async fn a_node_with_another_pattern_hears_of_it_and_is_seen() {
     let told = ended(&lab, told).await;
     assert_eq!(told, (Some("a".to_owned()), "every 60s".to_owned(), "every 300s".to_owned()));
     lab.run_until("b is seen", || lab.holder("nightly.p:every_300s").as_deref() == Some("b")).await;
-    let seen = record(&lab, &a).await;
+    let seen = record(&a).await;
     assert_eq!(seen.pattern.as_deref(), Some("every 60s"));
     let others: Vec<_> =
         seen.others.iter().map(|other| (&*other.pattern, other.held.owner.node.as_str())).collect();
@@ -185,7 +183,7 @@ async fn a_node_with_another_pattern_hears_of_it_and_is_seen() {
     drop(standby);
     lab.run_until("a quiet store", || !lab.is_held("nightly.p:every_300s")).await;
     lab.run_for(secs(20)).await;
-    let seen = record(&lab, &b).await;
+    let seen = record(&b).await;
     assert_eq!((seen.pattern.as_deref(), seen.others.len()), (Some("every 300s"), 0));
     soon("closed", b.close()).await;
 }

@@ -3,83 +3,76 @@
 
 use crate::capture::Capture;
 use crate::support::*;
-use simba::clock::{BootClock, Clock, ManualClock, RuntimeClock};
+use simba::clock::{BootClock, Clock, RuntimeClock};
 use simba::memory::MemoryBackend;
 use simba::{
     Builder, Error, Event, Leadership, Listener, RevokeReason, SessionStatus, Simba, Term, TermEvent, Timing,
 };
-use std::sync::Arc;
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Waker};
+use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 /// M1: every thread of the user's runtime is blocked for two lease times, and no keep-alive is late.
 #[test]
 fn a_runtime_that_is_blocked_for_two_lease_times_does_not_cost_the_session() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    let (suspended, lost) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
-    let (see, saw) = (Arc::clone(&suspended), Arc::clone(&lost));
+    let lab = Lab::threaded();
     runtime.block_on(async {
-        let simba = Simba::builder(real_store())
-            .timing(short_timing())
-            .on_event(move |event| match event {
-                Event::SessionSuspended { .. } => see.store(true, Ordering::SeqCst),
-                Event::SessionEnded { reason, .. } if *reason != simba::SessionEnd::Closed => {
-                    saw.store(true, Ordering::SeqCst);
-                }
-                _ => {}
-            })
-            .build()
-            .unwrap();
+        let simba = lab.node("a");
+        let mut events = simba.events();
         let election = simba.election("job").unwrap().start().unwrap();
         let term = led(&election).await;
-        let from = BootClock.now();
-        let blockers: Vec<_> = (0..4).map(|_| tokio::spawn(async { std::thread::sleep(secs(1)) })).collect();
-        std::thread::sleep(secs(2));
-        assert!(term.is_valid(), "the session lives on");
-        for blocker in blockers {
-            blocker.await.unwrap();
+        // Each worker blocks until its sender is dropped.
+        let senders = [(); 2].map(|()| {
+            let (sender, receiver) = std::sync::mpsc::sync_channel::<()>(0);
+            tokio::spawn(async move { receiver.iter().count() });
+            sender.send(()).unwrap();
+            sender
+        });
+        lab.renew_for_two_leases(&term);
+        assert!(term.is_valid() && term.token().get() == 1, "the session lives on");
+        drop(senders);
+        soon("closed", simba.close()).await;
+        while let Some(event) = soon("an event", events.next()).await {
+            match event {
+                Event::SessionSuspended { .. } => panic!("{event:?}"),
+                Event::SessionEnded { reason, .. } => assert_eq!(reason, simba::SessionEnd::Closed),
+                _ => {}
+            }
         }
-        assert!(BootClock.now().saturating_since(from) >= secs(2));
-        assert!(term.is_valid() && term.token().get() == 1);
-        simba.close().await;
     });
-    assert!(!suspended.load(Ordering::SeqCst) && !lost.load(Ordering::SeqCst));
 }
 
-/// M07: a suspend moves the boot clock and not the clock of the runtime's timers. The engine notices within about a
+/// M07: a suspend moves the boot clock and not the clock of the runtime's timers. The engine notices within a
 /// second of running time, though its next keep-alive lies minutes ahead.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn m07_a_jump_of_the_clock_is_noticed_soon() {
-    /// Runs by itself, and can be moved on top of that without anybody being told, as by a suspend.
-    #[derive(Debug, Default)]
-    struct Suspendable(std::sync::atomic::AtomicU64);
-    impl Clock for Suspendable {
-        fn now(&self) -> simba::Instant {
-            let asleep = Duration::from_nanos(self.0.load(Ordering::SeqCst));
-            BootClock.now().saturating_add(asleep)
-        }
-    }
-    let clock = Arc::new(Suspendable::default());
-    let timing = Timing::builder().lease(secs(900)).build().unwrap();
-    let simba = Simba::builder(real_store()).timing(timing).clock(Arc::clone(&clock) as _).build().unwrap();
+    let lab = Lab::new();
+    let simba = lab.builder("a").timing(Timing::builder().lease(secs(900)).build().unwrap()).build().unwrap();
     let election = simba.election("job").unwrap().start().unwrap();
     let term = led(&election).await;
-    // Let the engine go to sleep; should it not have by then, this test proves less, and does not fail for it.
-    tokio::time::sleep(millis(100)).await;
-    clock.0.store(1_000_000_000_000, Ordering::SeqCst);
+    lab.run_for(millis(100)).await;
+    lab.clock.advance_silently(secs(1_000));
     assert!(!term.is_valid());
-    assert_eq!(soon("revoked", term.revoked()).await, RevokeReason::DeadlinePassed);
+    assert_eq!(lab.timed("revoked", term.revoked()).await, (RevokeReason::DeadlinePassed, millis(900)));
 }
 
 /// The engine reads the clock at each turn, and hangs while this one is stuck.
 #[tokio::test]
 async fn a_ping_is_answered_by_the_engine_itself() {
     #[derive(Debug, Default)]
-    struct Stuck(AtomicBool);
+    struct Stuck {
+        is_stuck: AtomicBool,
+        has_blocked: AtomicBool,
+    }
     impl Clock for Stuck {
         fn now(&self) -> simba::Instant {
-            while self.0.load(Ordering::SeqCst) {
-                std::thread::sleep(millis(1));
+            while self.is_stuck.load(Ordering::SeqCst) {
+                self.has_blocked.store(true, Ordering::SeqCst);
+                thread::sleep(millis(1));
             }
             BootClock.now()
         }
@@ -87,18 +80,23 @@ async fn a_ping_is_answered_by_the_engine_itself() {
     let clock = Arc::new(Stuck::default());
     let simba = Simba::builder(real_store()).clock(Arc::clone(&clock) as _).build().unwrap();
     soon("an answer", simba.ping()).await.unwrap();
-    clock.0.store(true, Ordering::SeqCst);
+    clock.is_stuck.store(true, Ordering::SeqCst);
     let mut ping = Box::pin(simba.ping());
-    assert!(tokio::time::timeout(millis(100), &mut ping).await.is_err());
-    clock.0.store(false, Ordering::SeqCst);
+    until("the engine hangs", || {
+        let has_blocked = clock.has_blocked.load(Ordering::SeqCst);
+        assert!(ping.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        has_blocked
+    })
+    .await;
+    clock.is_stuck.store(false, Ordering::SeqCst);
     soon("an answer", ping).await.unwrap();
     simba.close().await;
     assert!(matches!(simba.ping().await, Err(Error::Closed)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_store_that_hangs_panics_or_fails_costs_no_more_than_the_terms() {
-    async fn outage(mode: Mode) {
+    for mode in [Mode::Hang, Mode::Panic, Mode::Fail, Mode::LoseReply] {
         let lab = Lab::new();
         let simba = lab.node("a");
         let election = simba.election("job").unwrap().start().unwrap();
@@ -106,17 +104,21 @@ async fn a_store_that_hangs_panics_or_fails_costs_no_more_than_the_terms() {
         lab.store.set(mode);
         lab.run_until("suspended", || simba.status() == SessionStatus::Suspended).await;
         assert!(term.is_valid(), "a failed keep-alive ends nothing");
-        lab.run_until("the deadline", || simba.status() == SessionStatus::Opening).await;
-        assert_eq!(soon("revoked", term.revoked()).await, RevokeReason::DeadlinePassed);
+        let left = term.remaining();
+        assert_eq!(
+            lab.timed("revoked", term.revoked()).await,
+            (RevokeReason::DeadlinePassed, left),
+            "{mode:?}"
+        );
+        until("the session has ended", || simba.status() == SessionStatus::Opening).await;
         lab.store.set(Mode::Pass);
         lab.run_until("leads again", || election.leadership().is_leader()).await;
         assert!(led(&election).await.token() > term.token());
     }
-    tokio::join!(outage(Mode::Hang), outage(Mode::Panic), outage(Mode::Fail), outage(Mode::LoseReply));
 }
 
 /// L3: stop, step-down and close always complete, whatever the store does.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn everything_completes_although_the_store_never_answers_again() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -132,7 +134,7 @@ async fn everything_completes_although_the_store_never_answers_again() {
     assert_eq!(simba.status(), SessionStatus::Closed);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_watch_begins_with_a_refusal_and_is_started_again() {
     let lab = Lab::new();
     let (holder, simba) = (lab.node("a"), lab.node("b"));
@@ -148,18 +150,18 @@ async fn a_watch_begins_with_a_refusal_and_is_started_again() {
         soon("an event", async { while !matches!(events.next().await, Some(Event::WatchEnded { .. })) {} })
             .await;
         lab.store.set(Mode::Pass);
-        until("another watch", || lab.store.watches.load(Ordering::SeqCst) > before).await;
+        lab.run_until("another watch", || lab.store.watches.load(Ordering::SeqCst) > before).await;
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_store_that_renews_but_has_no_time_for_a_watch_gets_a_long_pause() {
     for renews in [true, false] {
         let lab: Lab = Lab::new();
         let (holder, simba): (Simba, Simba) = (lab.node("a"), lab.node("b"));
         let leads: simba::Election = holder.election("job").unwrap().start().unwrap();
         led(&leads).await;
-        lab.store.stalls_watches.store(true, Ordering::SeqCst);
+        lab.store.stalls_watches.send_replace(true);
         let _waits: simba::Election = simba.election("job").unwrap().start().unwrap();
         until("the first watch", || lab.store.watches.load(Ordering::SeqCst) == 1).await;
         if renews {
@@ -170,7 +172,7 @@ async fn a_store_that_renews_but_has_no_time_for_a_watch_gets_a_long_pause() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_watch_that_times_out_at_the_end_of_an_outage_gets_a_short_pause() {
     let lab: Lab = Lab::new();
     let (holder, simba): (Simba, Simba) = (lab.node("a"), lab.node("b"));
@@ -181,11 +183,8 @@ async fn a_watch_that_times_out_at_the_end_of_an_outage_gets_a_short_pause() {
     until("the first watch", || watches() == 1).await;
     lab.store.set(Mode::Fail);
     lab.run_until("a failed renewal", || simba.status() != SessionStatus::Live).await;
-    // A watch that is just starting may have seen no failure.
-    let before: u64 = watches();
-    until("a watch within the outage", || watches() > before).await;
-    lab.store.stalls_watches.store(true, Ordering::SeqCst);
-    until("a stalled watch", || lab.store.has_stalled.load(Ordering::SeqCst)).await;
+    lab.store.stalls_watches.send_replace(true);
+    lab.run_until("a stalled watch", || lab.store.has_stalled.load(Ordering::SeqCst)).await;
     lab.run_for(millis(10)).await;
     lab.store.set(Mode::Pass);
     lab.run_until("a renewal", || simba.status() == SessionStatus::Live).await;
@@ -197,7 +196,7 @@ async fn a_watch_that_times_out_at_the_end_of_an_outage_gets_a_short_pause() {
 /// Lets a stalled watch time out. Returns the pause before the next one.
 async fn pause_after_stall(lab: &Lab, simba: &Simba) -> Duration {
     let mut events: simba::Events = simba.events();
-    lab.store.stalls_watches.store(false, Ordering::SeqCst);
+    lab.store.stalls_watches.send_replace(false);
     loop {
         if let Event::WatchEnded { retry_in, .. } = soon("an event", events.next()).await.unwrap() {
             return retry_in;
@@ -206,7 +205,7 @@ async fn pause_after_stall(lab: &Lab, simba: &Simba) -> Duration {
 }
 
 /// What was released while there was no watch is noticed when there is one again: long before the next poll.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_release_that_no_watch_told_of_is_found_when_the_watch_is_back() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
@@ -226,34 +225,31 @@ async fn a_release_that_no_watch_told_of_is_found_when_the_watch_is_back() {
     soon("stopped", holder.stop()).await;
     assert!(next_try().is_some_and(|wait| wait > secs(1)), "nobody told it");
     lab.store.cut_watches(false);
-    until("brought forward", || next_try().is_some_and(|wait| wait < millis(50))).await;
-    assert!(lab.store.watches.load(Ordering::SeqCst) > watches);
-    lab.clock.advance(millis(50));
-    led(&waiter).await;
+    let (term, took) = lab.timed("b leads", waiter.elected()).await;
+    assert!(term.is_some() && lab.store.watches.load(Ordering::SeqCst) == watches + 1);
+    // The next watch starts after 100 ms.
+    assert!((millis(100)..=millis(100) + b.timing().spread()).contains(&took), "{took:?}");
 }
 
-/// A clean handover where the store tells of releases: milliseconds, in real time.
-#[tokio::test]
+/// After a clean release the first waiter of a queue takes over at once. After a broadcast the candidates spread their attempts.
+#[tokio::test(start_paused = true)]
 async fn a_release_that_is_told_is_taken_over_in_milliseconds() {
-    let store = real_store();
-    let a = Simba::builder(store.clone()).node("a").build().unwrap();
-    let b = Simba::builder(store).node("b").build().unwrap();
-    let mut took = Vec::new();
-    for _ in 0..20 {
-        let holder = a.election("job").unwrap().start().unwrap();
-        led(&holder).await;
-        let waiter = b.election("job").unwrap().start().unwrap();
-        // It has tried and was refused, and would try again in seconds.
-        until("refused", || b.snapshot().election("job").is_some_and(|view| view.next_at.is_some())).await;
-        let from = BootClock.now();
-        let stop = holder.stop();
-        led(&waiter).await;
-        took.push(BootClock.now().saturating_since(from));
-        stop.await;
-        waiter.stop().await;
+    let lab = Lab::new();
+    let queueing = (lab.queueing_node("a"), lab.queueing_node("b"), Duration::ZERO);
+    for (a, b, most) in [queueing, (lab.node("c"), lab.node("d"), Timing::default().spread())] {
+        for _ in 0..20 {
+            let holder = a.election("job").unwrap().start().unwrap();
+            led(&holder).await;
+            let waiter = b.election("job").unwrap().start().unwrap();
+            // It is refused, and would retry after half a renew interval.
+            lab.run_for(secs(1)).await;
+            let stop = holder.stop();
+            let (term, took) = lab.timed("the takeover", waiter.elected()).await;
+            assert!(term.is_some() && took <= most, "{took:?}");
+            soon("stopped", stop).await;
+            soon("stopped", waiter.stop()).await;
+        }
     }
-    took.sort_unstable();
-    assert!(took[took.len() / 2] < millis(50), "{took:?}");
 }
 
 /// The runtime of a listener is shut down: nobody can be told any more, so the election stops and the lease is free.
@@ -266,7 +262,7 @@ fn an_election_whose_runtime_is_gone_stops() {
         }
         async fn revoked(&self, _: Term, _: RevokeReason) {}
     }
-    let lab = Lab::new();
+    let lab = Lab::threaded();
     let simba = lab.node("a");
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let first = runtime();
@@ -305,7 +301,7 @@ fn an_ambient_engine_needs_a_runtime() {
     assert!(matches!(error, Error::NoRuntime { .. }), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_closed_client_says_so() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -325,7 +321,7 @@ async fn a_closed_client_says_so() {
 /// One that stands still, which is as slow as can be, keeps no event from the log and from the other functions.
 #[tokio::test]
 async fn a_slow_function_for_events_delays_only_itself() {
-    let lab = Lab::new();
+    let lab = Lab::threaded();
     let Capture(log) = Capture::default();
     let (go, gate) = std::sync::mpsc::channel::<()>();
     let heard = Arc::new(AtomicBool::new(false));
@@ -344,7 +340,7 @@ async fn a_slow_function_for_events_delays_only_itself() {
 }
 
 /// What a function that panics says is for the same log as all else, and it is called again.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_function_for_events_that_panics_is_reported() {
     let Capture(log) = Capture::default();
     let builder = Lab::new().builder("a").on_event(|_| std::panic::resume_unwind(Box::new("on purpose")));
@@ -355,7 +351,7 @@ async fn a_function_for_events_that_panics_is_reported() {
     until("each panic is told", || told() >= 2).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn inspection_pages_through_everything() {
     let lab = Lab::new();
     let simba = lab.node("web-2");
@@ -385,14 +381,11 @@ async fn inspection_pages_through_everything() {
 }
 
 /// M10, I9: validity is read, not told. The engine does not run at all between the move of the clock and the read.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn m10_the_first_read_after_a_pause_is_false_with_the_engine_frozen() {
-    let clock = ManualClock::new();
-    let stores = clock.clone();
-    // On this very runtime, which has one thread: between two awaits the engine cannot run.
-    let builder = Simba::builder(MemoryBackend::new(move || stores.now().as_nanos()));
-    let builder = builder.clock(Arc::new(clock.clone())).ambient_runtime();
-    let simba = builder.build().unwrap();
+    let lab = Lab::new();
+    // The engine shares this thread, so it cannot run between two awaits.
+    let (simba, clock) = (lab.node("a"), &lab.clock);
     let election = simba.election("job").unwrap().start().unwrap();
     let term = led(&election).await;
     let left = term.remaining();
@@ -412,22 +405,31 @@ async fn m10_the_first_read_after_a_pause_is_false_with_the_engine_frozen() {
 }
 
 /// The same for a thread that sleeps on its term, though the pause was longer than the sleep.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_sleep_of_blocking_work_ends_with_the_term_though_the_engine_is_frozen() {
-    let clock = ManualClock::new();
-    let stores = clock.clone();
-    let builder = Simba::builder(MemoryBackend::new(move || stores.now().as_nanos()));
-    let simba = builder.clock(Arc::new(clock.clone())).ambient_runtime().build().unwrap();
+    /// Counts the readings of each thread.
+    #[derive(Debug)]
+    struct Counting(LabClock, Mutex<HashMap<ThreadId, u32>>);
+    impl Clock for Counting {
+        fn now(&self) -> simba::Instant {
+            *self.1.lock().unwrap().entry(thread::current().id()).or_default() += 1;
+            self.0.now()
+        }
+    }
+    let lab = Lab::new();
+    let clock = Arc::new(Counting(lab.clock.clone(), Mutex::default()));
+    let simba = lab.builder("a").clock(Arc::clone(&clock) as _).build().unwrap();
     let election = simba.election("job").unwrap().start().unwrap();
     let term = led(&election).await;
     let (tell, told) = std::sync::mpsc::channel();
     for time in [term.remaining() / 2, secs(3_600)] {
         let (term, tell) = (term.clone(), tell.clone());
-        std::thread::spawn(move || tell.send(term.sleep_blocking(time)));
+        let sleeper = thread::spawn(move || tell.send(term.sleep_blocking(time))).thread().id();
+        // A thread that sleeps on a test clock polls it.
+        until("it sleeps", || clock.1.lock().unwrap().get(&sleeper) > Some(&10)).await;
     }
-    // Nothing is awaited from here on, so the engine does not run. The threads are asleep by now, or see the end at once.
-    std::thread::sleep(millis(10));
-    clock.advance_silently(simba.timing().lease());
+    // Nothing is awaited from here on, so the engine does not run.
+    lab.clock.advance_silently(simba.timing().lease());
     for _ in 0..2 {
         let error = told.recv_timeout(LONG).unwrap().unwrap_err();
         assert_eq!((error.reason, error.remaining), (None, Duration::ZERO));
@@ -440,7 +442,7 @@ fn an_engine_whose_runtime_is_gone_leaves_no_valid_term_and_no_waiter() {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let first = runtime();
     let (simba, election, mut terms, term, close) = first.block_on(async {
-        let simba = Simba::builder(real_store()).ambient_runtime().build().unwrap();
+        let simba = Simba::builder(real_store()).timing(long_lease()).ambient_runtime().build().unwrap();
         let terms = simba.election("job").unwrap().terms().unwrap();
         let election = terms.election().clone();
         let term = led(&election).await;
@@ -492,7 +494,7 @@ fn m06_m07_the_boot_clock_is_read() {
     let boot = nanos(ClockId::Boottime);
     assert!(far(boot, nanos(ClockId::Monotonic)), "not in a time namespace of its own");
     assert!(far(boot, nanos(ClockId::Realtime)));
-    let simba = Simba::builder(real_store()).build().unwrap();
+    let simba = real_node();
     for _ in 0..1_000 {
         let before = nanos(ClockId::Boottime);
         let read = simba.now().as_nanos();
@@ -501,11 +503,11 @@ fn m06_m07_the_boot_clock_is_read() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_timing_without_room_for_a_renewal_is_logged_at_the_start() {
     let Capture(log) = Capture::default();
     let timing = Timing::builder().lease(secs(2)).renew(secs(1)).margin(millis(900)).build().unwrap();
-    let builder = Simba::builder(real_store()).node("a");
+    let lab = Lab::new();
     let start = |builder: Builder| {
         tracing::subscriber::with_default(Capture(Arc::clone(&log)), || builder.build().unwrap())
     };
@@ -514,9 +516,9 @@ async fn a_timing_without_room_for_a_renewal_is_logged_at_the_start() {
         soon("closed", simba.close()).await;
     };
     let warned = || log.lock().unwrap().iter().filter(|line| line.contains("for each renewal")).count();
-    closed(start(builder.timing(timing))).await;
+    closed(start(lab.builder("a").timing(timing))).await;
     until("warned", || warned() == 1).await;
-    closed(start(Simba::builder(real_store()).node("b"))).await;
+    closed(start(lab.builder("b"))).await;
     until("written", || log.lock().unwrap().iter().any(|line| line.contains("session closed node=\"b\"")))
         .await;
     assert_eq!(warned(), 1, "{:#?}", log.lock().unwrap());

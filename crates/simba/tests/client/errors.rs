@@ -4,14 +4,16 @@ use crate::support::*;
 use simba::{Error, Flow, LeadError, LockError, backend::Failure};
 use std::error::Error as _;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_errors_of_leads_and_locks_have_causes() {
     let lab = Lab::new();
     let simba = lab.node("a");
     soon("ready", simba.ready(LONG)).await.unwrap();
     lab.store.set(Mode::Fail);
     let wait = simba.lock("job").unwrap().acquire().wait(millis(300));
-    let timed_out = soon("timed out", wait.into_future()).await.unwrap_err();
+    let (result, took) = lab.timed("timed out", wait).await;
+    assert_eq!(took, millis(300));
+    let timed_out = result.unwrap_err();
     assert!(matches!(&timed_out, LockError::TimedOut { failure: Some(_), .. }), "{timed_out:?}");
     assert!(timed_out.source().unwrap().is::<Failure>());
 

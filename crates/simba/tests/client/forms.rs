@@ -27,7 +27,7 @@ fn a_timing_is_read_like_the_settings_and_checked() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_and_a_lease_are_read_as_they_were_written() {
     let lab = Lab::new();
     let simba = lab.node("web-2");

@@ -113,7 +113,7 @@ fn work_on(
 }
 
 /// 64 partitions on 1, 2, 5, 3, 8 members and back.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn members_come_and_go_and_the_partitions_stay_even() {
     let (lab, board) = (Lab::new(), Board::default());
     let mut nodes: Vec<Node> = Vec::new();
@@ -158,9 +158,9 @@ async fn members_come_and_go_and_the_partitions_stay_even() {
 }
 
 /// Processes of one host have its name. One that joins them moves its share, whenever they were last renewed.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_that_joins_others_of_its_label_moves_its_share() {
-    let (lab, board) = (Lab::in_strides(), Board::default());
+    let (lab, board) = (Lab::new(), Board::default());
     let member = |count: usize| {
         let simba = lab.builder("host").timing(timing()).build().unwrap();
         work_on(&simba, &board, &format!("n{count}"), 64, secs(0));
@@ -184,9 +184,9 @@ async fn one_that_joins_others_of_its_label_moves_its_share() {
 }
 
 /// The handle of a membership may be dropped: the member stays, and leaves with its client.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_stays_when_its_handle_is_dropped() {
-    let (lab, board) = (Lab::in_strides(), Board::default());
+    let (lab, board) = (Lab::new(), Board::default());
     let Node { simba, task } = join(&lab, &board, "a", 4, secs(0));
     drop(task);
     lab.run_until("it has them", || board.is_even(4, 1)).await;
@@ -198,25 +198,32 @@ async fn a_member_stays_when_its_handle_is_dropped() {
 }
 
 /// A runtime that is gone takes the member along, and its name is free again.
-#[test]
-fn a_member_whose_runtime_is_gone_can_join_again() {
-    let (lab, board) = (Lab::in_strides(), Board::default());
-    let simba = lab.builder("a").timing(timing()).build().unwrap();
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let task = runtime.block_on(async { work_on(&simba, &board, "a", 4, secs(0)) });
-    drop(runtime);
-    tokio::runtime::Runtime::new().unwrap().block_on(async {
+#[tokio::test(start_paused = true)]
+async fn a_member_whose_runtime_is_gone_can_join_again() {
+    for has_started in [false, true] {
+        let (lab, board) = (Lab::new(), Board::default());
+        let simba = lab.builder("a").timing(timing()).build().unwrap();
+        let join = async {
+            let task = work_on(&simba, &board, "a", 4, secs(0));
+            if has_started {
+                tokio::task::yield_now().await;
+            }
+            task
+        };
+        // A runtime cannot run within another one.
+        let elsewhere = || tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(join);
+        let task = std::thread::scope(|scope| scope.spawn(elsewhere).join().unwrap());
         soon("it has left", task.stop()).await;
         work_on(&simba, &board, "a", 4, secs(0));
         lab.run_until("it has them", || board.is_even(4, 1)).await;
         soon("closed", simba.close()).await;
-    });
+    }
 }
 
 /// B41: nothing moves while nothing changes.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_group_at_rest_does_not_move() {
-    let (lab, board) = (Lab::in_strides(), Board::default());
+    let (lab, board) = (Lab::new(), Board::default());
     let nodes: Vec<_> = ["a", "b", "c"].map(|label| join(&lab, &board, label, 12, secs(0))).into();
     lab.run_until("even", || board.is_even(12, 3)).await;
     lab.run_for(secs(5)).await;
@@ -235,9 +242,9 @@ async fn a_group_at_rest_does_not_move() {
 }
 
 /// While everything is in its place, members look at each other, and at the partitions once in a lease time.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_group_at_rest_costs_as_much_as_its_members() {
-    let (lab, board) = (Lab::in_strides(), Board::default());
+    let (lab, board) = (Lab::new(), Board::default());
     let nodes: Vec<_> = ["a", "b", "c"].map(|label| join(&lab, &board, label, 1_000, secs(0))).into();
     lab.run_until("even", || board.is_even(1_000, 3)).await;
     lab.run_for(secs(20)).await;
@@ -245,11 +252,8 @@ async fn a_group_at_rest_costs_as_much_as_its_members() {
     let before = listed();
     lab.run_for(secs(60)).await;
     let listed = listed() - before;
-    // Three members list a thousand partitions four or five times, and else three slots and what they have left behind.
-    assert!(
-        (9_000..20_000).contains(&listed),
-        "{listed} records; with all of them each time it were 140,000"
-    );
+    // In four lease durations each member lists the partitions four times. Listing them at each poll would read 140,000 records.
+    assert_eq!(listed / 1_000, 3 * 4, "{listed} records");
     // What no rule moves is seen all the same: a person frees a partition, and its owner takes it again.
     let token = nodes[0].simba.inspect().who("billing.7").await.unwrap().unwrap().token;
     let begun = || board.0.lock().unwrap().begun;
@@ -263,9 +267,9 @@ async fn a_group_at_rest_costs_as_much_as_its_members() {
 }
 
 /// A member dies without a word: its partitions go to the others when its session is over, and never before.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_partitions_of_a_dead_member_are_taken_over() {
-    let (lab, board) = (Lab::in_strides(), Board::default());
+    let (lab, board) = (Lab::new(), Board::default());
     let nodes: Vec<_> = ["a", "b", "c"].map(|label| join(&lab, &board, label, 12, secs(0))).into();
     lab.run_until("even", || board.is_even(12, 3)).await;
     let session = nodes[0].simba.snapshot().session.id.unwrap();
@@ -284,9 +288,9 @@ async fn the_partitions_of_a_dead_member_are_taken_over() {
 }
 
 /// A rolling restart of five members with a grace: nothing moves.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_rolling_restart_moves_nothing() {
-    let (lab, board) = (Lab::in_strides(), Board::default());
+    let (lab, board) = (Lab::new(), Board::default());
     let mut nodes: Vec<_> = (0..5).map(|n| join(&lab, &board, &format!("n{n}"), 64, secs(30))).collect();
     lab.run_until("even", || board.is_even(64, 5)).await;
     lab.run_for(secs(10)).await;
@@ -322,19 +326,18 @@ async fn a_rolling_restart_moves_nothing() {
 
 /// A member is killed, and is back before the store has noticed: its new process waits for what the dead one still
 /// holds, and nothing else moves, with a grace or without.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_was_killed_and_is_back_keeps_its_partitions() {
     for grace in [secs(0), secs(30)] {
-        let (lab, board) = (Lab::in_strides(), Board::default());
+        let (lab, board) = (Lab::new(), Board::default());
         let mut nodes: Vec<_> = (0..3).map(|n| join(&lab, &board, &format!("n{n}"), 64, grace)).collect();
-        let process = Process::begin(lab.builder("n3").timing(timing()));
-        let task = process.inside(|simba| work_on(simba, &board, "n3", 64, grace));
+        let process = lab.killable_node("n3");
+        work_on(&process.simba, &board, "n3", 64, grace);
         lab.run_until("even", || board.is_even(64, 4)).await;
         lab.run_for(secs(10)).await;
         let before = board.owners();
         let begun = board.0.lock().unwrap().begun;
-        drop(task);
-        process.kill();
+        process.kill().await;
         assert_eq!(board.owners().len(), 48, "its work is gone");
         lab.run_for(secs(2)).await;
         let held: BTreeMap<u32, String> =
@@ -353,9 +356,9 @@ async fn a_member_that_was_killed_and_is_back_keeps_its_partitions() {
 }
 
 /// Two processes of one host have its name for their label: they are two members all the same, and share.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_members_of_one_label_share() {
-    let (lab, board) = (Lab::in_strides(), Board::default());
+    let (lab, board) = (Lab::new(), Board::default());
     let [a, b] = ["first", "second"].map(|process| {
         let simba = lab.builder("host").timing(timing()).build().unwrap();
         let task = work_on(&simba, &board, process, 8, secs(30));
@@ -376,23 +379,20 @@ async fn two_members_of_one_label_share() {
 }
 
 /// A clean move follows the handover order: the next owner begins when the work of the last one is out.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn work_is_out_before_the_next_owner_begins() {
-    let (lab, board) = (Lab::in_strides(), Board::default());
+    let (lab, board) = (Lab::new(), Board::default());
     let start = |label: &'static str| {
         let simba = lab.builder(label).timing(timing()).build().unwrap();
-        let work = move |partition: Partition, (board, lab): (Board, Lab)| async move {
+        let work = move |partition: Partition, board: Board| async move {
             let running = board.begin(label, &partition);
             partition.term().revoked().await;
             // Some time to save where it was.
-            let until = lab.clock.now().saturating_add(secs(2));
-            while lab.clock.now() < until {
-                tokio::time::sleep(millis(1)).await;
-            }
+            tokio::time::sleep(secs(2)).await;
             drop(running);
         };
         let group = simba.group("billing", 8).unwrap().interrupt(Interrupt::Graceful);
-        let task = group.run((board.clone(), lab.clone()), work).unwrap();
+        let task = group.run(board.clone(), work).unwrap();
         Node { simba, task }
     };
     let a = start("a");
@@ -405,8 +405,7 @@ async fn work_is_out_before_the_next_owner_begins() {
     soon("a has left", stop).await;
     board.check();
     for node in [a, b] {
-        let close = node.simba.close();
-        lab.run_until("closed", || close.is_complete()).await;
+        lab.run("closed", node.simba.close()).await;
     }
 }
 
@@ -421,9 +420,9 @@ async fn held_up(events: &mut simba::Events) -> String {
 
 /// A member with another number of partitions than the record is refused with both numbers, also when nobody else is alive.
 /// After a resize the old ones leave in the handover order, and only then the new ones begin.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_number_of_partitions_is_refused_until_a_resize() {
-    let (lab, board) = (Lab::in_strides(), Board::default());
+    let (lab, board) = (Lab::new(), Board::default());
     let old = join(&lab, &board, "old", 4, secs(0));
     lab.run_until("it has them", || board.is_even(4, 1)).await;
     let new = lab.builder("new").timing(timing()).build().unwrap();
@@ -454,16 +453,16 @@ async fn another_number_of_partitions_is_refused_until_a_resize() {
 }
 
 /// A resize waits for work that takes its time: no partition of the new number is begun while one of the old is out.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nothing_of_the_new_number_begins_before_the_old_work_is_out() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let busy = Arc::new(Mutex::new(BTreeMap::<u32, usize>::new()));
     let overlaps = Arc::new(Mutex::new(Vec::<String>::new()));
     let start = |label: &str, partitions: u32| {
         let simba = lab.builder(label).timing(timing()).build().unwrap();
-        let (busy, overlaps, lab) = (busy.clone(), overlaps.clone(), lab.clone());
+        let (busy, overlaps) = (busy.clone(), overlaps.clone());
         let work = move |partition: Partition, ()| {
-            let (busy, overlaps, lab) = (busy.clone(), overlaps.clone(), lab.clone());
+            let (busy, overlaps) = (busy.clone(), overlaps.clone());
             async move {
                 {
                     let mut busy = busy.lock().unwrap();
@@ -473,10 +472,7 @@ async fn nothing_of_the_new_number_begins_before_the_old_work_is_out() {
                     }
                 }
                 partition.term().revoked().await;
-                let until = lab.clock.now().saturating_add(secs(3));
-                while lab.clock.now() < until {
-                    tokio::time::sleep(millis(1)).await;
-                }
+                tokio::time::sleep(secs(3)).await;
                 *busy.lock().unwrap().entry(partition.of()).or_default() -= 1;
             }
         };
@@ -492,16 +488,15 @@ async fn nothing_of_the_new_number_begins_before_the_old_work_is_out() {
     lab.run_until("the other one has all", || new.task.assignment().owned.len() == 6).await;
     assert_eq!(*overlaps.lock().unwrap(), Vec::<String>::new());
     for node in [old, new] {
-        let close = node.simba.close();
-        lab.run_until("closed", || close.is_complete()).await;
+        lab.run("closed", node.simba.close()).await;
     }
 }
 
 /// Found by the simulator's worlds: whoever has lost its place to another member contended on for its partitions, and kept
 /// them from the members.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_has_lost_its_place_leaves_its_partitions_to_the_members() {
-    let (lab, board) = (Lab::in_strides(), Board::default());
+    let (lab, board) = (Lab::new(), Board::default());
     let first = join(&lab, &board, "a", 1, secs(0));
     lab.run_until("the first one has it", || board.is_even(1, 1)).await;
     let second = join(&lab, &board, "b", 1, secs(0));
@@ -526,9 +521,9 @@ async fn a_member_that_has_lost_its_place_leaves_its_partitions_to_the_members()
     board.check();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn more_members_than_partitions_stand_by() {
-    let (lab, board) = (Lab::in_strides(), Board::default());
+    let (lab, board) = (Lab::new(), Board::default());
     let nodes: Vec<_> = ["a", "b", "c"].map(|label| join(&lab, &board, label, 2, secs(0))).into();
     lab.run_until("two own one each", || board.is_even(2, 2)).await;
     lab.run_for(secs(10)).await;
@@ -546,9 +541,9 @@ async fn more_members_than_partitions_stand_by() {
 
 /// An election that has the name of a partition keeps it from the group: that is told. One that is called as the record was once is in
 /// nobody's way.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_partition_that_a_stranger_holds_is_told() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (other, simba) = (lab.node("other"), lab.builder("a").timing(timing()).build().unwrap());
     let theirs = ["billing.1", "billing.m"].map(|name| other.election(name).unwrap().start().unwrap());
     for election in &theirs {
@@ -568,9 +563,9 @@ async fn a_partition_that_a_stranger_holds_is_told() {
     soon("closed", simba.close()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_cannot_be_a_group_is_refused() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     for given in [0, 1_000_001, MOST_PARTITIONS + 1, u32::MAX] {
         let error = simba.group("billing", given).unwrap_err();
@@ -594,9 +589,9 @@ async fn what_cannot_be_a_group_is_refused() {
 }
 
 /// M59: a view of a group in which this member is not to be found (a lost record, a stale read) makes it give up nothing.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn m59_a_view_without_me_moves_nothing() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let task = simba.group("billing", 4).unwrap().run((), |_, ()| std::future::pending::<()>()).unwrap();
     lab.run_until("it owns all", || task.assignment().owned.len() == 4).await;
@@ -611,9 +606,9 @@ async fn m59_a_view_without_me_moves_nothing() {
 }
 
 /// Others route by what a member owns: it is told when it owns nothing any more, also if it cannot look.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_is_cut_off_claims_nothing() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let task = simba.group("billing", 4).unwrap().run((), |_, ()| std::future::pending::<()>()).unwrap();
     let owned = || task.assignment().owned;
@@ -631,9 +626,9 @@ async fn a_member_that_is_cut_off_claims_nothing() {
 
 /// A member is cut off while its group gets another number of partitions. Its elections win what is free as soon as it has a session
 /// again; nothing of it may be worked on, however long it takes until it can look.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_was_cut_off_during_a_resize_begins_nothing() {
-    let (lab, begun) = (Lab::in_strides(), Arc::new(AtomicUsize::new(0)));
+    let (lab, begun) = (Lab::new(), Arc::new(AtomicUsize::new(0)));
     let far = lab.by_another_wire();
     let old = far.node("old");
     let work = |_, begun: Arc<AtomicUsize>| async move {

@@ -52,9 +52,9 @@ fn register(simba: &Simba, app: &App, settings: &JobSettings) -> Result<jobs::Jo
     simba.register(app.clone(), jobs![clean_up, tail, digest, bill], settings)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn jobs_run_as_their_attributes_say() {
-    let (lab, app) = (Lab::in_strides(), App::default());
+    let (lab, app) = (Lab::new(), App::default());
     let simba = lab.builder("a").build().unwrap();
     let jobs = register(&simba, &app, &JobSettings::new()).unwrap();
     assert_eq!(jobs.names().collect::<Vec<_>>(), ["clean-up", "digest", "tail", "billing"]);
@@ -73,9 +73,9 @@ async fn jobs_run_as_their_attributes_say() {
     soon("closed", simba.close()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn settings_go_before_attributes_and_later_ones_before_earlier() {
-    let (lab, app) = (Lab::in_strides(), App::default());
+    let (lab, app) = (Lab::new(), App::default());
     let simba = lab.builder("a").build().unwrap();
     let file = "url = \"memory:\"\n[jobs.clean-up]\ndelay = \"1s\"\n[jobs.tail]\nenabled = false\n[jobs.billing]\npartitions = 2\n";
     let variables = [
@@ -101,18 +101,18 @@ async fn settings_go_before_attributes_and_later_ones_before_earlier() {
     assert_eq!(jobs.names().collect::<Vec<_>>(), ["clean-up", "billing"]);
     lab.run_until("two partitions", || app.count("bill 1 of 2") == 1).await;
     lab.run_for(secs(9)).await;
-    assert!(app.count("clean-up") >= 5, "every second, not every tenth");
+    assert!((8..=10).contains(&app.count("clean-up")), "every second, not every tenth");
     soon("closed", simba.close()).await;
 }
 
 /// Names whose variables are not as plain as they seem.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_variable_is_of_one_job_or_refused() {
     #[simba::scheduled(lease = "db::sync", every = "10s")]
     async fn sync(_: Tick) {}
     #[simba::scheduled(lease = "clean_up", every = "10s")]
     async fn other(_: Tick) {}
-    let simba = Lab::in_strides().builder("a").build().unwrap();
+    let simba = Lab::new().builder("a").build().unwrap();
     let off = |name: &str| JobSettings::new().variables([(name.to_owned(), "false".to_owned())]);
     let started = simba.register(App::default(), jobs![sync], &off("SIMBA_JOBS__DB__SYNC__ENABLED")).unwrap();
     assert_eq!(started.names().count(), 0);
@@ -121,9 +121,9 @@ async fn a_variable_is_of_one_job_or_refused() {
     assert!(error.contains("ambiguous, it names each of [\"clean-up\", \"clean_up\"]"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_fault_is_told_at_once_and_nothing_starts() {
-    let (lab, app) = (Lab::in_strides(), App::default());
+    let (lab, app) = (Lab::new(), App::default());
     let simba = lab.builder("a").build().unwrap();
     let file = "[jobs.clean-up]\nevery = \"0s\"\n\n[jobs.tial]\nenabled = true\n\n[jobs.billing]\npartitions = 1000001\ngrase = \"1s\"\n";
     let settings = JobSettings::new().toml(file, "simba.toml").variables([
@@ -194,9 +194,9 @@ fn the_variables_of_a_service_that_is_named_like_us_are_no_faults() {
 }
 
 /// A list has one type of state, and a service may have several lists.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn lists_of_jobs_share_their_settings() {
-    let simba = Lab::in_strides().node("a");
+    let simba = Lab::new().node("a");
     let counts = || [Job::scheduled("counts", &[("every", "5m")], |_, _: u32| async {})];
     let variable = |name: &str| [(name.to_owned(), "false".to_owned())];
     let off = JobSettings::new().set("tail", "enabled", "false");
@@ -219,9 +219,9 @@ async fn lists_of_jobs_share_their_settings() {
 }
 
 /// A start that fails takes back what was started before.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_name_in_use_stops_what_was_started() {
-    let (lab, app) = (Lab::in_strides(), App::default());
+    let (lab, app) = (Lab::new(), App::default());
     let simba = lab.builder("a").build().unwrap();
     let used = simba.election("tail").unwrap().start().unwrap();
     let error = register(&simba, &app, &JobSettings::new()).unwrap_err();

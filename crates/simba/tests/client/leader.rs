@@ -7,7 +7,7 @@ async fn leader(election: &Election) -> Option<Leader> {
     soon("a reply", election.leader()).await.unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_node_names_the_leader_and_many_callers_cost_one_call() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
@@ -38,7 +38,7 @@ async fn every_node_names_the_leader_and_many_callers_cost_one_call() {
     assert_eq!(leader(&first).await.unwrap().owner.node.as_str(), "b", "a finished election still tells");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_term_that_has_ended_leads_no_more() {
     let lab = Lab::new();
     let simba = lab.node("a");

@@ -34,9 +34,9 @@ pub(crate) fn lines(log: &Log) -> Vec<String> {
     log.lock().unwrap().clone()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_listener_is_told_in_pairs_and_nothing_after_the_stop() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let log = Log::default();
     let election = simba.election("job").unwrap().listen(Scribe(Arc::clone(&log))).unwrap();
@@ -83,7 +83,7 @@ async fn m34_m35_callbacks_are_serial_paired_and_before_the_answer() {
             self.call(false, &term).await;
         }
     }
-    let simba = Simba::builder(real_store()).build().unwrap();
+    let simba = real_node();
     let calls = Arc::new(Calls::default());
     let election = simba.election("job").unwrap().listen(Slow(Arc::clone(&calls))).unwrap();
     for round in 1..=20 {
@@ -101,7 +101,7 @@ async fn m34_m35_callbacks_are_serial_paired_and_before_the_answer() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_listener_that_panics_is_reported_and_its_pairing_kept() {
     struct Fragile(Log);
     impl Listener for Fragile {
@@ -132,7 +132,7 @@ async fn a_listener_that_panics_is_reported_and_its_pairing_kept() {
     assert_eq!(&*reported, "cannot take office");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_listener_that_takes_long_delays_only_its_own_election() {
     struct Slow(Arc<Notify>);
     impl Listener for Slow {
@@ -161,7 +161,7 @@ async fn a_listener_that_takes_long_delays_only_its_own_election() {
 }
 
 /// Whoever asks for an end, in whatever order, is answered after the last callback has run.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_answer_comes_after_the_last_callback() {
     struct Held(Arc<Notify>, Arc<AtomicBool>);
     impl Listener for Held {
@@ -185,7 +185,7 @@ async fn every_answer_comes_after_the_last_callback() {
     let close_again = simba.close();
     let all = [stop, step, again, later, close, close_again, election.ended(), simba.closed()];
     // The engine has ended; the listener has not, and cannot.
-    tokio::time::sleep(millis(50)).await;
+    lab.run_for(secs(60)).await;
     assert!(all.iter().all(|answer| !answer.is_complete()), "{all:?}");
     gate.notify_one();
     for answer in all {
@@ -218,14 +218,14 @@ async fn blocked(simba: &Simba) -> Vec<(Election, Term, mpsc::Sender<()>)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn callbacks_that_block_every_thread_delay_neither_other_callbacks_nor_renewals() {
-    let lab = Lab::new();
+    let lab = Lab::threaded();
     let simba = lab.node("a");
     let from = BootClock.now();
     let blocked = blocked(&simba).await;
     let log = Log::default();
     let quick = simba.election("quick").unwrap().listen(Scribe(Arc::clone(&log))).unwrap();
     led(&quick).await;
-    lab.run_for(simba.timing().lease() * 2).await;
+    lab.renew_for_two_leases(&blocked[0].1);
     assert!(blocked.iter().all(|(_, term, _)| term.is_valid()), "each was renewed");
     soon("the quick one stops", quick.stop()).await;
     assert_eq!(lines(&log), ["elected 1", "revoked 1 stopped"]);
@@ -239,7 +239,7 @@ async fn callbacks_that_block_every_thread_delay_neither_other_callbacks_nor_ren
 
 #[test]
 fn callbacks_and_work_run_on_the_executor_of_the_client_without_a_runtime() {
-    let lab = Lab::new();
+    let lab = Lab::threaded();
     let spawn = |task| drop(thread::Builder::new().name("mine".into()).spawn(|| wait(task)));
     let simba = lab.builder("a").executor(spawn).build().unwrap();
     let blocked = wait(blocked(&simba)).unwrap();
@@ -253,7 +253,7 @@ fn callbacks_and_work_run_on_the_executor_of_the_client_without_a_runtime() {
     wait(simba.close()).unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_election_that_the_executor_refuses_stops() {
     let lab = Lab::new();
     let simba = lab.builder("a").executor(drop).build().unwrap();

@@ -2,13 +2,15 @@
 
 use crate::support::*;
 use simba::blocking::wait;
+use simba::clock::Clock;
 use simba::{Error, Event, Flow, InTheWay, Interrupt, LockError, LockTerm, RevokeReason, Simba};
 use std::collections::BTreeSet;
-use std::future::{Future, IntoFuture};
+use std::future::{Future, IntoFuture, poll_fn};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 use tokio::sync::Notify;
 
 async fn take(simba: &Simba, name: &str) -> LockTerm {
@@ -19,7 +21,7 @@ fn poll<F: Future + Unpin>(future: &mut F) -> Poll<F::Output> {
     Pin::new(future).poll(&mut Context::from_waker(Waker::noop()))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lock_is_had_by_one_and_its_token_rises() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
@@ -34,13 +36,14 @@ async fn a_lock_is_had_by_one_and_its_token_rises() {
     assert_eq!(next.token().get(), 2);
     drop((other, next));
     until("the drops are through", || !lab.is_held("x") && !lab.is_held("y")).await;
+    assert_eq!(lab.clock.elapsed(), Duration::ZERO, "nothing waited for a timer");
 }
 
 /// Each release calls the client that has waited longest, and keeps the lock for it.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn clients_get_a_lock_in_the_order_in_which_they_came() {
-    let store = real_store();
-    let client = || Simba::builder(store.clone()).build().unwrap();
+    let lab = Lab::new();
+    let client = || lab.queueing_node("host");
     let holder = client();
     let held = take(&holder, "x").await;
     let (order, mut waiting) = (Arc::new(Mutex::new(Vec::new())), Vec::new());
@@ -64,12 +67,14 @@ async fn clients_get_a_lock_in_the_order_in_which_they_came() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn whoever_waits_in_vain_is_told_who_is_in_the_way() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
     let held = take(&a, "x").await;
-    let error = b.lock("x").unwrap().acquire().wait(millis(50)).await.unwrap_err();
+    let (result, took) = lab.timed("timed out", b.lock("x").unwrap().acquire().wait(millis(50))).await;
+    assert_eq!(took, millis(50));
+    let error = result.unwrap_err();
     let LockError::TimedOut { in_the_way: InTheWay::Held(who), failure: None, .. } = &error else {
         panic!("{error:?}");
     };
@@ -87,7 +92,7 @@ async fn whoever_waits_in_vain_is_told_who_is_in_the_way() {
     take(&a, "x").await.release().await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_store_that_does_not_answer_is_told_apart_from_a_lock_that_is_held() {
     let lab = Lab::new();
     lab.store.set(Mode::Fail);
@@ -104,7 +109,7 @@ async fn a_store_that_does_not_answer_is_told_apart_from_a_lock_that_is_held() {
     drop(take(&a, "x").await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_tasks_of_a_client_are_served_in_the_order_in_which_they_came() {
     let lab = Lab::new();
     let a = lab.node("a");
@@ -131,7 +136,8 @@ async fn the_tasks_of_a_client_are_served_in_the_order_in_which_they_came() {
         }
     }
     let calls = lab.store.calls.load(Ordering::SeqCst);
-    tokio::time::sleep(millis(20)).await;
+    // Longer than the pause between two attempts, and shorter than that between two keep-alives.
+    lab.run_for(secs(4)).await;
     assert_eq!(lab.store.calls.load(Ordering::SeqCst), calls, "nobody asks the store while the lock is here");
     held.release().await.unwrap();
     for (n, task) in waiting {
@@ -143,22 +149,35 @@ async fn the_tasks_of_a_client_are_served_in_the_order_in_which_they_came() {
     assert!(!lab.is_held("x"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_acquire_that_is_dropped_at_any_point_leaves_nothing() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
-    for n in 0..400_u64 {
-        let lock = a.lock("x").unwrap();
-        // From before the call is sent until after the lock was won.
-        let after = std::time::Duration::from_micros(n * 3);
-        drop(tokio::time::timeout(after, lock.acquire().into_future()).await);
+    // Whether the caller had the lock at the drop, and whether the store had granted it.
+    let mut points = BTreeSet::new();
+    for waits_for_cleanup in [true, false] {
+        for mut polls in 0..30 {
+            let (mut acquire, store) = (a.lock("x").unwrap().acquire().into_future(), lab.clone());
+            // A task that wakes itself lets each other task take one step between two of its polls.
+            let dropping = tokio::spawn(poll_fn(move |cx| {
+                let is_ready = poll(&mut acquire).is_ready();
+                if is_ready || polls == 0 {
+                    return Poll::Ready((is_ready, store.is_held("x")));
+                }
+                polls -= 1;
+                cx.waker().wake_by_ref();
+                Poll::Pending
+            }));
+            let point = soon("dropped", dropping).await.unwrap();
+            if waits_for_cleanup {
+                points.insert(point);
+                lab.run_for(millis(1)).await;
+                assert!(!lab.is_held("x") && a.snapshot().elections.is_empty(), "{point:?}");
+            }
+        }
     }
-    // The last one may be on its way back still, and whoever waits for it asks again a little later on this clock.
-    let lock = b.lock("x").unwrap();
-    let held = tokio::select! {
-        held = lock.acquire().into_future() => held.unwrap(),
-        () = lab.run_for(secs(600)) => panic!("somebody is in the way"),
-    };
+    assert_eq!(points, [(false, false), (false, true), (true, true)].into());
+    let held = lab.run("nobody is in the way", b.lock("x").unwrap().acquire()).await.unwrap();
     assert_eq!(lab.holder("x").as_deref(), Some("b"));
     assert!(a.lock("x").unwrap().try_acquire().await.unwrap().is_none());
     held.release().await.unwrap();
@@ -170,7 +189,7 @@ async fn an_acquire_that_is_dropped_at_any_point_leaves_nothing() {
         .unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_reply_to_a_dropped_acquire_is_lost_and_the_lock_is_free_all_the_same() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
@@ -185,9 +204,9 @@ async fn the_reply_to_a_dropped_acquire_is_lost_and_the_lock_is_free_all_the_sam
 }
 
 /// A lock that was lost is not contended for again: neither while its `LockTerm` lives, nor after that.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_lock_says_so_and_is_not_taken_again() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let lock = simba.lock("job").unwrap();
     let held = soon("the lock", lock.acquire().into_future()).await.unwrap();
@@ -210,7 +229,7 @@ async fn a_lost_lock_says_so_and_is_not_taken_again() {
 }
 
 /// Nobody knows whether a lock that a close has ended was its own until it was given back.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lock_that_a_close_has_ended_was_lost() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -222,7 +241,7 @@ async fn a_lock_that_a_close_has_ended_was_lost() {
     soon("closed", close).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn work_under_a_lock_is_dropped_when_it_is_lost() {
     let lab = Lab::new();
     let a = lab.node("a");
@@ -262,7 +281,7 @@ async fn work_under_a_lock_is_dropped_when_it_is_lost() {
     assert!(!lab.is_held("x"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_panic_under_a_lock_reaches_the_caller_and_frees_it() {
     let lab = Lab::new();
     let a = lab.node("a");
@@ -277,7 +296,7 @@ async fn a_panic_under_a_lock_reaches_the_caller_and_frees_it() {
 }
 
 /// Leader work that gives a lock back finds it free.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_release_is_waited_for_inside_leader_work_too() {
     let lab = Lab::new();
     let a = lab.node("a");
@@ -299,7 +318,7 @@ async fn a_release_is_waited_for_inside_leader_work_too() {
 }
 
 /// A machine that was suspended while the work ran: the engine learns of it after the work has ended.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lock_that_was_lost_says_so_inside_leader_work_too() {
     let lab = Lab::new();
     let a = lab.node("a");
@@ -316,7 +335,7 @@ async fn a_lock_that_was_lost_says_so_inside_leader_work_too() {
 }
 
 /// Who works under a lock is the caller, and not a callback: it waits for what it asks for.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stop_is_waited_for_under_a_lock() {
     let lab = Lab::new();
     let a = lab.node("a");
@@ -341,7 +360,7 @@ async fn a_stop_is_waited_for_under_a_lock() {
 }
 
 /// It would wait for itself, but for the end of the lock, with which the work is dropped.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_close_under_a_lock_ends_the_lock_and_its_work() {
     let lab = Lab::new();
     let a = lab.node("a");
@@ -352,7 +371,7 @@ async fn a_close_under_a_lock_ends_the_lock_and_its_work() {
     assert!(!lab.is_held("x"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn several_locks_are_had_together_or_not_at_all() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
@@ -377,8 +396,9 @@ async fn several_locks_are_had_together_or_not_at_all() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn opposite_orders_do_not_wait_for_each_other() {
     let store = real_store();
-    let clients: Vec<Simba> =
-        ["a", "b"].map(|n| Simba::builder(store.clone()).node(n).build().unwrap()).into();
+    let clients: Vec<Simba> = ["a", "b"]
+        .map(|n| Simba::builder(store.clone()).node(n).timing(long_lease()).build().unwrap())
+        .into();
     let (inside, count) = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicU32::new(0)));
     let tasks: Vec<_> = (0..8)
         .map(|n| {
@@ -402,17 +422,19 @@ async fn opposite_orders_do_not_wait_for_each_other() {
     assert_eq!(count.load(Ordering::SeqCst), 200);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_close_ends_a_lock_and_waits_for_it_no_longer_than_its_deadline() {
     let lab = Lab::new();
     let a = lab.node("a");
     let held = take(&a, "x").await;
     let mut waiting = a.lock("x").unwrap().acquire().into_future();
     assert!(poll(&mut waiting).is_pending());
+    let deadline = held.deadline().unwrap();
     let close = a.close();
     until("the term has ended", || !held.is_valid()).await;
     assert!(lab.is_held("x") && !close.is_complete(), "the work may still run");
-    lab.run_until("the deadline", || close.is_complete()).await;
+    lab.run("closed", close).await;
+    assert_eq!(lab.clock.now(), deadline);
     assert!(!lab.is_held("x"));
     let error = soon("the end of the wait", waiting).await.unwrap_err();
     assert_eq!(error, LockError::Simba(Error::Closed));
@@ -425,7 +447,7 @@ async fn a_close_ends_a_lock_and_waits_for_it_no_longer_than_its_deadline() {
     assert!(!lab.is_held("x"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_cannot_be_a_lock_is_refused() {
     let lab = Lab::new();
     let a = lab.node("a");
@@ -444,7 +466,7 @@ async fn what_cannot_be_a_lock_is_refused() {
 }
 
 /// Many names, none of which leaves anything in the tables of the client.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_thousand_locks_come_and_go() {
     let lab = Lab::new();
     let a = lab.node("a");
@@ -467,7 +489,7 @@ async fn a_thousand_locks_come_and_go() {
 
 #[test]
 fn locks_need_no_runtime() {
-    let simba = wait(Simba::connect("memory:")).unwrap().unwrap();
+    let simba = real_node();
     let lock = simba.lock("x").unwrap();
     let held = wait(lock.acquire().wait(LONG)).unwrap().unwrap();
     assert!(wait(lock.try_acquire()).unwrap().unwrap().is_none());
@@ -479,7 +501,7 @@ fn locks_need_no_runtime() {
 /// To wait on a thread of a runtime would stop its other tasks.
 #[tokio::test]
 async fn a_call_that_blocks_is_refused_on_a_thread_of_a_runtime() {
-    let lab = Lab::new();
+    let lab = Lab::threaded();
     let a = lab.node("a");
     let error = wait(a.lock("x").unwrap().acquire()).unwrap_err();
     assert_eq!(error, Error::InAsyncContext);

@@ -24,19 +24,20 @@ async fn leader(lab: &Lab) -> (Simba, simba::Election, Events) {
     (simba, election, events)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_outage_is_told_with_what_became_of_each_renewal() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (simba, election, mut events) = leader(&lab).await;
     let term = led(&election).await;
+    let lasts = term.remaining();
     lab.run_for(secs(6)).await;
     lab.store.set(Mode::Fail);
-    lab.run_until("lost", || !term.is_valid()).await;
+    lab.run("lost", term.revoked()).await;
     let (name, token, loss) = lost(&mut events).await;
     assert_eq!((name.as_str(), token, loss.reason), ("job", term.token(), RevokeReason::DeadlinePassed));
     assert!(loss.attempts >= 2, "{loss:?}");
     assert_eq!(loss.failure.as_ref().unwrap().message, "the wire is cut");
-    assert!(loss.unrenewed > secs(9) && loss.unrenewed < secs(16), "{loss:?}");
+    assert_eq!((loss.unrenewed, loss.paused), (lasts, secs(0)));
     lab.store.set(Mode::Pass);
     lab.run_until("leads again", || election.leadership().is_leader()).await;
     soon("stopped", election.stop()).await;
@@ -48,9 +49,9 @@ async fn an_outage_is_told_with_what_became_of_each_renewal() {
     assert_eq!((&ended[0].loss, &ended[1].loss), (&None, &Some(loss)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_store_that_does_not_reply_is_told() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (_simba, _election, mut events) = leader(&lab).await;
     lab.store.set(Mode::Hang);
     lab.run_until("lost", || _simba.snapshot().session.id.is_none()).await;
@@ -59,20 +60,20 @@ async fn a_store_that_does_not_reply_is_told() {
     assert!(loss.attempts > 0 && failure.kind == simba::backend::FailureKind::TimedOut, "{loss:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pause_of_the_process_is_told_with_its_length() {
     let lab = Lab::new();
     let (_simba, _election, mut events) = leader(&lab).await;
     lab.clock.advance(secs(32));
     let (_, _, loss) = lost(&mut events).await;
-    // The next renewal would have been due after 5 s.
-    assert!(loss.paused >= secs(27) && loss.paused <= loss.unrenewed, "{loss:?}");
+    // The engine was due to wake after a second.
+    assert_eq!((loss.paused, loss.unrenewed), (secs(31), secs(32)));
     assert!(loss.to_string().contains("this process stood still for"), "{loss}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_a_person_has_done_is_told_from_an_outage() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (simba, _election, mut events) = leader(&lab).await;
     simba.inspect().force_release("job", FencingToken::FIRST).await.unwrap();
     lab.run_until("leads again", || _election.leadership().term().is_some_and(|term| term.token().get() > 1))

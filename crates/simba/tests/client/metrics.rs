@@ -1,7 +1,7 @@
 //! The metrics of a client.
 
 use crate::support::*;
-use simba::clock::{Clock, ManualClock};
+use simba::clock::Clock;
 use simba::schedule::When;
 use simba::{Instant, Simba};
 use std::collections::BTreeSet;
@@ -17,15 +17,15 @@ fn sample(simba: &Simba, series: &str) -> f64 {
     line.unwrap_or_else(|| panic!("no {series} in:\n{text}")).parse().unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_gauge_claims_a_term_after_its_deadline() {
     let lab = Lab::new();
-    // On this very runtime, which has one thread: between two awaits the engine cannot run.
-    let simba = lab.builder("a").ambient_runtime().build().unwrap();
+    // The engine shares this thread, so it cannot run between two awaits.
+    let simba = lab.node("a");
     let election = simba.election("job").unwrap().start().unwrap();
     let lock = simba.lock("import").unwrap().acquire().await.unwrap();
     let group = simba.group("billing", 2).unwrap().run((), |_, ()| std::future::pending::<()>()).unwrap();
-    led(&election).await;
+    let term = led(&election).await;
     lab.run_until("owns both", || group.assignment().owned.len() == 2).await;
     let claims = || {
         [
@@ -38,7 +38,7 @@ async fn no_gauge_claims_a_term_after_its_deadline() {
     };
     assert_eq!(claims(), [1.0, 1.0, 2.0, 1.0]);
     let left = sample(&simba, "simba_session_remaining_seconds");
-    assert!((5.0..15.0).contains(&left), "{left}");
+    assert_eq!(left, term.remaining().as_secs_f64());
     lab.clock.advance_silently(secs(20));
     assert_eq!(claims(), [0.0; 4]);
     assert_eq!(sample(&simba, "simba_session_remaining_seconds"), 0.0);
@@ -51,7 +51,7 @@ async fn no_gauge_claims_a_term_after_its_deadline() {
 /// Stands still for 20 seconds before one of its readings.
 #[derive(Debug)]
 struct Pausing {
-    clock: ManualClock,
+    clock: LabClock,
     readings: AtomicI32,
 }
 
@@ -62,18 +62,14 @@ impl Clock for Pausing {
         }
         self.clock.now()
     }
-    fn is_manual(&self) -> bool {
-        true
-    }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pause_while_the_text_is_written_leaves_no_ended_term_in_it() {
     for reading in 0..12 {
         let lab = Lab::new();
         let clock = Arc::new(Pausing { clock: lab.clock.clone(), readings: AtomicI32::new(-1) });
-        let builder = lab.builder("a").clock(Arc::clone(&clock) as _).ambient_runtime();
-        let simba = builder.build().unwrap();
+        let simba = lab.builder("a").clock(Arc::clone(&clock) as _).build().unwrap();
         let election = simba.election("job").unwrap().start().unwrap();
         led(&election).await;
         clock.readings.store(reading, Ordering::SeqCst);
@@ -83,7 +79,7 @@ async fn a_pause_while_the_text_is_written_leaves_no_ended_term_in_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn names_that_are_used_once_leave_nothing_behind() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -107,9 +103,9 @@ async fn names_that_are_used_once_leave_nothing_behind() {
     soon("closed", simba.close()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn calls_are_counted_by_their_outcome() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
     let leader = a.election("job").unwrap().start().unwrap();
     led(&leader).await;
@@ -130,9 +126,9 @@ async fn calls_are_counted_by_their_outcome() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn runs_are_counted_by_their_end() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let runs = Arc::new(AtomicU32::new(0));
     let work = |_tick, runs: Arc<AtomicU32>| async move {
@@ -155,12 +151,12 @@ async fn runs_are_counted_by_their_end() {
     assert_eq!((last_success(), count("succeeded")), (0.0, 0.0), "it is there from the start");
     lab.run_until("one has succeeded", || count("succeeded") == 1.0).await;
     let at = last_success();
-    assert!((1_767_225_610.0..1_767_225_620.0).contains(&at), "{at}");
+    assert_eq!(at, 1_767_225_610.0);
     let overdue = || sample(&simba, "simba_run_overdue_seconds{name=\"nightly\"}");
     assert_eq!(overdue(), 0.0);
     lab.run_until("the third runs", || runs.load(Ordering::SeqCst) == 3).await;
-    // The failed one was due ten seconds before the third.
-    assert!((10.0..20.0).contains(&overdue()), "{}", overdue());
+    lab.run_for(secs(31) - lab.clock.elapsed()).await;
+    assert_eq!(overdue(), 11.0, "the failed run was due after 20 s");
     assert_eq!((count("failed"), last_success()), (1.0, at));
     assert_eq!(count("interrupted"), 0.0);
     lab.store.set(Mode::Unrenewed);
@@ -169,7 +165,7 @@ async fn runs_are_counted_by_their_end() {
     soon("stopped", task.stop()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn waits_for_locks_are_counted_by_their_end() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -196,7 +192,7 @@ fn names(text: &str) -> BTreeSet<&str> {
     words.filter(|word| word.starts_with("simba_")).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rules_dashboard_and_manual_name_the_metrics_that_exist() {
     let simba = Lab::new().node("a");
     let text = simba.metrics();

@@ -3,7 +3,6 @@
 use crate::schedules::{ORIGIN, each_minute, wall};
 use crate::support::*;
 use simba::Simba;
-use simba::clock::Clock;
 use simba::schedule::Tick;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -21,17 +20,14 @@ struct Nights {
 
 impl Nights {
     fn new() -> Self {
-        Self { lab: Lab::in_strides(), begun: Arc::default(), ended: Arc::default() }
+        Self { lab: Lab::new(), begun: Arc::default(), ended: Arc::default() }
     }
 
     /// A run of two seconds.
     async fn run(self, tick: Tick) {
         let (planned, token) = (tick.planned_millis(), tick.token().get());
         self.begun.lock().unwrap().entry(planned).or_default().push(token);
-        let end = self.lab.clock.now().saturating_add(secs(2));
-        while self.lab.clock.now() < end {
-            tokio::time::sleep(millis(1)).await;
-        }
+        tokio::time::sleep(secs(2)).await;
         self.ended.lock().unwrap().insert(planned);
     }
 
@@ -45,22 +41,19 @@ impl Nights {
     async fn pass(&self, night: u64, wait: Duration, at_least_once: bool) {
         let (lab, due) = (&self.lab, ORIGIN + night * 60_000);
         lab.clock.set_unix_millis(wall(lab).max(due - 5_000));
-        let mut nodes: Vec<_> = ["a", "b", "c"].map(|label| Process::begin(lab.builder(label))).into();
+        let mut nodes: Vec<_> = ["a", "b", "c"].map(|label| lab.killable_node(label)).into();
         for node in &nodes {
-            node.inside(|simba| self.start(simba, at_least_once));
+            self.start(&node.simba, at_least_once);
         }
         lab.run_until("somebody leads", || lab.is_held("nightly")).await;
         lab.run_for(wait).await;
         let holder = lab.holder("nightly");
-        let dies =
-            nodes.iter().position(|node| Some(node.simba.snapshot().node.as_str()) == holder.as_deref());
-        if let Some(dies) = dies {
-            nodes.swap_remove(dies).runtime.shutdown_background();
-        }
+        let leader = nodes.iter().position(|node| Some(node.simba.node().as_str()) == holder.as_deref());
+        nodes.swap_remove(leader.expect("a live node leads")).kill().await;
         // The others wait for the rest of its lease, and run what was missed.
         lab.run_for(secs(22)).await;
         for node in nodes {
-            node.close().await;
+            soon("closed", node.simba.close()).await;
         }
     }
 }
@@ -93,14 +86,14 @@ fn deaths() -> Vec<Duration> {
 }
 
 /// A nightly job over three nodes, whose leader dies at some instant of each night.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nights_at_most_once_with_a_leader_killed_in_each() {
-    pass(deaths(), false).await;
+    assert_eq!(pass(deaths(), false).await, 2, "the two interrupted runs are lost");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nights_at_least_once_with_a_leader_killed_in_each() {
-    pass(deaths(), true).await;
+    assert_eq!(pass(deaths(), true).await, 4);
 }
 
 mod thorough {
@@ -118,7 +111,11 @@ mod thorough {
                 millis(4_000 + seed % 4_000)
             });
             let waits = waits.take(30).collect();
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .start_paused(true)
+                .build()
+                .unwrap();
             runtime.block_on(pass(waits, at_least_once))
         };
         let stores = wanted.div_ceil(30);

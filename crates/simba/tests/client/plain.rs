@@ -29,7 +29,7 @@ fn a_wake_up_is_not_lost_to_whatever_else_parks_the_thread() {
 /// Without a client nobody else has a runtime for the store, whose driver needs one.
 #[test]
 fn an_inspector_without_a_client_needs_no_runtime() {
-    let lab = Lab::new();
+    let lab = Lab::threaded();
     lab.store.set(Mode::Timed);
     let inspector = Inspector::new(Arc::new(lab.store.clone()));
     assert_eq!(wait(inspector.who("job")), Ok(Ok(None)));

@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 
 // --- connect, ready -------------------------------------------------------------------------------------------------
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn ready_dropped_leaves_the_client_as_it_is() {
     let lab = Lab::new();
     lab.store.set(Mode::Fail);
@@ -26,7 +26,7 @@ async fn ready_dropped_leaves_the_client_as_it_is() {
     soon("ready", simba.ready(LONG)).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn ready_that_runs_out_says_why() {
     let lab = Lab::new();
     lab.store.set(Mode::Fail);
@@ -69,7 +69,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 
 // --- lead -----------------------------------------------------------------------------------------------------------
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn lead_returns_its_value_after_the_lease_was_given_back() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -82,7 +82,7 @@ async fn lead_returns_its_value_after_the_lease_was_given_back() {
     assert!(!lab.is_held("job"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn lead_dropped_revokes_the_term_and_frees_the_lease_without_time_passing() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
@@ -112,11 +112,9 @@ async fn lead_dropped_revokes_the_term_and_frees_the_lease_without_time_passing(
     assert!(dropped.load(Ordering::SeqCst), "the work goes with it");
     assert_eq!(soon("revoked", term.revoked()).await, RevokeReason::Stopped);
     until("released", || lab.holder("job").as_deref() != Some("a")).await;
-    // No lease time has passed: the clock moves only as far as a candidate's next try.
-    let before = simba::clock::Clock::now(&lab.clock);
-    lab.run_until("the other leads", || other.leadership().is_leader()).await;
-    let took = simba::clock::Clock::now(&lab.clock).saturating_since(before);
-    assert!(took < secs(6), "a candidate's poll, not the lease: {took:?}");
+    assert_eq!(lab.clock.elapsed(), Duration::ZERO);
+    let (term, took) = lab.timed("the other leads", other.elected()).await;
+    assert!(term.is_some() && took <= b.timing().spread(), "{took:?}");
 }
 
 struct SetOnDrop(Arc<AtomicBool>);
@@ -129,7 +127,7 @@ impl Drop for SetOnDrop {
 
 #[test]
 fn lead_needs_only_some_executor_and_may_hold_what_cannot_be_sent() {
-    let simba = Simba::builder(real_store()).build().unwrap();
+    let simba = real_node();
     let count = Rc::new(std::cell::Cell::new(0));
     let borrowed = &count;
     let got: Result<&str, LeadError<String>> = block_on(simba.election("job").unwrap().lead(|term| {
@@ -144,7 +142,7 @@ fn lead_needs_only_some_executor_and_may_hold_what_cannot_be_sent() {
     block_on(simba.close());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn lead_may_run_in_a_spawned_task_if_its_work_may() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -153,7 +151,7 @@ async fn lead_may_run_in_a_spawned_task_if_its_work_may() {
     assert_eq!(soon("led", task).await.unwrap(), Ok(5));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_panic_in_lead_unwinds_to_the_caller_after_the_term_was_revoked() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -171,7 +169,7 @@ async fn a_panic_in_lead_unwinds_to_the_caller_after_the_term_was_revoked() {
     assert!(!lab.is_held("job"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn lead_ends_with_its_client() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -185,9 +183,9 @@ async fn lead_ends_with_its_client() {
 
 // --- run_while_leader -----------------------------------------------------------------------------------------------
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn run_while_leader_runs_on_without_its_handle_and_ends_with_the_client() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let (running, dropped) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
     let state = (Arc::clone(&running), Arc::clone(&dropped));
@@ -204,7 +202,7 @@ async fn run_while_leader_runs_on_without_its_handle_and_ends_with_the_client() 
     assert!(dropped.load(Ordering::SeqCst) && !lab.is_held("job"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn run_while_leader_with_abort_on_drop_ends_with_its_handle() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -221,7 +219,7 @@ async fn run_while_leader_with_abort_on_drop_ends_with_its_handle() {
 
 #[test]
 fn user_code_needs_a_runtime_and_the_error_says_so() {
-    let simba = Simba::builder(real_store()).build().unwrap();
+    let simba = real_node();
     let error = simba.election("a").unwrap().run_while_leader((), |_, ()| async {}).unwrap_err();
     assert!(matches!(error, Error::NoRuntime { .. }), "{error}");
     assert!(
@@ -250,7 +248,7 @@ fn user_code_needs_a_runtime_and_the_error_says_so() {
 
 #[test]
 fn blocking_work_needs_no_runtime() {
-    let simba = Simba::builder(real_store()).build().unwrap();
+    let simba = real_node();
     let (sender, receiver) = std::sync::mpsc::channel();
     let handle = simba
         .election("job")
@@ -265,7 +263,7 @@ fn blocking_work_needs_no_runtime() {
     block_on(simba.close());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_panic_in_spawned_work_is_caught_and_the_election_steps_down() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -295,7 +293,7 @@ async fn a_panic_in_spawned_work_is_caught_and_the_election_steps_down() {
 
 // --- stop, step_down, close -----------------------------------------------------------------------------------------
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_operation_goes_on_when_its_future_is_dropped() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -316,7 +314,7 @@ async fn the_operation_goes_on_when_its_future_is_dropped() {
 
 #[test]
 fn the_last_handle_dropped_closes_without_any_runtime() {
-    let lab = Lab::new();
+    let lab = Lab::threaded();
     let simba = lab.node("a");
     let mut events = simba.events();
     let election = simba.election("job").unwrap().start().unwrap();
@@ -333,7 +331,7 @@ fn the_last_handle_dropped_closes_without_any_runtime() {
     assert!(!lab.is_held("job"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn awaited_from_inside_work_a_listener_or_a_sub_task_they_do_not_wait_for_themselves() {
     struct Stopper(Simba, Arc<Mutex<Option<simba::Election>>>, Arc<AtomicUsize>);
     impl Listener for Stopper {
@@ -406,7 +404,7 @@ async fn awaited_from_inside_work_a_listener_or_a_sub_task_they_do_not_wait_for_
 
 // --- terms, events --------------------------------------------------------------------------------------------------
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dropped_next_loses_no_event() {
     let lab = Lab::new();
     lab.store.set(Mode::Fail);
@@ -425,7 +423,7 @@ async fn a_dropped_next_loses_no_event() {
     assert!(terms.next().await.is_none());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dropped_wait_for_a_change_or_an_event_loses_none() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -457,7 +455,7 @@ async fn a_dropped_wait_for_a_change_or_an_event_loses_none() {
     assert_eq!(seen, ["elected 1", "revoked 1 stopped"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_plain_election_stops_with_its_last_handle_and_a_listening_one_does_not() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -478,7 +476,7 @@ async fn a_plain_election_stops_with_its_last_handle_and_a_listening_one_does_no
     assert_eq!(lines(&log), ["elected 1", "revoked 1 stopped"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_sub_task_runs_on_without_its_handle_and_its_panic_is_its_own() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -496,7 +494,7 @@ async fn a_sub_task_runs_on_without_its_handle_and_its_panic_is_its_own() {
     soon("stopped: nothing is waited for", election.stop()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stream_dropped_without_a_stop_stops_the_election() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -507,7 +505,7 @@ async fn a_stream_dropped_without_a_stop_stops_the_election() {
     lab.run_until("the name is free again", || simba.election("job").unwrap().start().is_ok()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_name_is_in_use_until_its_stop_is_complete() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -522,7 +520,7 @@ async fn a_name_is_in_use_until_its_stop_is_complete() {
     led(&again).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn bad_names_are_refused_before_anything_starts() {
     let lab = Lab::new();
     let simba = lab.node("a");

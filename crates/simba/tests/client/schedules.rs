@@ -7,6 +7,7 @@ use simba::{Event, FencingToken, Simba};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// The time between two runs: enough for several keep-alives.
 const PERIOD: Duration = Duration::from_secs(60);
@@ -47,9 +48,9 @@ pub(crate) fn wall(lab: &Lab) -> u64 {
     lab.clock.unix_millis()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_grid_runs_at_its_instants_and_the_next_leader_goes_on() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
     let runs = Runs::default();
     let leader = start(&a, "a", &runs, Missed::Once);
@@ -67,7 +68,7 @@ async fn a_grid_runs_at_its_instants_and_the_next_leader_goes_on() {
 
 /// Nobody leads for three periods and a half.
 async fn after_three_periods(missed: Missed) -> Vec<u64> {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let runs = Runs::default();
     let a = lab.node("a");
     led(&start(&a, "a", &runs, missed)).await;
@@ -81,7 +82,7 @@ async fn after_three_periods(missed: Missed) -> Vec<u64> {
     runs.seconds()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_was_missed_is_treated_as_was_said() {
     let cases: [(_, &[u64]); 6] = [
         (Missed::Once, &[60, 240, 300]),
@@ -91,16 +92,15 @@ async fn what_was_missed_is_treated_as_was_said() {
         (Missed::YoungerThan(PERIOD), &[60, 240, 300]),
         (Missed::YoungerThan(secs(1)), &[60, 300]),
     ];
-    let runs = cases.map(|(missed, expected)| (missed, expected, tokio::spawn(after_three_periods(missed))));
-    for (missed, expected, runs) in runs {
-        assert_eq!(runs.await.unwrap(), expected, "{missed:?}");
+    for (missed, expected) in cases {
+        assert_eq!(after_three_periods(missed).await, expected, "{missed:?}");
     }
 }
 
 /// A random delay that is longer than the time between two runs would have each of them missed.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_long_jitter_loses_no_run() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (simba, runs) = (lab.node("a"), Runs::default());
     let schedule = simba.schedule("nightly", each_minute()).unwrap().jitter(PERIOD * 60);
     let task = schedule.run(runs.clone(), move |tick, runs| async move { runs.note("a", &tick) }).unwrap();
@@ -110,9 +110,9 @@ async fn a_long_jitter_loses_no_run() {
 }
 
 /// The first leader dies before anything was due: the schedule has begun all the same.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_schedule_begins_when_it_is_first_led() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let runs = Runs::default();
     let a = lab.node("a");
     let election = start(&a, "a", &runs, Missed::Once);
@@ -130,9 +130,9 @@ async fn a_schedule_begins_when_it_is_first_led() {
     soon("closed", b.close()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failed_run_ends_neither_schedule_nor_leadership() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let mut events = simba.events();
     let count = Arc::new(AtomicU32::new(0));
@@ -158,9 +158,9 @@ async fn a_failed_run_ends_neither_schedule_nor_leadership() {
 }
 
 /// The first leader lacks what the work needs, and loses no instant: the next one runs it.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_cannot_do_the_work_leaves_the_instant_to_the_next() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (a, b, runs) = (lab.node("a"), lab.node("b"), Runs::default());
     let mut events = a.events();
     let schedule = a.schedule("nightly", each_minute()).unwrap().check(|| Err("there is no disk"));
@@ -176,9 +176,9 @@ async fn a_node_that_cannot_do_the_work_leaves_the_instant_to_the_next() {
 }
 
 /// Without another node it goes on trying, and runs what it has missed as soon as it can.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_is_alone_soon_works_again() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (simba, runs) = (lab.node("a"), Runs::default());
     let tries = Arc::new(AtomicU32::new(0));
     let counted = Arc::clone(&tries);
@@ -188,35 +188,14 @@ async fn a_node_that_is_alone_soon_works_again() {
     lab.run_until("a run", || runs.count() == 1).await;
     assert_eq!(tries.load(Ordering::SeqCst), 9);
     // It tries from the first minute on, after pauses of 10 and then of 20 seconds.
-    assert!((180..=300).contains(&runs.seconds()[0]), "{:?}", runs.seconds());
+    assert_eq!((lab.clock.elapsed().as_secs(), runs.seconds()), (210, vec![180]));
     soon("stopped", task.stop()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_whose_runs_fail_lets_another_one_lead() {
-    // Minutes pass in milliseconds, so on a busy machine a node can lose its session.
-    for _ in 0..5 {
-        let (runs, kept) = three_failures().await;
-        if kept {
-            let expected = [(60, "a", 1), (120, "a", 1), (180, "a", 1), (240, "b", 2), (300, "b", 2)];
-            assert_eq!(runs, expected, "none twice, none lost");
-            return;
-        }
-    }
-    panic!("a node lost its session in each try");
-}
-
-/// Returns the first five runs, and whether the nodes kept their sessions.
-async fn three_failures() -> (Vec<Run>, bool) {
-    let (lab, runs, lost) = (Lab::in_strides(), Runs::default(), Arc::new(AtomicBool::new(false)));
-    let node = |label| {
-        let lost = Arc::clone(&lost);
-        let told = move |event: &Event| {
-            lost.fetch_or(matches!(event, Event::SessionEnded { .. }), Ordering::SeqCst);
-        };
-        lab.builder(label).on_event(told).build().unwrap()
-    };
-    let (a, b) = (node("a"), node("b"));
+    let lab = Lab::new();
+    let (a, b, runs) = (lab.node("a"), lab.node("b"), Runs::default());
     let schedule = a.schedule("nightly", each_minute()).unwrap();
     let work = |tick: Tick, runs: Runs| async move {
         runs.note("a", &tick);
@@ -226,26 +205,23 @@ async fn three_failures() -> (Vec<Run>, bool) {
     led(&sick).await;
     let well = start(&b, "b", &runs, Missed::Once);
     lab.run_until("five runs", || runs.count() == 5).await;
-    let (found, kept) = (runs.0.lock().unwrap().clone(), !lost.load(Ordering::SeqCst));
+    let expected = [(60, "a", 1), (120, "a", 1), (180, "a", 1), (240, "b", 2), (300, "b", 2)];
+    assert_eq!(*runs.0.lock().unwrap(), expected, "none twice, none lost");
     soon("stopped", sick.stop()).await;
     soon("stopped", well.stop()).await;
-    (found, kept)
 }
 
 /// B36: a run that takes longer than the time to the next is never joined by another.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn there_are_never_two_runs_at_once() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let (running, most, runs) = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicU32::new(0)), Runs::default());
-    let state = (lab.clone(), running, Arc::clone(&most), runs.clone());
-    let work = |tick: Tick, (lab, running, most, runs): (Lab, Arc<AtomicU32>, Arc<AtomicU32>, Runs)| async move {
+    let state = (running, Arc::clone(&most), runs.clone());
+    let work = |tick: Tick, (running, most, runs): (Arc<AtomicU32>, Arc<AtomicU32>, Runs)| async move {
         most.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
         runs.note("a", &tick);
-        let until = lab.clock.now().saturating_add(PERIOD * 9 / 4);
-        while lab.clock.now() < until {
-            tokio::time::sleep(millis(1)).await;
-        }
+        tokio::time::sleep(PERIOD * 9 / 4).await;
         running.fetch_sub(1, Ordering::SeqCst);
     };
     let election = simba.schedule("nightly", each_minute()).unwrap().run(state, work).unwrap();
@@ -259,7 +235,7 @@ async fn there_are_never_two_runs_at_once() {
 
 /// Kills the leader in its run; answers the instants that were begun.
 async fn killed_in_a_run(at_least_once: bool) -> Vec<Run> {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let runs = Runs::default();
     let start = |simba: &Simba, node: &'static str, hangs: bool| {
         let schedule = simba.schedule("nightly", each_minute()).unwrap();
@@ -294,17 +270,16 @@ async fn killed_in_a_run(at_least_once: bool) -> Vec<Run> {
     std::mem::take(&mut *runs.0.lock().unwrap())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_run_that_was_cut_off_runs_again_only_if_that_was_asked_for() {
-    let (once, again) = tokio::join!(killed_in_a_run(false), killed_in_a_run(true));
-    assert_eq!(once, [(60, "a", 1), (120, "b", 2)]);
-    assert_eq!(again, [(60, "a", 1), (60, "b", 2), (120, "b", 2)]);
+    assert_eq!(killed_in_a_run(false).await, [(60, "a", 1), (120, "b", 2)]);
+    assert_eq!(killed_in_a_run(true).await, [(60, "a", 1), (60, "b", 2), (120, "b", 2)]);
 }
 
 /// A run that is told of the end of its term and gives up half-way was interrupted, not run.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_run_that_gives_up_with_its_term_is_offered_again() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let runs = Runs::default();
     let start = |simba: &Simba, node: &'static str| {
         let schedule = simba.schedule("nightly", each_minute()).unwrap().at_least_once();
@@ -330,15 +305,15 @@ async fn a_run_that_gives_up_with_its_term_is_offered_again() {
     soon("closed", b.close()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_run_is_finished_in_the_handover_and_not_done_again() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let runs = Runs::default();
-    let (go, went) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
-    let work = |tick: Tick, (runs, go, went): (Runs, Arc<AtomicBool>, Arc<AtomicBool>)| async move {
+    let (go, went) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
+    let work = |tick: Tick, (runs, go, went): (Runs, Arc<Notify>, Arc<AtomicBool>)| async move {
         runs.note("a", &tick);
-        until("it may end", || go.load(Ordering::SeqCst)).await;
+        go.notified().await;
         went.store(true, Ordering::SeqCst);
     };
     let schedule = simba.schedule("nightly", each_minute()).unwrap().at_least_once();
@@ -349,7 +324,7 @@ async fn a_run_is_finished_in_the_handover_and_not_done_again() {
     let stop = election.stop();
     until("the term has ended", || !election.leadership().is_leader()).await;
     assert!(lab.is_held("nightly"), "the lease is kept for the work");
-    go.store(true, Ordering::SeqCst);
+    go.notify_one();
     soon("stopped", stop).await;
     assert!(went.load(Ordering::SeqCst), "it has ended by itself");
     let last = lab.store.inner.with_store(|store, _| store.last_claim(&name("nightly"))).unwrap();
@@ -357,9 +332,9 @@ async fn a_run_is_finished_in_the_handover_and_not_done_again() {
     soon("closed", simba.close()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_store_may_be_gone_when_a_run_is_due() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let runs = Runs::default();
     let mut events = simba.events();
@@ -383,9 +358,9 @@ async fn the_store_may_be_gone_when_a_run_is_due() {
     soon("closed", simba.close()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_answer_to_a_claim_costs_nothing() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let runs = Runs::default();
     led(&start(&simba, "a", &runs, Missed::Once)).await;
@@ -406,9 +381,9 @@ async fn a_lost_answer_to_a_claim_costs_nothing() {
 }
 
 /// The wall clock steps: back and nothing runs twice, forth and it runs early and not again.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_step_of_the_wall_clock_runs_nothing_twice() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let runs = Runs::default();
     led(&start(&simba, "a", &runs, Missed::Once)).await;
@@ -417,10 +392,24 @@ async fn a_step_of_the_wall_clock_runs_nothing_twice() {
     lab.run_until("the next", || runs.count() == 2).await;
     assert_eq!(runs.seconds(), [60, 120]);
     lab.clock.set_unix_millis(ORIGIN + 300_001);
-    let set = lab.clock.now();
-    lab.run_until("a late one", || runs.count() == 3).await;
-    assert!(lab.clock.now().saturating_since(set) < secs(2), "at once, as far as a test can see");
+    // A schedule reads the wall clock every ten seconds.
+    lab.run_for(secs(10)).await;
     assert_eq!(runs.seconds(), [60, 120, 300], "and what lay between was missed");
+    soon("closed", simba.close()).await;
+}
+
+/// The documented way for users' tests to reach a scheduled time.
+#[tokio::test(start_paused = true)]
+async fn on_a_manual_clock_a_step_of_the_wall_clock_is_noticed_after_100_ms() {
+    let (cluster, runs) = (simba::testing::Cluster::new(), Runs::default());
+    let simba = cluster.node("a").ambient_runtime().build().unwrap();
+    led(&start(&simba, "a", &runs, Missed::Once)).await;
+    // The sleep returns when the schedule is idle.
+    tokio::time::sleep(millis(1)).await;
+    cluster.clock().set_unix_millis(ORIGIN + 60_000);
+    cluster.clock().advance(millis(100));
+    tokio::time::sleep(millis(1)).await;
+    assert_eq!(runs.seconds(), [60]);
     soon("closed", simba.close()).await;
 }
 
@@ -436,10 +425,10 @@ async fn held_up(events: &mut simba::Events, word: &str) -> String {
 }
 
 /// A leader whose clock stands days ahead claims what is days ahead. The next one says so, and runs nothing before that.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_claim_of_a_clock_that_stood_ahead_is_told() {
     const DAY: u64 = 86_400_000;
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let runs = Runs::default();
     lab.clock.set_unix_millis(ORIGIN + 2 * DAY);
     let a = lab.node("a");
@@ -463,9 +452,9 @@ async fn a_claim_of_a_clock_that_stood_ahead_is_told() {
 }
 
 /// The store has lost the tokens of the lease and kept the record: whoever leads has the token raised, and steps down once.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_record_of_a_higher_token_is_outgrown() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let runs = Runs::default();
     let a = lab.node("a");
     let election = start(&a, "a", &runs, Missed::Once);
@@ -484,9 +473,9 @@ async fn a_record_of_a_higher_token_is_outgrown() {
     soon("closed", b.close()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_fixed_delay_counts_from_the_end_and_each_term_begins_anew() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let runs = Runs::default();
     let schedule = simba.schedule("tail", When::after(PERIOD).unwrap()).unwrap();
@@ -494,13 +483,10 @@ async fn a_fixed_delay_counts_from_the_end_and_each_term_begins_anew() {
     let election = schedule.initial_delay(secs(10)).run(runs.clone(), work).unwrap();
     led(&election).await;
     lab.run_until("two runs", || runs.count() == 2).await;
-    let seconds = runs.seconds();
-    assert!((10..14).contains(&seconds[0]), "ten seconds after the term began: {seconds:?}");
-    assert!((60..64).contains(&(seconds[1] - seconds[0])), "a minute after the run before: {seconds:?}");
+    assert_eq!(runs.seconds(), [10, 70], "ten seconds after the term began, and a minute after that run");
     soon("out", election.step_down(secs(30))).await;
     lab.run_until("one more", || runs.count() == 3).await;
-    let again = runs.seconds()[2] - seconds[1];
-    assert!((40..50).contains(&again), "ten seconds after the new term began: {again}");
+    assert_eq!(runs.seconds(), [10, 70, 110], "ten seconds after the new term began");
     let none = lab.store.inner.with_store(|store, _| store.last_claim(&name("tail")));
     assert_eq!(none, None, "nothing is claimed");
     soon("closed", simba.close()).await;
@@ -508,7 +494,7 @@ async fn a_fixed_delay_counts_from_the_end_and_each_term_begins_anew() {
 
 #[test]
 fn blocking_runs_need_no_runtime() {
-    let simba = Simba::builder(real_store()).build().unwrap();
+    let simba = real_node();
     let (told, tell) = std::sync::mpsc::channel();
     let schedule = simba.schedule("tight", When::every(millis(20)).unwrap()).unwrap();
     let election =
@@ -522,15 +508,16 @@ fn blocking_runs_need_no_runtime() {
 
 /// A leader whose session was ended on the store believes in itself until its next keep-alive. What is due in that time is
 /// run by the next leader alone.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_instant_runs_once() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let begun = Arc::new(Mutex::new(Vec::new()));
     let start = |simba: &Simba| {
         // No multiple of the renew interval, so that a keep-alive falls at another place before each of them.
         let when = When::every(secs(61)).unwrap();
         let work = |tick: Tick, begun: Arc<Mutex<Vec<_>>>| async move {
             begun.lock().unwrap().push((tick.planned_millis(), tick.token().get()));
+            tokio::time::sleep(millis(100)).await;
         };
         simba.schedule("job", when).unwrap().run(Arc::clone(&begun), work).unwrap()
     };
@@ -559,9 +546,9 @@ async fn an_instant_runs_once() {
 }
 
 /// A schedule begins when its first leader does, not when that one may run something.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_passes_in_the_first_initial_delay_is_made_up_for() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let origin = lab.clock.unix_millis();
     let runs = Arc::new(Mutex::new(Vec::new()));
@@ -576,9 +563,9 @@ async fn what_passes_in_the_first_initial_delay_is_made_up_for() {
 }
 
 /// M60, I46: the term ends while the answer to a claim is under way; nothing is begun in it any more.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_run_begins_after_its_term() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let late = Arc::new(AtomicUsize::new(0));
     let when = When::every(secs(60)).unwrap();
@@ -621,9 +608,9 @@ fn what_cannot_be_kept_is_refused() {
 }
 
 /// On MariaDB a person may take a lease away without its owner being told; only the claim is refused.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_schedule_goes_on_after_its_lease_was_taken_without_a_word() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     lab.clock.set_unix_millis(ORIGIN);
     let simba = lab.node("a");
     let ran = Arc::new(AtomicU32::new(0));
@@ -643,7 +630,7 @@ async fn a_schedule_goes_on_after_its_lease_was_taken_without_a_word() {
 }
 
 /// Nobody could end in time what begins in the last moments of a term, and its instant would be lost.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_run_begins_only_in_a_term_that_is_renewed() {
     let lab = Lab::new();
     let simba = lab.node("a");

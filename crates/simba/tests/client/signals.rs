@@ -2,6 +2,7 @@
 
 use crate::support::*;
 use rustix::process::{Signal, getpid, kill_process};
+use simba::clock::{BootClock, Clock};
 use simba::{RevokeReason, SessionStatus, Simba, blocking};
 use tokio::sync::watch;
 
@@ -16,7 +17,7 @@ fn at_work(lab: &Lab, saves: &watch::Sender<bool>) -> (Simba, simba::Election) {
     (simba, election.unwrap())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_signal_closes_the_client_after_its_work_and_a_second_one_does_not_wait() {
     let lab = Lab::new();
     let saves = watch::Sender::new(false);
@@ -29,7 +30,7 @@ async fn a_signal_closes_the_client_after_its_work_and_a_second_one_does_not_wai
     until("at work", || saves.receiver_count() == 2).await;
     kill_process(getpid(), Signal::TERM).unwrap();
     until("revoked", || !election.leadership().is_leader()).await;
-    tokio::time::sleep(millis(20)).await;
+    lab.run_for(secs(1)).await;
     assert!(lab.is_held("job") && !closed.is_complete(), "the work has not saved");
     saves.send_replace(true);
     soon("closed", closed).await;
@@ -42,14 +43,17 @@ async fn a_signal_closes_the_client_after_its_work_and_a_second_one_does_not_wai
     led(&election).await;
     // The work has a receiver of its own.
     until("at work", || saves.receiver_count() == 2).await;
+    let first = BootClock.now();
     kill_process(getpid(), Signal::INT).unwrap();
     until("revoked", || !election.leadership().is_leader()).await;
-    // `timeout` sends two at once.
-    kill_process(getpid(), Signal::INT).unwrap();
-    tokio::time::sleep(millis(600)).await;
-    assert!(!closed.is_complete(), "two signals at once are one");
-    kill_process(getpid(), Signal::INT).unwrap();
-    soon("not waited for", closed).await;
+    until("a later signal ends the wait", || {
+        kill_process(getpid(), Signal::INT).unwrap();
+        std::thread::sleep(millis(20));
+        closed.is_complete()
+    })
+    .await;
+    // `timeout` sends two at once. A stall of the host can only lengthen this time.
+    assert!(BootClock.now().saturating_since(first) >= millis(500), "two signals at once are one");
     assert!(lab.is_held("job") && simba.status() != SessionStatus::Closed);
     saves.send_replace(true);
     soon("closed", simba.closed()).await;

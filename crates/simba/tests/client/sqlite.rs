@@ -1,39 +1,44 @@
 //! The client on a real SQLite file.
 
 use crate::support::*;
-use simba::clock::BootClock;
-use simba::clock::Clock;
+use simba::clock::ManualClock;
 use simba::{Error, Event, Events, Simba, Timing};
+use std::sync::Arc;
+
+/// Waits until `ready` gives this reason for its failure.
+async fn is_not_ready(simba: &Simba, reason: &str) {
+    soon(reason, async { while !simba.ready(millis(10)).await.unwrap_err().to_string().contains(reason) {} })
+        .await;
+}
 
 #[tokio::test]
 async fn two_clients_hand_a_lease_over_on_one_file() {
     let folder = tempfile::tempdir().unwrap();
     let url = format!("sqlite:{}", folder.path().join("simba.db").display());
-    let a = Simba::builder_from_url(&url).unwrap().node("a").build().unwrap();
-    let b = Simba::builder_from_url(&url).unwrap().node("b").build().unwrap();
+    // A waiter would retry after ten minutes, so only a notification can hand the lease over in time.
+    let timing = Timing::builder().lease(HOUR).build().unwrap();
+    let [a, b] = ["a", "b"]
+        .map(|label| Simba::builder_from_url(&url).unwrap().node(label).timing(timing).build().unwrap());
     a.ready(LONG).await.unwrap();
     b.ready(LONG).await.unwrap();
-    let mut took = Vec::new();
     let mut last = 0;
     for _ in 0..10 {
         let holder = a.election("job").unwrap().start().unwrap();
         let first = led(&holder).await.token().get();
         let waiter = b.election("job").unwrap().start().unwrap();
-        until("refused", || b.snapshot().election("job").is_some_and(|view| view.next_at.is_some())).await;
+        until("refused", || {
+            b.snapshot().election("job").and_then(|view| view.next_at) > Some(b.now().saturating_add(LONG))
+        })
+        .await;
         let who = b.inspect().who("job").await.unwrap().unwrap();
         assert_eq!(who.held.unwrap().owner.node.as_str(), "a");
-        let from = BootClock.now();
         let stop = holder.stop();
         let second = led(&waiter).await.token().get();
-        took.push(BootClock.now().saturating_since(from));
         assert!(last < first && first < second, "{last} {first} {second}");
         last = second;
         stop.await;
         waiter.stop().await;
     }
-    took.sort_unstable();
-    // Without a notification the waiter would retry after half a renew interval.
-    assert!(took[took.len() / 2] < b.timing().renew() / 10, "{took:?}");
     soon("closed", a.close()).await;
     soon("closed", b.close()).await;
 }
@@ -45,11 +50,10 @@ async fn a_file_that_cannot_be_used_is_a_clear_error() {
     assert!(matches!(error, Error::Store(_)), "{error}");
     let garbage = folder.path().join("garbage.db");
     std::fs::write(&garbage, [0x55; 8_192]).unwrap();
-    let error = match Simba::connect(&format!("sqlite:{}", garbage.display())).await {
-        Ok(simba) => simba.ready(secs(2)).await.unwrap_err(),
-        Err(error) => error,
-    };
-    assert!(error.to_string().contains("garbage.db"), "{error}");
+    match Simba::connect(&format!("sqlite:{}", garbage.display())).await {
+        Ok(simba) => is_not_ready(&simba, "garbage.db").await,
+        Err(error) => assert!(error.to_string().contains("garbage.db"), "{error}"),
+    }
     assert_eq!(std::fs::read(&garbage).unwrap(), [0x55; 8_192], "nothing was written to it");
 }
 
@@ -62,10 +66,12 @@ fn pasted(url: &str) -> [String; 3] {
 async fn a_pasted_url_leads_to_the_same_store() {
     let folder = tempfile::tempdir().unwrap();
     let url = format!("sqlite:{}", folder.path().join("simba.db").display());
-    let owner = Simba::connect(&url).await.unwrap();
+    let owner = Simba::builder_from_url(&url).unwrap().timing(long_lease()).build().unwrap();
+    owner.ready(LONG).await.unwrap();
     let held = owner.lock("job").unwrap().try_acquire().await.unwrap().expect("it is free");
     for url in pasted(&url) {
         let other = Simba::connect(&url).await.unwrap();
+        other.ready(LONG).await.unwrap();
         assert!(other.lock("job").unwrap().try_acquire().await.unwrap().is_none(), "{url:?}");
         soon("closed", other.close()).await;
     }
@@ -98,7 +104,8 @@ async fn a_new_store_and_another_one_are_events() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("simba.db");
     let build = || Simba::builder_from_url(&format!("sqlite:{}", path.display())).unwrap();
-    let client = build().timing(Timing::builder().lease(secs(3)).build().unwrap()).build().unwrap();
+    let clock = ManualClock::new();
+    let client = build().clock(Arc::new(clock.clone())).build().unwrap();
     let mut events = client.events();
     let next = async |events: &mut Events| loop {
         let event = events.next().await.unwrap();
@@ -116,13 +123,20 @@ async fn a_new_store_and_another_one_are_events() {
     for end in ["", "-wal", "-shm"] {
         std::fs::remove_file(format!("{}{end}", path.display())).unwrap();
     }
+    // Only now the clock moves, so no session opens between two of the deletions.
+    let ticking = tokio::spawn(async move {
+        loop {
+            clock.advance(secs(1));
+            tokio::time::sleep(millis(20)).await;
+        }
+    });
     let second = soon("another store", next(&mut events)).await;
     let Event::StoreChanged { before, id: now, .. } = second else { panic!("there was one before") };
     assert!(before == id && now != id, "{before} {now}");
 
     let wanted = build().store_id(id).build().unwrap();
-    let refused = wanted.ready(secs(1)).await.unwrap_err().to_string();
-    assert!(refused.contains(&format!("set store_id to {now}")), "{refused}");
+    is_not_ready(&wanted, &format!("set store_id to {now}")).await;
     soon("closed", wanted.close()).await;
     soon("closed", client.close()).await;
+    ticking.abort();
 }

@@ -4,8 +4,8 @@ use crate::support::*;
 use simba::clock::Clock;
 use simba::schedule::When;
 use simba::{
-    Election, Event, Flow, Interrupt, LeadError, Leadership, Listener, OnError, RevokeReason, Role, Simba,
-    Term, Timing,
+    Election, Event, Flow, Interrupt, LeadError, Leadership, Listener, LockError, OnError, RevokeReason,
+    Role, Simba, Term, Timing,
 };
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -61,7 +61,7 @@ async fn stubborn(
 }
 
 /// The plainest work of all, which returns nothing since it never returns.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn work_may_have_no_end() {
     let lab = Lab::new();
     let simba = lab.builder("a").build().unwrap();
@@ -73,13 +73,13 @@ async fn work_may_have_no_end() {
         }
     };
     let election = simba.election("job").unwrap().run_while_leader(Arc::clone(&rounds), work).unwrap();
-    lab.run_until("it goes round", || rounds.load(Ordering::SeqCst) > 3).await;
+    until("it goes round", || rounds.load(Ordering::SeqCst) > 3).await;
     soon("stopped", election.stop()).await;
     assert!(!lab.is_held("job"));
     soon("closed", simba.close()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn by_default_the_future_is_dropped_when_the_term_ends_and_only_then_the_lease_is_free() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -89,28 +89,27 @@ async fn by_default_the_future_is_dropped_when_the_term_ends_and_only_then_the_l
     assert!(out.is_out() && !lab.is_held("job"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn graceful_work_that_does_not_end_is_dropped_at_the_deadline_as_of_the_stop() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let (out, go) = (Out::new(), Arc::new(Notify::new()));
     let (election, term) = stubborn(&lab, &simba, Interrupt::Graceful, &out, &go).await;
     let deadline = term.deadline().unwrap();
-    let stop = election.stop();
-    lab.run_until("the stop completes", || stop.is_complete()).await;
-    let late = lab.clock.now().saturating_since(deadline);
-    assert!(late < secs(1), "the renewals did not move the wait: {late:?}");
-    assert!(lab.clock.now() >= deadline && out.is_out() && !lab.is_held("job"));
+    lab.run("stopped", election.stop()).await;
+    assert_eq!(lab.clock.now(), deadline, "the renewals did not move the wait");
+    assert!(out.is_out() && !lab.is_held("job"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn cooperative_work_is_never_dropped_and_does_not_run_twice() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let (out, go) = (Out::new(), Arc::new(Notify::new()));
-    let (election, _) = stubborn(&lab, &simba, Interrupt::Cooperative, &out, &go).await;
-    let step = election.step_down(secs(1));
-    lab.run_until("the step-down completes", || step.is_complete()).await;
+    let (election, term) = stubborn(&lab, &simba, Interrupt::Cooperative, &out, &go).await;
+    let deadline = term.deadline().unwrap();
+    lab.run("stepped down", election.step_down(secs(1))).await;
+    assert_eq!(lab.clock.now(), deadline);
     assert!(!out.is_out() && !lab.is_held("job"), "the lease is not kept beyond the deadline");
     lab.run_for(secs(30)).await;
     assert!(!lab.is_held("job"), "no second run beside the first");
@@ -118,7 +117,7 @@ async fn cooperative_work_is_never_dropped_and_does_not_run_twice() {
     lab.run_until("leads again", || election.leadership().is_leader()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn work_of_a_lost_term_is_dropped_at_once_and_runs_again_with_a_higher_token() {
     for interrupt in [Interrupt::Drop, Interrupt::Graceful] {
         let lab = Lab::new();
@@ -148,7 +147,7 @@ async fn work_of_a_lost_term_is_dropped_at_once_and_runs_again_with_a_higher_tok
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn blocking_work_is_waited_for_until_it_returns() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -176,27 +175,32 @@ async fn blocking_work_is_waited_for_until_it_returns() {
     assert!(out.is_out() && !lab.is_held("job"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_handover_waits_for_sub_tasks_too() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let (sender, receiver) = std::sync::mpsc::channel::<()>();
     let receiver = Arc::new(Mutex::new(Some(receiver)));
     let (task_out, started) = (Out::new(), Arc::new(Notify::new()));
-    let state = (receiver, task_out.clone(), Arc::clone(&started));
+    // A blocking task of the test's own runtime would freeze its virtual time.
+    let pool = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let state = (receiver, task_out.clone(), Arc::clone(&started), pool.handle().clone());
     let election = simba
         .election("job")
         .unwrap()
-        .run_while_leader(state, |term, (receiver, task_out, started)| async move {
+        .run_while_leader(state, |term, (receiver, task_out, started, pool)| async move {
             let receiver = receiver.lock().unwrap().take().unwrap();
             let task = term.spawn(async move {
                 let _guard = task_out.guard();
                 std::future::pending::<()>().await;
             });
-            let blocking = term.spawn_blocking(move || {
-                started.notify_one();
-                receiver.recv().is_ok()
-            });
+            let blocking = {
+                let _inside = pool.enter();
+                term.spawn_blocking(move || {
+                    started.notify_one();
+                    receiver.recv().is_ok()
+                })
+            };
             // Not awaited: they belong to the term all the same.
             drop((task, blocking));
             std::future::pending::<()>().await;
@@ -214,9 +218,10 @@ async fn the_handover_waits_for_sub_tasks_too() {
     // After the end nothing starts any more.
     assert_eq!(soon("refused", term.spawn(async { 1 }).unwrap()).await.unwrap(), None);
     assert_eq!(soon("refused", term.spawn_blocking(|| 1).unwrap()).await.unwrap(), None);
+    pool.shutdown_background();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn sub_tasks_answer_and_belong_to_terms_without_work_too() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -246,9 +251,9 @@ impl std::fmt::Display for Mute {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_error_that_cannot_be_told_is_a_failure_of_the_work() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let calls = Arc::new(AtomicUsize::new(0));
     let work = |_, calls: Arc<AtomicUsize>| async move {
@@ -289,10 +294,10 @@ fn walker(simba: &Simba, interrupt: Interrupt) -> (Election, Arc<Notify>, Arc<At
 }
 
 /// The whole process stood still, and its work is woken before the engine.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn work_takes_no_step_after_a_pause_in_which_its_term_has_ended() {
     for interrupt in [Interrupt::Drop, Interrupt::Graceful] {
-        let lab = Lab::in_strides();
+        let lab = Lab::new();
         let simba = lab.node("a");
         let (election, wake, steps) = walker(&simba, interrupt);
         let term = led(&election).await;
@@ -305,19 +310,17 @@ async fn work_takes_no_step_after_a_pause_in_which_its_term_has_ended() {
             tokio::task::yield_now().await;
             walked += 1;
         });
-        // It hangs until the engine looks at the clock, or reports the loss if the engine has just done so.
-        let locked = tokio::time::timeout(millis(200), locked).await;
-        let has_ended = matches!(locked, Ok(Ok(_)));
-        assert!(!term.is_valid() && !has_ended && walked == 0, "{locked:?} {walked}");
+        let locked = lab.run("the engine reads the clock", locked).await;
+        assert!(matches!(locked, Err(LockError::Lost { .. })), "{locked:?}");
+        assert!(!term.is_valid() && walked == 0, "{walked}");
         assert_eq!(steps.load(Ordering::SeqCst), 1, "a step in a term that is over: {interrupt:?}");
         // The node may lead again by now, and a close waits for graceful work until its deadline.
-        let closed = simba.close();
-        lab.run_until("closed", || closed.is_complete()).await;
+        lab.run("closed", simba.close()).await;
     }
 }
 
 /// The lease is kept for graceful work until the deadline as it was at the stop, and no longer.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn graceful_work_takes_no_step_after_a_pause_beyond_its_handover() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -332,21 +335,21 @@ async fn graceful_work_takes_no_step_after_a_pause_beyond_its_handover() {
     until("a step in the handover", || steps.load(Ordering::SeqCst) == 2).await;
     lab.clock.advance_silently(left);
     wake.notify_one();
-    tokio::time::sleep(millis(50)).await;
+    lab.run_for(millis(50)).await;
     assert_eq!(steps.load(Ordering::SeqCst), 2, "the lease may be another node's");
     lab.clock.advance(Duration::ZERO);
     soon("stopped", stop).await;
 }
 
 /// A function that connects, starts its work and returns has dropped every handle.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn work_schedules_and_listeners_keep_their_client_open() {
     struct Silent;
     impl Listener for Silent {
         async fn elected(&self, _: Term) {}
         async fn revoked(&self, _: Term, _: RevokeReason) {}
     }
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let (worker, scheduler, listener) = (lab.node("a"), lab.node("b"), lab.node("c"));
     let mut events = worker.events();
     let go = Arc::new(Notify::new());
@@ -366,7 +369,7 @@ async fn work_schedules_and_listeners_keep_their_client_open() {
     assert!(!lab.is_held("work"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn work_that_returns_stops_the_election() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -384,9 +387,9 @@ fn cooldown(lab: &Lab, simba: &Simba) -> Option<Duration> {
     view.next_at.filter(|_| out).map(|at| at.saturating_since(lab.clock.now()))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn flow_step_down_and_again_do_what_they_say() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.node("a");
     let calls = Arc::new(AtomicUsize::new(0));
     let election = simba
@@ -403,11 +406,11 @@ async fn flow_step_down_and_again_do_what_they_say() {
     until("steps down", || cooldown(&lab, &simba).is_some()).await;
     assert_eq!(cooldown(&lab, &simba), Some(secs(40)));
     assert_eq!(calls.load(Ordering::SeqCst), 3, "again means at once, in the same term");
-    lab.run_until("stops", || election.ended().is_complete()).await;
+    assert_eq!(lab.timed("stops", election.ended()).await.1, secs(40));
     assert_eq!(calls.load(Ordering::SeqCst), 4);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn failures_in_a_row_cool_down_longer_up_to_a_limit() {
     let lab = Lab::new();
     let failed = Arc::new(AtomicUsize::new(0));
@@ -430,19 +433,19 @@ async fn failures_in_a_row_cool_down_longer_up_to_a_limit() {
         .unwrap();
     let mut waits = Vec::new();
     for n in 1..=6 {
-        lab.run_until("fails", || failed.load(Ordering::SeqCst) == n).await;
+        until("fails", || failed.load(Ordering::SeqCst) == n).await;
         until("cools down", || cooldown(&lab, &simba).is_some()).await;
-        // The clock may have moved by some steps since.
-        let wait = cooldown(&lab, &simba).unwrap() + millis(400);
-        waits.push(wait.as_millis() / 500 * 500);
+        let wait = cooldown(&lab, &simba).unwrap();
+        waits.push(wait.as_millis());
+        lab.run_for(wait).await;
     }
     assert_eq!(waits, [500, 1_000, 2_000, 4_000, 8_000, 8_000]);
 }
 
 /// A service that fails once a month does not pause for longer each month.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_long_run_ends_a_row_of_failures() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let failures = Arc::new(Mutex::new(Vec::new()));
     let told = Arc::clone(&failures);
     let simba = lab.builder("a").on_event(move |event| {
@@ -468,7 +471,7 @@ async fn a_long_run_ends_a_row_of_failures() {
     assert_eq!(*failures.lock().unwrap(), [1, 2, 1, 2]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn on_error_stop_and_restart() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -491,7 +494,7 @@ async fn on_error_stop_and_restart() {
     assert_eq!(*tokens.lock().unwrap(), [1, 1], "in the same term");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn any_number_of_waiters_learn_of_the_end_also_after_it() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -514,7 +517,7 @@ async fn any_number_of_waiters_learn_of_the_end_also_after_it() {
     assert_eq!(soon("told after the end", term.revoked()).await, RevokeReason::Stopped);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn ensure_valid_is_strict_and_its_error_tells_all() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -536,7 +539,7 @@ async fn ensure_valid_is_strict_and_its_error_tells_all() {
 }
 
 /// The handover order: the lease is kept until the work is out.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn m36_graceful_work_keeps_the_lease_until_it_is_out() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -564,7 +567,7 @@ async fn m36_graceful_work_keeps_the_lease_until_it_is_out() {
 }
 
 /// A plain return upon the end of a term is no end of the election.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_interrupted_work_returns_does_not_end_the_election() {
     let lab = Lab::new();
     let simba = lab.node("a");

@@ -1,21 +1,34 @@
-//! What the tests share: a store on a clock that is moved by hand, faults, and waiting for a condition.
+//! What the tests share: nodes and a store under one virtual clock, injected faults, and waits.
+//!
+//! Tokio advances paused time only when no task can run. So after [`Lab::run_for`], everything that was due earlier has happened,
+//! however loaded the host is.
+//!
+//! | wait | virtual time |
+//! |---|---|
+//! | [`soon`], [`until`], [`led`] | is frozen, so the result cannot come from a timeout or a retry. Use these to wait for a thread |
+//! | [`Lab::run`], [`Lab::timed`], [`Lab::run_until`], [`Lab::run_for`], a plain `.await` | passes |
 
-use simba::backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Effect, Failure, FailureKind, FencingToken, Grant,
-    HintSink, InspectQuery, Inspection, KeepAlive, Opened, Owner, PlannedInstant, Released, Repeat,
-    SessionId, Version,
-};
-use simba::clock::{BootClock, Clock, ManualClock};
+mod clock;
+mod faults;
+
+pub(crate) use clock::LabClock;
+pub(crate) use faults::*;
+
+use simba::backend::{Backend, InspectQuery};
+use simba::clock::{BootClock, Clock};
 use simba::memory::MemoryBackend;
-use simba::testing::Cluster;
-use simba::{Builder, Election, Leadership, LeaseName, Simba, Term, Timing};
-use std::future::Future;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use simba::{Builder, Election, Leadership, LeaseName, Simba, Task, Term, Timing};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::task::JoinSet;
 
-/// The bound of every wait: far beyond what anything takes here, also on a busy machine.
+/// The real time after which a wait fails.
 pub(crate) const LONG: Duration = Duration::from_secs(60);
+/// The virtual time after which a wait fails, and the duration of a lease that must outlast a test.
+pub(crate) const HOUR: Duration = Duration::from_secs(3_600);
+/// The virtual time between two checks of a condition.
+const STEP: Duration = Duration::from_millis(50);
 
 pub(crate) fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
@@ -25,92 +38,194 @@ pub(crate) fn millis(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
+pub(crate) fn name(text: &str) -> LeaseName {
+    LeaseName::new(text).unwrap()
+}
+
 /// A store that measures real time.
 pub(crate) fn real_store() -> MemoryBackend {
     MemoryBackend::new(|| BootClock.now().as_nanos())
 }
 
-/// A store and nodes on one clock that only the test moves.
+/// The default intervals, with a lease that no stall of the host can expire.
+pub(crate) fn long_lease() -> Timing {
+    Timing::builder().lease(HOUR).renew(Timing::default().renew()).build().unwrap()
+}
+
+/// A node as in production, with its own thread and the host's clock.
+pub(crate) fn real_node() -> Simba {
+    Simba::builder(real_store()).timing(long_lease()).build().unwrap()
+}
+
+/// A store and its nodes on one clock.
 #[derive(Clone)]
 pub(crate) struct Lab {
-    cluster: Cluster,
-    pub(crate) clock: ManualClock,
+    pub(crate) clock: LabClock,
     pub(crate) store: FaultStore,
-    /// What a step of time is longer than one of the cluster's.
-    stride: Duration,
 }
 
 impl Lab {
+    /// The nodes run on the test's runtime, in its paused time.
     pub(crate) fn new() -> Self {
-        let cluster = Cluster::new();
-        let (clock, store) = (cluster.clock().clone(), FaultStore::new(cluster.store().clone()));
-        Self { clock, store, cluster, stride: Duration::ZERO }
+        Self::on(LabClock::paused())
     }
 
-    /// One in which minutes pass three times as fast, for tests that need no more than a second's accuracy.
-    pub(crate) fn in_strides() -> Self {
-        Self { stride: millis(100), ..Self::new() }
+    /// Each node has its own threads, and the clock is frozen. For tests whose subject is a thread.
+    pub(crate) fn threaded() -> Self {
+        Self::on(LabClock::frozen())
     }
 
-    /// The same store and clock, by a wire of its own.
+    fn on(clock: LabClock) -> Self {
+        let stores = clock.clone();
+        Self { clock, store: FaultStore::new(MemoryBackend::new(move || stores.now().as_nanos())) }
+    }
+
+    /// The same store and clock, through a connection with its own faults.
     pub(crate) fn by_another_wire(&self) -> Self {
         Self { store: FaultStore::new(self.store.inner.clone()), ..self.clone() }
     }
 
     pub(crate) fn builder(&self, label: &str) -> Builder {
-        Simba::builder(self.store.clone()).node(label).clock(Arc::new(self.clock.clone())).seed(7)
+        self.builder_on(self.store.clone(), label)
     }
 
+    fn builder_on(&self, store: impl Backend, label: &str) -> Builder {
+        let builder = Simba::builder(store).node(label).clock(Arc::new(self.clock.clone())).seed(7);
+        if self.clock.is_manual() { builder } else { builder.ambient_runtime() }
+    }
+
+    /// A node that learns of releases by broadcast.
     pub(crate) fn node(&self, label: &str) -> Simba {
         self.builder(label).build().unwrap()
     }
 
-    /// Whether the store says that a living session holds the lease.
+    /// A node that waits in the store's queues. It bypasses the injected faults.
+    pub(crate) fn queueing_node(&self, label: &str) -> Simba {
+        self.builder_on(self.store.inner.clone(), label).build().unwrap()
+    }
+
+    pub(crate) fn killable_node(&self, label: &str) -> Killable {
+        let lab = self.by_another_wire();
+        let tasks = Arc::new(Mutex::new(Some(JoinSet::new())));
+        let running = Arc::clone(&tasks);
+        let executor = move |task: Task| {
+            if let Some(running) = &mut *running.lock().unwrap() {
+                running.spawn(task);
+            }
+        };
+        Killable { simba: lab.builder(label).executor(executor).build().unwrap(), store: lab.store, tasks }
+    }
+
+    /// Whether the store says that a live session holds the lease.
     pub(crate) fn is_held(&self, name: &str) -> bool {
         self.holder(name).is_some()
     }
 
     /// The label of the node that holds the lease, as the store says.
     pub(crate) fn holder(&self, name: &str) -> Option<String> {
-        self.cluster.holder(name)
+        let query = InspectQuery { prefix: name.to_owned(), after: None, limit: 1 };
+        let page = self.store.inner.with_store(|store, now| store.inspect(now, &query));
+        let record = page.leases.into_iter().find(|record| record.name.as_str() == name)?;
+        record.held.map(|held| held.owner.node.as_str().to_owned())
     }
 
-    /// Lets time pass in small steps until the condition holds.
+    /// Lets virtual time pass until the future is ready.
+    pub(crate) async fn run<T>(&self, what: &str, future: impl IntoFuture<Output = T>) -> T {
+        assert!(!self.clock.is_manual(), "a threaded lab has no virtual time");
+        tokio::select! {
+            biased;
+            result = tokio::time::timeout(HOUR, future) => result.unwrap_or_else(|_| panic!("never: {what}")),
+            () = self.livelock() => panic!("a busy task has frozen virtual time; never: {what}"),
+        }
+    }
+
+    /// Resolves if virtual time does not advance for [`LONG`].
+    async fn livelock(&self) {
+        let (clock, (_waiting, done)) = (self.clock.clone(), mpsc::channel::<()>());
+        let (alarm, raised) = tokio::sync::oneshot::channel::<()>();
+        std::thread::spawn(move || {
+            let mut before = clock.elapsed();
+            while done.recv_timeout(LONG) == Err(RecvTimeoutError::Timeout) && clock.elapsed() > before {
+                before = clock.elapsed();
+            }
+            drop(alarm);
+        });
+        raised.await.unwrap_err();
+    }
+
+    /// Like [`run`](Self::run), and returns exactly how long that took.
+    pub(crate) async fn timed<T>(&self, what: &str, future: impl IntoFuture<Output = T>) -> (T, Duration) {
+        let start = self.clock.elapsed();
+        (self.run(what, future).await, self.clock.elapsed() - start)
+    }
+
+    /// Lets virtual time pass until the condition holds, and at most a [`STEP`] longer.
     pub(crate) async fn run_until(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let start = BootClock.now();
-        while !holds() {
-            assert!(BootClock.now().saturating_since(start) < LONG, "never: {what}");
-            self.step().await;
-        }
+        self.run(what, async {
+            while !holds() {
+                tokio::time::sleep(STEP).await;
+            }
+        })
+        .await;
     }
 
-    /// Lets this much time pass, in small steps, so that keep-alives have their turn.
     pub(crate) async fn run_for(&self, time: Duration) {
-        let until = self.clock.now().saturating_add(time);
-        while self.clock.now() < until {
-            self.step().await;
-        }
+        self.run("the end of a sleep", tokio::time::sleep(time)).await;
     }
 
-    async fn step(&self) {
-        self.clock.advance_silently(self.stride);
-        // One step of the cluster's, with the real time that the nodes need.
-        self.cluster.advance(millis(1)).await;
+    /// Moves the clock of a threaded lab through two lease durations, and blocks until each keep-alive has extended the term.
+    pub(crate) fn renew_for_two_leases(&self, term: &Term) {
+        let (timing, start) = (Timing::default(), BootClock.now());
+        for _ in 0..(timing.lease() * 2).as_secs() / timing.renew().as_secs() {
+            let before = term.deadline();
+            self.clock.advance(timing.renew());
+            while term.deadline() <= before {
+                assert!(BootClock.now().saturating_since(start) < LONG, "never: a keep-alive");
+                std::thread::sleep(millis(1));
+            }
+        }
     }
 }
 
-/// Waits until a condition holds, without moving any clock.
+/// A node of a [`Lab`] that the test can kill.
+pub(crate) struct Killable {
+    pub(crate) simba: Simba,
+    store: FaultStore,
+    /// Its work and callbacks; `None` after the kill.
+    tasks: Arc<Mutex<Option<JoinSet<()>>>>,
+}
+
+impl Killable {
+    /// Has the effects of `kill -9`: no more calls reach the store, and no work takes another step.
+    pub(crate) async fn kill(self) {
+        self.store.set(Mode::Hang);
+        let tasks = self.tasks.lock().unwrap().take();
+        tasks.unwrap().shutdown().await;
+    }
+}
+
+/// Waits until a condition holds. Virtual time is frozen meanwhile, because this task is always ready to run.
 pub(crate) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let start = BootClock.now();
+    let (start, mut rounds) = (BootClock.now(), 0);
     while !holds() {
         assert!(BootClock.now().saturating_since(start) < LONG, "never: {what}");
-        tokio::time::sleep(millis(1)).await;
+        rounds += 1;
+        if rounds > 100 {
+            // Leaves the processor to the thread that the condition waits for.
+            std::thread::sleep(millis(1));
+        }
+        tokio::task::yield_now().await;
     }
 }
 
-/// Waits for a future, but not for ever.
+/// Waits for a future. Virtual time is frozen meanwhile, because tokio does not advance it while a blocking task runs.
 pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(LONG, future).await.unwrap_or_else(|_| panic!("never: {what}"))
+    let (_waiting, done) = mpsc::channel::<()>();
+    tokio::select! {
+        biased;
+        value = future => value,
+        _ = async { tokio::task::spawn_blocking(move || done.recv_timeout(LONG)).await } => panic!("never: {what}"),
+    }
 }
 
 /// Waits until an election leads.
@@ -127,7 +242,7 @@ pub(crate) async fn led(election: &Election) -> Term {
     .await
 }
 
-/// A node that can die: its engine, its connections and its work are on a runtime of its own.
+/// A node on a real server that the test can kill: its engine, its connections and its work are on a runtime of its own.
 pub(crate) struct Process {
     pub(crate) runtime: tokio::runtime::Runtime,
     pub(crate) simba: Simba,
@@ -166,257 +281,5 @@ impl Process {
     pub(crate) async fn close(self) {
         soon("closed", self.simba.close()).await;
         self.runtime.shutdown_background();
-    }
-}
-
-pub(crate) fn name(text: &str) -> LeaseName {
-    LeaseName::new(text).unwrap()
-}
-
-pub(crate) fn short_timing() -> Timing {
-    Timing::builder().lease(secs(1)).build().unwrap()
-}
-
-/// What a [`FaultStore`] does with the calls to it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-#[repr(u8)]
-pub(crate) enum Mode {
-    Pass,
-    /// Nothing is done, and the store says so.
-    Fail,
-    /// No answer ever comes.
-    Hang,
-    /// The backend's own code panics.
-    Panic,
-    /// It is done, and the reply is lost.
-    LoseReply,
-    /// Nobody can list leases; all else is done.
-    Blind,
-    /// No session is renewed; all else is done.
-    Unrenewed,
-    /// It is done, with a timer of the runtime's, as the driver of a server does it.
-    Timed,
-}
-
-/// Done once, after a claim and before its answer.
-#[derive(Clone, Default)]
-pub(crate) struct Hook(Arc<Mutex<Option<Act>>>);
-
-type Act = Box<dyn FnOnce() + Send>;
-
-impl Hook {
-    pub(crate) fn set(&self, act: impl FnOnce() + Send + 'static) {
-        *self.0.lock().unwrap() = Some(Box::new(act));
-    }
-
-    fn run(&self) {
-        let act = self.0.lock().unwrap().take();
-        if let Some(act) = act {
-            act();
-        }
-    }
-}
-
-impl std::fmt::Debug for Hook {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Hook")
-    }
-}
-
-/// The real memory store behind a switch.
-#[derive(Clone, Debug)]
-pub(crate) struct FaultStore {
-    pub(crate) inner: MemoryBackend,
-    mode: Arc<AtomicU8>,
-    pub(crate) calls: Arc<AtomicU64>,
-    /// How many records of leases were asked for and told.
-    pub(crate) listed: Arc<AtomicU64>,
-    pub(crate) after_claim: Hook,
-    pub(crate) watches: Arc<AtomicU64>,
-    pub(crate) watching: Arc<AtomicU64>,
-    cut: Arc<AtomicBool>,
-    /// A new watch hangs while this is set, and then times out.
-    pub(crate) stalls_watches: Arc<AtomicBool>,
-    pub(crate) has_stalled: Arc<AtomicBool>,
-    /// A new watch fails while this is set, as for a user without the right to listen.
-    pub(crate) denies_watches: Arc<AtomicBool>,
-    /// Whether claims are answered as if the lease were another's, of which nothing else tells.
-    pub(crate) disowns: Arc<AtomicBool>,
-    /// The longest lease that is granted, in milliseconds.
-    pub(crate) longest: Arc<AtomicU64>,
-}
-
-impl FaultStore {
-    pub(crate) fn new(inner: MemoryBackend) -> Self {
-        let (mode, cut, disowns) = Default::default();
-        let (calls, listed, watches, watching) = Default::default();
-        let longest = Arc::new(AtomicU64::new(u64::MAX));
-        Self {
-            inner,
-            mode,
-            calls,
-            listed,
-            after_claim: Hook::default(),
-            watches,
-            watching,
-            cut,
-            stalls_watches: Arc::default(),
-            has_stalled: Arc::default(),
-            denies_watches: Arc::default(),
-            disowns,
-            longest,
-        }
-    }
-
-    pub(crate) fn set(&self, mode: Mode) {
-        self.mode.store(mode as u8, Ordering::SeqCst);
-    }
-
-    /// Ends every watch, and those that are started, while calls go through.
-    pub(crate) fn cut_watches(&self, cut: bool) {
-        self.cut.store(cut, Ordering::SeqCst);
-    }
-
-    async fn through<T>(&self, call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-        self.calls.fetch_add(1, Ordering::SeqCst);
-        let mode = self.mode.load(Ordering::SeqCst);
-        let failure = |effect| Failure::new(FailureKind::Unreachable, effect, "the wire is cut");
-        if [Mode::Pass, Mode::Blind, Mode::Unrenewed].map(|mode| mode as u8).contains(&mode) {
-            call.await
-        } else if mode == Mode::Timed as u8 {
-            tokio::time::sleep(millis(1)).await;
-            call.await
-        } else if mode == Mode::Fail as u8 {
-            Err(failure(Effect::None))
-        } else if mode == Mode::Hang as u8 {
-            std::future::pending().await
-        } else if mode == Mode::Panic as u8 {
-            // Without the hook: where backtraces are printed, each takes longer than a lease of the manual clock.
-            std::panic::resume_unwind(Box::new("a backend with a fault"))
-        } else {
-            call.await.and(Err(failure(Effect::Unknown)))
-        }
-    }
-}
-
-impl Backend for FaultStore {
-    fn capabilities(&self) -> Capabilities {
-        self.inner.capabilities()
-    }
-    async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
-        let lease = lease.min(millis(self.longest.load(Ordering::SeqCst)));
-        self.through(self.inner.open(lease, owner, limit)).await
-    }
-    async fn keep_alive(
-        &self,
-        session: SessionId,
-        known: Option<Version>,
-        limit: Duration,
-    ) -> Result<KeepAlive, Failure> {
-        if self.mode.load(Ordering::SeqCst) == Mode::Unrenewed as u8 {
-            return Err(Failure::new(FailureKind::Unreachable, Effect::None, "nobody is renewed"));
-        }
-        self.through(self.inner.keep_alive(session, known, limit)).await
-    }
-    async fn acquire(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        self.through(self.inner.acquire(session, names, limit)).await
-    }
-    async fn release(
-        &self,
-        session: SessionId,
-        grants: &[Grant],
-        limit: Duration,
-    ) -> Result<Released, Failure> {
-        self.through(self.inner.release(session, grants, limit)).await
-    }
-    async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
-        self.through(self.inner.close(session, limit)).await
-    }
-    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
-        if self.mode.load(Ordering::SeqCst) == Mode::Blind as u8 {
-            return Err(Failure::new(FailureKind::Busy, Effect::None, "no lists today"));
-        }
-        let page = self.through(self.inner.inspect(query, limit)).await?;
-        self.listed.fetch_add(page.leases.len() as u64, Ordering::SeqCst);
-        Ok(page)
-    }
-    async fn force_release(
-        &self,
-        name: &LeaseName,
-        token: FencingToken,
-        limit: Duration,
-    ) -> Result<simba_backend::Forced, Failure> {
-        self.through(self.inner.force_release(name, token, limit)).await
-    }
-    async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
-        self.through(self.inner.evict(session, limit)).await
-    }
-    fn raises_tokens(&self) -> bool {
-        self.inner.raises_tokens()
-    }
-    async fn raise_token(
-        &self,
-        name: &LeaseName,
-        above: FencingToken,
-        limit: Duration,
-    ) -> Result<FencingToken, Failure> {
-        self.through(self.inner.raise_token(name, above, limit)).await
-    }
-    async fn claim(
-        &self,
-        session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
-        limit: Duration,
-    ) -> Result<Claimed, Failure> {
-        if self.disowns.load(Ordering::SeqCst) {
-            return Ok(Claimed::NotOwner);
-        }
-        let claimed = self.through(self.inner.claim(session, grant, planned, repeat, limit)).await;
-        self.after_claim.run();
-        claimed
-    }
-    async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
-        self.through(self.inner.finish(grant, planned, limit)).await
-    }
-    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
-        self.through(self.inner.last_claim(name, limit)).await
-    }
-    async fn examine(&self, limit: Duration) -> simba_backend::Examination {
-        self.inner.examine(limit).await
-    }
-    async fn watch(&self, sink: HintSink) -> Failure {
-        let stalls: bool = self.stalls_watches.load(Ordering::SeqCst);
-        self.watches.fetch_add(1, Ordering::SeqCst);
-        if self.denies_watches.load(Ordering::SeqCst) {
-            return Failure::new(FailureKind::Denied, Effect::None, "the user may not listen");
-        }
-        if stalls {
-            self.has_stalled.store(true, Ordering::SeqCst);
-            while self.stalls_watches.load(Ordering::SeqCst) {
-                tokio::time::sleep(millis(1)).await;
-            }
-            return Failure::new(FailureKind::TimedOut, Effect::None, "the store is overloaded");
-        }
-        self.watching.fetch_add(1, Ordering::SeqCst);
-        let cut = async {
-            while self.mode.load(Ordering::SeqCst) == Mode::Pass as u8 && !self.cut.load(Ordering::SeqCst) {
-                tokio::time::sleep(millis(1)).await;
-            }
-            Failure::new(FailureKind::Unreachable, Effect::None, "the wire is cut")
-        };
-        let ended = tokio::select! {
-            biased;
-            cut = cut => cut,
-            ended = self.inner.watch(sink) => ended,
-        };
-        self.watching.fetch_sub(1, Ordering::SeqCst);
-        ended
     }
 }

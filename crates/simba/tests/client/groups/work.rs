@@ -2,9 +2,9 @@
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn work_that_ends_is_run_again_later_and_a_failure_ends_no_membership() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.builder("a").timing(timing()).build().unwrap();
     let ran = Arc::new(Mutex::new(Vec::new()));
     let state = (Arc::clone(&ran), lab.clone());
@@ -27,16 +27,16 @@ async fn work_that_ends_is_run_again_later_and_a_failure_ends_no_membership() {
     let tokens: Vec<_> = runs.iter().map(|(token, _)| *token).collect();
     assert_eq!(tokens, [1, 2, 3, 4], "each in a term of its own");
     let pause = runs[1].1.saturating_since(runs[0].1);
-    assert!(pause >= timing().renew() && pause < timing().renew() * 2, "{pause:?}");
+    assert_eq!(pause, timing().renew());
     lab.run_for(secs(3)).await;
     assert_eq!(task.assignment().owned, [0]);
     soon("closed", simba.close()).await;
 }
 
 /// The others leave its part to this member, so there is no stop for a partition alone.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_partition_whose_work_fails_is_nobodys_only_for_a_while() {
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.builder("a").timing(timing()).build().unwrap();
     let runs = Arc::new(AtomicU32::new(0));
     let group = simba.group("billing", 1).unwrap().on_error(simba::OnError::Stop);
@@ -52,9 +52,9 @@ async fn a_partition_whose_work_fails_is_nobodys_only_for_a_while() {
 }
 
 /// Nobody else gets it, and this member does not run it twice: that is told, and it is over when the earlier run is.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_partition_whose_last_run_does_not_return_is_told() {
-    let (lab, runs, hangs) = (Lab::in_strides(), Arc::new(AtomicU32::new(0)), watch::Sender::new(true));
+    let (lab, runs, hangs) = (Lab::new(), Arc::new(AtomicU32::new(0)), watch::Sender::new(true));
     let simba = lab.builder("a").timing(timing()).build().unwrap();
     let work = |_: Partition, (runs, mut hangs): (Arc<AtomicU32>, watch::Receiver<bool>)| async move {
         runs.fetch_add(1, Ordering::SeqCst);
@@ -77,7 +77,7 @@ async fn a_partition_whose_last_run_does_not_return_is_told() {
 }
 
 /// A state that cannot be cloned fails the run, and not the member.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_panic_of_the_state_ends_no_membership() {
     struct Poisoned(Arc<AtomicU32>);
     impl Clone for Poisoned {
@@ -86,7 +86,7 @@ async fn a_panic_of_the_state_ends_no_membership() {
             Self(Arc::clone(&self.0))
         }
     }
-    let lab = Lab::in_strides();
+    let lab = Lab::new();
     let simba = lab.builder("a").timing(timing()).build().unwrap();
     let (ran, state) = (Arc::new(AtomicU32::new(0)), Poisoned(Arc::default()));
     let runs = Arc::clone(&ran);

@@ -1,0 +1,251 @@
+//! The memory store with injected faults.
+
+use super::millis;
+use simba::backend::{
+    Acquired, Backend, Capabilities, Claim, Claimed, Effect, Failure, FailureKind, FencingToken, Grant,
+    HintSink, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Released,
+    Repeat, SessionId, Version,
+};
+use simba::memory::MemoryBackend;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// What a [`FaultStore`] does with the calls to it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Mode {
+    #[default]
+    Pass,
+    /// Nothing is done, and the store says so.
+    Fail,
+    /// No answer ever comes.
+    Hang,
+    /// The backend's own code panics.
+    Panic,
+    /// It is done, and the reply is lost.
+    LoseReply,
+    /// Nobody can list leases; all else is done.
+    Blind,
+    /// No session is renewed; all else is done.
+    Unrenewed,
+    /// It is done, with a timer of the runtime's, as the driver of a server does it.
+    Timed,
+}
+
+/// Done once, after a claim and before its answer.
+#[derive(Clone, Default)]
+pub(crate) struct Hook(Arc<Mutex<Option<Act>>>);
+
+type Act = Box<dyn FnOnce() + Send>;
+
+impl Hook {
+    pub(crate) fn set(&self, act: impl FnOnce() + Send + 'static) {
+        *self.0.lock().unwrap() = Some(Box::new(act));
+    }
+
+    fn run(&self) {
+        let act = self.0.lock().unwrap().take();
+        if let Some(act) = act {
+            act();
+        }
+    }
+}
+
+impl std::fmt::Debug for Hook {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Hook")
+    }
+}
+
+/// The real memory store behind a switch.
+#[derive(Clone, Debug)]
+pub(crate) struct FaultStore {
+    pub(crate) inner: MemoryBackend,
+    mode: watch::Sender<Mode>,
+    pub(crate) calls: Arc<AtomicU64>,
+    /// How many records of leases were asked for and told.
+    pub(crate) listed: Arc<AtomicU64>,
+    pub(crate) after_claim: Hook,
+    pub(crate) watches: Arc<AtomicU64>,
+    pub(crate) watching: Arc<AtomicU64>,
+    cut: watch::Sender<bool>,
+    /// A new watch hangs while this is set, and then times out.
+    pub(crate) stalls_watches: watch::Sender<bool>,
+    pub(crate) has_stalled: Arc<AtomicBool>,
+    /// A new watch fails while this is set, as for a user without the right to listen.
+    pub(crate) denies_watches: Arc<AtomicBool>,
+    /// Whether claims are answered as if the lease were another's, of which nothing else tells.
+    pub(crate) disowns: Arc<AtomicBool>,
+    /// The longest lease that is granted, in milliseconds.
+    pub(crate) longest: Arc<AtomicU64>,
+}
+
+impl FaultStore {
+    pub(crate) fn new(inner: MemoryBackend) -> Self {
+        let (mode, cut, disowns) = Default::default();
+        let (calls, listed, watches, watching) = Default::default();
+        let longest = Arc::new(AtomicU64::new(u64::MAX));
+        Self {
+            inner,
+            mode,
+            calls,
+            listed,
+            after_claim: Hook::default(),
+            watches,
+            watching,
+            cut,
+            stalls_watches: watch::Sender::default(),
+            has_stalled: Arc::default(),
+            denies_watches: Arc::default(),
+            disowns,
+            longest,
+        }
+    }
+
+    pub(crate) fn set(&self, mode: Mode) {
+        self.mode.send_replace(mode);
+    }
+
+    fn mode(&self) -> Mode {
+        *self.mode.borrow()
+    }
+
+    /// Ends every watch, and those that are started, while calls go through.
+    pub(crate) fn cut_watches(&self, cut: bool) {
+        self.cut.send_replace(cut);
+    }
+
+    async fn through<T>(&self, call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+        self.calls.fetch_add(1, Ordering::SeqCst);
+        let failure = |effect| Failure::new(FailureKind::Unreachable, effect, "the wire is cut");
+        match self.mode() {
+            Mode::Pass | Mode::Blind | Mode::Unrenewed => call.await,
+            Mode::Timed => {
+                tokio::time::sleep(millis(1)).await;
+                call.await
+            }
+            Mode::Fail => Err(failure(Effect::None)),
+            Mode::Hang => std::future::pending().await,
+            // Skips the panic hook, which would print a backtrace for each call.
+            Mode::Panic => std::panic::resume_unwind(Box::new("a backend with a fault")),
+            Mode::LoseReply => call.await.and(Err(failure(Effect::Unknown))),
+        }
+    }
+}
+
+impl Backend for FaultStore {
+    fn capabilities(&self) -> Capabilities {
+        self.inner.capabilities()
+    }
+    async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
+        let lease = lease.min(millis(self.longest.load(Ordering::SeqCst)));
+        self.through(self.inner.open(lease, owner, limit)).await
+    }
+    async fn keep_alive(
+        &self,
+        session: SessionId,
+        known: Option<Version>,
+        limit: Duration,
+    ) -> Result<KeepAlive, Failure> {
+        if self.mode() == Mode::Unrenewed {
+            return Err(Failure::new(FailureKind::Unreachable, Effect::None, "nobody is renewed"));
+        }
+        self.through(self.inner.keep_alive(session, known, limit)).await
+    }
+    async fn acquire(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> Result<Acquired, Failure> {
+        self.through(self.inner.acquire(session, names, limit)).await
+    }
+    async fn release(
+        &self,
+        session: SessionId,
+        grants: &[Grant],
+        limit: Duration,
+    ) -> Result<Released, Failure> {
+        self.through(self.inner.release(session, grants, limit)).await
+    }
+    async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
+        self.through(self.inner.close(session, limit)).await
+    }
+    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
+        if self.mode() == Mode::Blind {
+            return Err(Failure::new(FailureKind::Busy, Effect::None, "no lists today"));
+        }
+        let page = self.through(self.inner.inspect(query, limit)).await?;
+        self.listed.fetch_add(page.leases.len() as u64, Ordering::SeqCst);
+        Ok(page)
+    }
+    async fn force_release(
+        &self,
+        name: &LeaseName,
+        token: FencingToken,
+        limit: Duration,
+    ) -> Result<simba_backend::Forced, Failure> {
+        self.through(self.inner.force_release(name, token, limit)).await
+    }
+    async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
+        self.through(self.inner.evict(session, limit)).await
+    }
+    fn raises_tokens(&self) -> bool {
+        self.inner.raises_tokens()
+    }
+    async fn raise_token(
+        &self,
+        name: &LeaseName,
+        above: FencingToken,
+        limit: Duration,
+    ) -> Result<FencingToken, Failure> {
+        self.through(self.inner.raise_token(name, above, limit)).await
+    }
+    async fn claim(
+        &self,
+        session: SessionId,
+        grant: &Grant,
+        planned: PlannedInstant,
+        repeat: Repeat,
+        limit: Duration,
+    ) -> Result<Claimed, Failure> {
+        if self.disowns.load(Ordering::SeqCst) {
+            return Ok(Claimed::NotOwner);
+        }
+        let claimed = self.through(self.inner.claim(session, grant, planned, repeat, limit)).await;
+        self.after_claim.run();
+        claimed
+    }
+    async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
+        self.through(self.inner.finish(grant, planned, limit)).await
+    }
+    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
+        self.through(self.inner.last_claim(name, limit)).await
+    }
+    async fn examine(&self, limit: Duration) -> simba_backend::Examination {
+        self.inner.examine(limit).await
+    }
+    async fn watch(&self, sink: HintSink) -> Failure {
+        self.watches.fetch_add(1, Ordering::SeqCst);
+        if self.denies_watches.load(Ordering::SeqCst) {
+            return Failure::new(FailureKind::Denied, Effect::None, "the user may not listen");
+        }
+        if *self.stalls_watches.borrow() {
+            self.has_stalled.store(true, Ordering::SeqCst);
+            self.stalls_watches.subscribe().wait_for(|stalls| !stalls).await.unwrap();
+            return Failure::new(FailureKind::TimedOut, Effect::None, "the store is overloaded");
+        }
+        self.watching.fetch_add(1, Ordering::SeqCst);
+        let (mut mode, mut is_cut) = (self.mode.subscribe(), self.cut.subscribe());
+        let cut = || Failure::new(FailureKind::Unreachable, Effect::None, "the wire is cut");
+        let ended = tokio::select! {
+            biased;
+            _ = mode.wait_for(|mode| *mode != Mode::Pass) => cut(),
+            _ = is_cut.wait_for(|is_cut| *is_cut) => cut(),
+            ended = self.inner.watch(sink) => ended,
+        };
+        self.watching.fetch_sub(1, Ordering::SeqCst);
+        ended
+    }
+}
