@@ -96,6 +96,7 @@ pub(crate) async fn carry(
 impl Connection {
     async fn is_reset(&self) {
         self.shared.until(|faults| (self.number < faults.reset_below).then_some(())).await;
+        self.shared.look(|faults| faults.counts.reset += 1);
     }
 
     async fn pass(
@@ -139,7 +140,11 @@ impl Connection {
             };
             let last = !matches!(body, Body::Bytes(_));
             let reply = if direction == Direction::ToClient && !last { self.replied()? } else { None };
-            let delay = self.shared.look(|faults| faults.way(direction).delay);
+            let delay = self.shared.look(|faults| {
+                let delay = faults.way(direction).delay;
+                faults.counts.delayed += u64::from(!delay.is_zero());
+                delay
+            });
             let piece = Piece { due: Box::pin(sleep(delay)), body, reply };
             if queue.send(piece).await.is_err() || last {
                 return Ok(());
@@ -217,7 +222,10 @@ impl Connection {
                 let dropped = matches!(reply, Some((Reply::Drop, _)));
                 match faults.way(direction).flow {
                     Flow::Hold => None,
-                    Flow::Drop => Some(false),
+                    Flow::Drop => {
+                        faults.counts.dropped += 1;
+                        Some(false)
+                    }
                     Flow::Pass => Some(!dropped),
                 }
             })

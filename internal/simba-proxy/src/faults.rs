@@ -38,6 +38,12 @@ pub struct Counts {
     pub to_server: u64,
     /// Bytes to the client.
     pub to_client: u64,
+    /// Reads whose bytes it delayed.
+    pub delayed: u64,
+    /// Reads whose bytes it dropped because of [`drop_silently`](crate::Proxy::drop_silently).
+    pub dropped: u64,
+    /// Connections that it closed because of [`reset`](crate::Proxy::reset).
+    pub reset: u64,
 }
 
 impl Counts {
@@ -55,6 +61,9 @@ impl Counts {
             calls: self.calls - earlier.calls,
             to_server: self.to_server - earlier.to_server,
             to_client: self.to_client - earlier.to_client,
+            delayed: self.delayed - earlier.delayed,
+            dropped: self.dropped - earlier.dropped,
+            reset: self.reset - earlier.reset,
         }
     }
 }

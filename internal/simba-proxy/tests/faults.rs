@@ -298,3 +298,23 @@ fn dropping_it_ends_everything() {
     assert_eq!(TcpStream::connect(addr).unwrap_err().kind(), ErrorKind::ConnectionRefused);
     drop(server);
 }
+
+#[test]
+fn delays_drops_and_resets_are_counted() {
+    let (_server, proxy, mut client) = stage();
+    let affected = || {
+        let counts = proxy.counts();
+        (counts.delayed, counts.dropped, counts.reset)
+    };
+    assert_eq!(affected(), (0, 0, 0));
+    proxy.delay(Direction::ToServer, Duration::from_millis(1));
+    call(&mut client, b"a");
+    assert_eq!(affected(), (1, 0, 0));
+    proxy.heal();
+    proxy.drop_silently(Direction::ToServer);
+    client.write_all(b"b").unwrap();
+    until("the byte is dropped", || affected() == (1, 1, 0));
+    proxy.reset();
+    is_reset(&mut client);
+    assert_eq!(affected(), (1, 1, 1));
+}
