@@ -111,17 +111,27 @@ impl<B: Brand> Mysqld<B> {
         let folder = Folder::new(USER);
         // Each removes what it takes for its own leftovers from the folder for temporary files.
         drop(folder.make("tmp"));
-        let copied = copy(&B::first_data(), &folder.join("data"));
-        copied.unwrap_or_else(|error| panic!("{} gets no tables: {error}", B::NAME));
         let settings = settings.iter().map(|&setting| setting.to_owned()).collect();
         let mut server = Self { folder, port: free_port(), settings, process: None, brand: PhantomData };
-        server.start_again();
+        server.start_empty();
+        server
+    }
+
+    /// Restarts it on the same port without its data. The two users exist again.
+    ///
+    /// # Panics
+    /// As [`start`](Self::start).
+    pub fn start_empty(&mut self) {
+        self.process = None;
+        self.folder.remove("data");
+        let copied = copy(&B::first_data(), &self.folder.join("data"));
+        copied.unwrap_or_else(|error| panic!("{} gets no tables: {error}", B::NAME));
+        self.start_again();
         for host in ["127.0.0.1", "localhost"] {
             let user = format!("create user simba@'{host}' identified by 'simba'");
             let rights = format!("grant all on *.* to simba@'{host}'");
-            assert_eq!(server.sql("mysql", &format!("{user}; {rights}")), "");
+            assert_eq!(self.sql("mysql", &format!("{user}; {rights}")), "");
         }
-        server
     }
 
     /// Starts it again, on the same port and with what it has kept.

@@ -55,13 +55,40 @@ impl Postgres {
     /// As [`start`](Self::start).
     #[must_use]
     pub fn start_with(settings: &[&str]) -> Self {
-        let folder = Folder::new(USER);
-        let copied = copy(&first_data(), &folder.join("data"));
-        copied.unwrap_or_else(|error| panic!("PostgreSQL gets no tables: {error}"));
-        let mut server =
-            Self { folder, port: free_port(), settings: words(settings), process: None, keys: None };
-        server.start_again();
+        let mut server = Self::prepared(words(settings));
+        server.start_empty();
         server
+    }
+
+    fn prepared(settings: Vec<String>) -> Self {
+        Self { folder: Folder::new(USER), port: free_port(), settings, process: None, keys: None }
+    }
+
+    /// Restarts it on the same port without its data.
+    ///
+    /// # Panics
+    /// As [`start`](Self::start).
+    pub fn start_empty(&mut self) {
+        self.process = None;
+        self.folder.remove("data");
+        let copied = copy(&first_data(), &self.folder.join("data"));
+        copied.unwrap_or_else(|error| panic!("PostgreSQL gets no tables: {error}"));
+        self.start_again();
+    }
+
+    /// Restarts it on the same port as a standby, from a base backup of `primary`.
+    ///
+    /// # Panics
+    /// As [`start`](Self::start).
+    pub fn start_as_standby_of(&mut self, primary: &Self) {
+        self.process = None;
+        self.folder.remove("data");
+        let port = primary.port.to_string();
+        let copy = [&program("pg_basebackup"), "-h", "127.0.0.1", "-p", &port, "-U", "postgres"];
+        let data = self.folder.text("data");
+        let options = ["-D", &data, "-R", "-X", "stream", "-c", "fast", "--no-sync"];
+        run(&words(&[&copy[..], &options].concat()), USER);
+        self.start_again();
     }
 
     /// Starts one that speaks TLS.
@@ -164,14 +191,8 @@ impl Postgres {
     /// As [`start`](Self::start).
     #[must_use]
     pub fn standby(&self) -> Standby {
-        let folder = Folder::new(USER);
-        let port = self.port.to_string();
-        let copy = [&program("pg_basebackup"), "-h", "127.0.0.1", "-p", &port, "-U", "postgres"];
-        let data = folder.text("data");
-        run(&words(&[&copy[..], &["-D", &data, "-R", "-X", "stream", "-c", "fast"]].concat()), USER);
-        let mut server =
-            Self { folder, port: free_port(), settings: self.settings.clone(), process: None, keys: None };
-        server.start_again();
+        let mut server = Self::prepared(self.settings.clone());
+        server.start_as_standby_of(self);
         Standby(server)
     }
 }
@@ -185,6 +206,12 @@ impl Standby {
     #[must_use]
     pub const fn server(&self) -> &Postgres {
         &self.0
+    }
+
+    /// The server, which is still a standby.
+    #[must_use]
+    pub fn into_server(self) -> Postgres {
+        self.0
     }
 
     /// Waits until all that its primary has written by now is seen here.

@@ -18,10 +18,10 @@ use std::{
 
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 
-/// Starts "$@", prints its pid, and kills it when standard input ends.
+/// Starts "$@", prints its pid, and kills it when standard input ends. It must survive Ctrl-C, which a background job ignores.
 const PARENT: &str = r#"exec 3<&0; log="$1"; shift
 "$@" </dev/null >>"$log" 2>&1 3<&- & pid=$!
-echo $pid; exec >&- 2>/dev/null
+trap '' INT; echo $pid; exec >&- 2>/dev/null
 cat <&3 >/dev/null; kill -9 $pid 2>/dev/null; wait $pid"#;
 
 /// A running server.
@@ -247,6 +247,14 @@ impl Folder {
         path.display().to_string()
     }
 
+    /// Removes a directory in it, if it exists.
+    pub(crate) fn remove(&self, name: &str) {
+        let path = self.join(name);
+        if path.exists() {
+            fs::remove_dir_all(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+        }
+    }
+
     /// A path in it.
     #[must_use]
     pub fn join(&self, name: &str) -> PathBuf {
@@ -314,5 +322,19 @@ pub(crate) fn try_run(command: &[String], user: Option<&str>) -> Result<String, 
         Ok(text(&output.stdout))
     } else {
         Err(format!("{}\n{}\n{}", output.status, text(&output.stdout), text(&output.stderr)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_is_killed_after_its_test_was_interrupted() {
+        let folder = Folder::new(None);
+        let mut server = Process::start(&words(&["sleep", "600"]), None, &folder.join("log"));
+        kill_process(Pid::from_child(&server.parent), Signal::INT).unwrap();
+        drop(server._pipe.take());
+        wait_until("the server is gone", || !server.is_running());
     }
 }

@@ -107,6 +107,12 @@ impl Redis {
         self.try_cli(&["role"]).is_ok_and(|role| role.starts_with("master"))
     }
 
+    /// The output of `INFO replication`, if it answers.
+    #[must_use]
+    pub fn replication(&self) -> Option<String> {
+        self.try_cli(&["info", "replication"]).ok()
+    }
+
     /// Runs a command by the store's own prompt.
     ///
     /// # Panics
@@ -180,6 +186,11 @@ impl Sentinels {
     #[must_use]
     pub const fn servers(&self) -> &[Redis; 2] {
         &self.servers
+    }
+
+    /// The two servers, to restart one.
+    pub const fn servers_mut(&mut self) -> &mut [Redis; 2] {
+        &mut self.servers
     }
 
     /// The ports of the Sentinels.
@@ -270,6 +281,11 @@ impl Cluster {
     #[must_use]
     pub fn servers(&self) -> &[Redis] {
         &self.servers
+    }
+
+    /// The servers, to restart one.
+    pub fn servers_mut(&mut self) -> &mut [Redis] {
+        &mut self.servers
     }
 
     /// The URL: three of the servers, from which the others are found.
