@@ -35,6 +35,7 @@ const HELP: &str = "cargo xtask COMMAND
   package    the packed crates in programs of their own, with the newest libraries
   mutants    mistakes that the tests must catch; with names or suites only theirs
   sim ARGS   the simulator; without arguments at least 10,000 simulated hours
+  chaos      STORE --seed N --seconds S: five nodes on real servers under faults, then a check of their history
   services   up, down, install: private servers of every store, to try things on by hand
   contention ten processes on one file for 60 s, frozen, killed and stopped at random
   nights     500 nights of a schedule whose leader dies in each, at most once and at least once
@@ -59,6 +60,7 @@ fn main() -> ExitCode {
     let mut report = Report::default();
     match command.as_str() {
         "services" => return services::services(rest.first().map_or("", String::as_str)),
+        "chaos" => return chaos(&root, &rest),
         "test" => quick(&mut report, &root, Extent::Quick),
         "ci" => quick(&mut report, &root, Extent::Ci),
         "thorough" => thorough(&mut report, &root),
@@ -166,6 +168,24 @@ fn tests(report: &mut Report, root: &Path, extent: Extent) {
     }
     tests::run(report, &programs, &args, extent, &skips);
     skips.reasons.into_iter().for_each(|reason| report.leave_out(reason));
+}
+
+/// Builds the fault test as a part of the test suite, so that both share one build, and runs it.
+fn chaos(root: &Path, args: &[String]) -> ExitCode {
+    let target = ["--workspace", "--all-features", "--exclude=simba-sqlx", "--test=chaos"];
+    let status = suites::build(root, &target, suites::lint).and_then(|programs| {
+        // Cargo builds a package's binary for its tests, one directory above them.
+        let test = programs.first().ok_or("cargo built no test named chaos")?;
+        let binary = test.path.with_file_name("../simba-chaos");
+        Command::new(&binary).args(args).status().map_err(|error| format!("{}: {error}", binary.display()))
+    });
+    match status {
+        Ok(status) => ExitCode::from(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1)),
+        Err(error) => {
+            eprintln!("xtask: {error}");
+            ExitCode::FAILURE
+        }
+    }
 }
 
 fn simulator(args: Vec<String>) -> std::process::Command {

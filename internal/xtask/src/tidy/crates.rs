@@ -152,6 +152,12 @@ const TABLE: &[Allowed] = &[
         ours: &["simba-backend", "simba-core", "simba-proxy", "simba-services", "simba-sql", "simba-lease"],
         outside: &["prost", "rustix", "stats_alloc", "tempfile", "tokio", "tonic", "tonic-prost"],
     },
+    // Its nodes use the public library alone.
+    Allowed {
+        name: "simba-chaos",
+        ours: &["simba-lease", "simba-proxy", "simba-services"],
+        outside: &["clap", "tempfile", "tokio"],
+    },
     Allowed { name: "simba-docs", ours: &[], outside: &[] },
     Allowed { name: "simba-promises", ours: &["simba-cli"], outside: &[] },
     Allowed { name: "simba-proxy", ours: &[], outside: &["tokio"] },

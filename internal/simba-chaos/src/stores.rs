@@ -1,0 +1,346 @@
+//! The stores and topologies, and what a fault can do to their servers.
+
+use std::{fs, thread};
+
+use simba_services::{
+    Brand, Cluster, Ensemble, Etcd, EtcdCluster, Folder, MariaDb, MySql, Mysqld, Postgres, Process, Redis,
+    Sentinels, ZooKeeper, wait_until,
+};
+
+use crate::{
+    fault::Fault::{self, Failover, KillServer, LoseData, PauseServer},
+    history::LEASE,
+};
+
+/// A value of `STORE`.
+#[derive(Clone, Copy)]
+pub(crate) struct Topology {
+    pub(crate) name: &'static str,
+    pub(crate) server_faults: &'static [Fault],
+    pub(crate) start: fn() -> Box<dyn Store>,
+}
+
+const fn topology(name: &'static str, faults: &'static [Fault], start: fn() -> Box<dyn Store>) -> Topology {
+    Topology { name, server_faults: faults, start }
+}
+
+const SINGLE: &[Fault] = &[PauseServer, KillServer];
+const REPLICATED: &[Fault] = &[PauseServer, Failover];
+const DATA_LOSS: &[Fault] = &[PauseServer, LoseData];
+
+pub(crate) const TOPOLOGIES: &[Topology] = &[
+    topology("sqlite", &[], || Box::new(Sqlite::create(1))),
+    topology("postgres", SINGLE, || Box::new(Postgres::start())),
+    topology("mariadb", SINGLE, || with_database(MariaDb::start())),
+    topology("mysql", SINGLE, || with_database(MySql::start())),
+    topology("redis", SINGLE, || Box::new(Redis::start_durable())),
+    topology("etcd", SINGLE, || Box::new(Etcd::start())),
+    topology("zookeeper", SINGLE, || Box::new(ZooKeeper::start())),
+    topology("etcd-cluster", REPLICATED, || Box::new(EtcdCluster::start())),
+    topology("zookeeper-ensemble", REPLICATED, || Box::new(Ensemble::start())),
+    topology("postgres-sync-standby", REPLICATED, || Box::new(Replicated::start(true))),
+    topology("postgres-async-standby", REPLICATED, || Box::new(Replicated::start(false))),
+    topology("redis-sentinel", REPLICATED, || Box::new(Sentinels::start())),
+    topology("redis-cluster", REPLICATED, || Box::new(Cluster::start())),
+    topology("sqlite-data-loss", &[LoseData], || Box::new(Sqlite::create(1))),
+    topology("postgres-data-loss", DATA_LOSS, || Box::new(Postgres::start())),
+    topology("mariadb-data-loss", DATA_LOSS, || with_database(MariaDb::start())),
+    topology("mysql-data-loss", DATA_LOSS, || with_database(MySql::start())),
+    topology("redis-data-loss", DATA_LOSS, || Box::new(Redis::start())),
+    topology("etcd-data-loss", DATA_LOSS, || Box::new(Etcd::start())),
+    topology("zookeeper-data-loss", DATA_LOSS, || Box::new(ZooKeeper::start())),
+];
+
+/// A misconfiguration that must fail: the nodes are split over two stores.
+pub(crate) const SPLIT_BRAIN: Topology = topology("split-brain", &[], || Box::new(Sqlite::create(2)));
+
+/// The running servers of a topology. It implements the methods that its faults need.
+pub(crate) trait Store: Send {
+    /// The URL for a node, without proxies.
+    fn url_of(&self, node: usize) -> String;
+
+    /// The ports in the URL, if clients connect to no others.
+    fn proxied_ports(&self) -> Vec<u16> {
+        Vec::new()
+    }
+
+    fn processes(&self) -> Vec<&Process> {
+        Vec::new()
+    }
+
+    /// Waits until exactly one server takes writes and a failover is possible, and returns that server.
+    fn primary(&self) -> usize {
+        0
+    }
+
+    /// Whether the documentation admits that a change of the primary loses writes.
+    fn replicates_asynchronously(&self) -> bool {
+        false
+    }
+
+    /// Restarts a killed server. In a replicated store another server becomes the primary first.
+    fn recover(&mut self, _server: usize) {
+        unreachable!("this store has no server")
+    }
+
+    /// Prepares the replicas for the death of the primary.
+    fn before_failover(&mut self) {}
+
+    /// Brings the store back without its data. Its server, if it has one, was killed.
+    fn recover_empty(&mut self) {
+        unreachable!("this store has no data-loss topology")
+    }
+}
+
+/// Polls until `find` returns a value.
+fn eventually<T>(what: &str, mut find: impl FnMut() -> Option<T>) -> T {
+    let mut found = None;
+    wait_until(what, || {
+        found = find();
+        found.is_some()
+    });
+    found.expect("the wait is over")
+}
+
+/// SQLite files, over which the nodes are spread.
+struct Sqlite {
+    directory: Folder,
+    files: usize,
+    losses: u32,
+}
+
+impl Sqlite {
+    fn create(files: usize) -> Self {
+        let directory = Folder::new(None);
+        drop(directory.make("data"));
+        Self { directory, files, losses: 0 }
+    }
+}
+
+impl Store for Sqlite {
+    fn url_of(&self, node: usize) -> String {
+        format!("sqlite:{}/{}.db", self.directory.text("data"), node % self.files)
+    }
+
+    fn recover_empty(&mut self) {
+        self.losses += 1;
+        // One rename removes the database together with its log.
+        let lost = self.directory.join(&format!("lost.{}", self.losses));
+        fs::rename(self.directory.join("data"), lost).expect("a temporary directory");
+        drop(self.directory.make("data"));
+    }
+}
+
+macro_rules! single_server {
+    ([$($generics:tt)*] $type:ty, |$server:ident| url: $url:expr, empty: $empty:expr) => {
+        impl<$($generics)*> Store for $type {
+            fn url_of(&self, _: usize) -> String {
+                let $server = self;
+                $url
+            }
+
+            fn proxied_ports(&self) -> Vec<u16> {
+                vec![self.port()]
+            }
+
+            fn processes(&self) -> Vec<&Process> {
+                vec![self.process()]
+            }
+
+            fn recover(&mut self, _: usize) {
+                self.start_again();
+            }
+
+            fn recover_empty(&mut self) {
+                let $server = self;
+                $empty;
+            }
+        }
+    };
+}
+
+single_server!([] Postgres, |server| url: server.url("postgres"), empty: server.start_empty());
+single_server!([] Etcd, |server| url: server.url(), empty: server.start_empty());
+single_server!([] ZooKeeper, |server| url: server.url(), empty: server.start_empty());
+// Its data-loss topology has no persistence.
+single_server!([] Redis, |server| url: server.url(), empty: server.start_again());
+single_server!([B: Brand] Mysqld<B>, |server| url: server.url("chaos"), empty: {
+    server.start_empty();
+    server.create_database("chaos")
+});
+
+fn with_database<B: Brand>(server: Mysqld<B>) -> Box<dyn Store> {
+    server.create_database("chaos");
+    Box::new(server)
+}
+
+impl Store for EtcdCluster {
+    fn url_of(&self, _: usize) -> String {
+        self.url()
+    }
+
+    fn proxied_ports(&self) -> Vec<u16> {
+        self.members().iter().map(Etcd::port).collect()
+    }
+
+    fn processes(&self) -> Vec<&Process> {
+        self.members().iter().map(Etcd::process).collect()
+    }
+
+    fn primary(&self) -> usize {
+        eventually("etcd has a leader", || self.leader())
+    }
+
+    fn recover(&mut self, server: usize) {
+        self.primary();
+        self.members_mut()[server].start_again();
+    }
+}
+
+impl Store for Ensemble {
+    fn url_of(&self, _: usize) -> String {
+        self.url()
+    }
+
+    fn proxied_ports(&self) -> Vec<u16> {
+        self.servers().iter().map(ZooKeeper::port).collect()
+    }
+
+    fn processes(&self) -> Vec<&Process> {
+        self.servers().iter().map(ZooKeeper::process).collect()
+    }
+
+    fn primary(&self) -> usize {
+        eventually("ZooKeeper has a leader", || self.leader())
+    }
+
+    fn recover(&mut self, server: usize) {
+        self.primary();
+        self.servers_mut()[server].start_again();
+    }
+}
+
+/// A PostgreSQL primary and its standby.
+struct Replicated {
+    servers: [Postgres; 2],
+    primary: usize,
+    synchronous: bool,
+}
+
+impl Replicated {
+    fn start(synchronous: bool) -> Self {
+        let standbys = format!("synchronous_standby_names={}", if synchronous { "walreceiver" } else { "" });
+        let primary = Postgres::start_with(&[&standbys, "wal_keep_size=64MB"]);
+        let standby = primary.standby().into_server();
+        Self { servers: [primary, standby], primary: 0, synchronous }
+    }
+}
+
+impl Store for Replicated {
+    fn url_of(&self, _: usize) -> String {
+        let [first, second] = self.servers.each_ref().map(Postgres::port);
+        format!("postgres://postgres@127.0.0.1:{first},127.0.0.1:{second}/postgres")
+    }
+
+    fn proxied_ports(&self) -> Vec<u16> {
+        self.servers.iter().map(Postgres::port).collect()
+    }
+
+    fn processes(&self) -> Vec<&Process> {
+        self.servers.iter().map(Postgres::process).collect()
+    }
+
+    fn primary(&self) -> usize {
+        self.primary
+    }
+
+    fn replicates_asynchronously(&self) -> bool {
+        !self.synchronous
+    }
+
+    /// An asynchronous standby falls behind, so that the failover loses writes.
+    fn before_failover(&mut self) {
+        if !self.synchronous {
+            self.servers[1 - self.primary].stop();
+            thread::sleep(LEASE / 2);
+        }
+    }
+
+    /// The old primary returns as a standby. As a second writable server it would be a second store.
+    fn recover(&mut self, server: usize) {
+        self.primary = 1 - server;
+        let [old, new] = self.servers.get_disjoint_mut([server, self.primary]).expect("two servers");
+        if !self.synchronous {
+            new.start_again();
+        }
+        assert_eq!(new.sql("postgres", "select pg_promote(true, 60)"), "t");
+        old.start_as_standby_of(new);
+    }
+}
+
+/// The number of `master`, once a replica follows it.
+fn replicated_master(servers: &[Redis], master: u16) -> Option<usize> {
+    let link = [format!("master_port:{master}"), "master_link_status:up".into()];
+    let follows =
+        |server: &Redis| server.replication().is_some_and(|info| link.iter().all(|line| info.contains(line)));
+    let number = servers.iter().position(|server| server.port() == master && server.is_master())?;
+    servers.iter().any(follows).then_some(number)
+}
+
+/// By default a master waits 5 s before it syncs a new replica, which prolongs the period in which writes can be lost.
+fn sync_without_delay(master: &Redis) {
+    assert_eq!(master.cli(&["config", "set", "repl-diskless-sync-delay", "0"]), "OK");
+}
+
+// Sentinels and Cluster nodes tell clients the servers' own addresses, which bypass any proxy.
+impl Store for Sentinels {
+    fn url_of(&self, _: usize) -> String {
+        format!("{}?tokens=clock", self.url())
+    }
+
+    fn processes(&self) -> Vec<&Process> {
+        self.servers().iter().map(Redis::process).collect()
+    }
+
+    fn primary(&self) -> usize {
+        eventually("the master has a replica", || replicated_master(self.servers(), self.master_port()?))
+    }
+
+    fn replicates_asynchronously(&self) -> bool {
+        true
+    }
+
+    fn recover(&mut self, server: usize) {
+        let new = self.servers()[1 - server].port();
+        wait_until("the Sentinels promote the replica", || self.master_port() == Some(new));
+        sync_without_delay(&self.servers()[1 - server]);
+        let old = &mut self.servers_mut()[server];
+        old.start_again();
+        // The Sentinels would leave it an empty second master for about 10 s.
+        assert!(old.cli(&["replicaof", "127.0.0.1", &new.to_string()]).starts_with("OK"));
+    }
+}
+
+impl Store for Cluster {
+    fn url_of(&self, _: usize) -> String {
+        format!("{}?tokens=clock", self.url())
+    }
+
+    fn processes(&self) -> Vec<&Process> {
+        self.servers().iter().map(Redis::process).collect()
+    }
+
+    fn primary(&self) -> usize {
+        let master = || replicated_master(self.servers(), self.master_of("{simba}")?.port());
+        eventually("the master has a replica", master)
+    }
+
+    fn replicates_asynchronously(&self) -> bool {
+        true
+    }
+
+    fn recover(&mut self, server: usize) {
+        sync_without_delay(eventually("the Cluster promotes the replica", || self.master_of("{simba}")));
+        self.servers_mut()[server].start_again();
+    }
+}

@@ -1,0 +1,149 @@
+//! A node process: short locks, an election, a group and a schedule, all through the public API.
+
+use std::{
+    convert::Infallible,
+    error::Error,
+    os::unix::net::UnixDatagram,
+    path::Path,
+    process,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use simba::{
+    Flow, Interrupt, Simba, Term, Timing,
+    group::Partition,
+    schedule::{Tick, When, up_to},
+};
+use tokio::{task::JoinHandle, time::sleep};
+
+use crate::history::{Event, Goal, LEASE, Record, after, now};
+
+const LOCKS: [&str; 2] = ["lock.0", "lock.1"];
+const ELECTION: &str = "election";
+const SCHEDULE: &str = "schedule";
+
+/// The leases whose terms are long enough to aim a fault at their owner.
+pub(crate) const LONG_LEASES: [&str; 6] = [ELECTION, SCHEDULE, "group.0", "group.1", "group.2", "group.3"];
+
+/// The time between the check of a term and the write that relies on it. Nearly every pause falls into it.
+const STEP: Duration = Duration::from_millis(25);
+
+/// What the workloads must achieve after the faults.
+pub(crate) fn goals() -> impl Iterator<Item = (Goal, &'static str)> {
+    let writes = LOCKS.into_iter().chain(LONG_LEASES).map(|lease| (Goal::Write, lease));
+    let terms = LOCKS.into_iter().chain([ELECTION]).map(|lease| (Goal::Term, lease));
+    writes.chain(terms).chain([(Goal::Run, SCHEDULE)])
+}
+
+/// The connection to the recorder and the fenced resource.
+#[derive(Clone)]
+struct Reporter {
+    process: String,
+    socket: Arc<UnixDatagram>,
+}
+
+impl Reporter {
+    fn send(&self, time: u64, event: Event) {
+        let line = Record { time, process: self.process.clone(), event }.to_string();
+        self.socket.send(line.as_bytes()).expect("the recorder outlives the nodes");
+    }
+
+    fn info(&self, name: &str, detail: String) {
+        self.send(now(), Event::Info { name: name.into(), detail });
+    }
+
+    /// Checks the term, works for a step and writes, until the term ends or `limit` has passed.
+    ///
+    /// It is a task of its own, so that Simba cannot cancel the last write. That write is what fencing must stop.
+    fn work(&self, term: Term, limit: Duration) -> JoinHandle<()> {
+        let (reporter, since) = (self.clone(), now());
+        let (lease, token) = (term.name().to_string(), term.token().get());
+        tokio::spawn(async move {
+            loop {
+                // The clock is read first, so a stall before the check can only shorten the recorded interval.
+                let time = now();
+                if !term.is_valid() {
+                    return;
+                }
+                reporter.send(time, Event::Valid { lease: lease.clone(), token, since });
+                if time >= after(since, limit) {
+                    return;
+                }
+                sleep(STEP).await;
+                reporter.send(now(), Event::Write { lease: lease.clone(), token });
+            }
+        })
+    }
+}
+
+/// Runs the workloads until the process is killed.
+pub(crate) fn run(name: &str, url: &str, recorder: &Path) -> Result<Infallible, Box<dyn Error>> {
+    // Simba and tokio would catch a panic, and the run would not notice it.
+    std::panic::set_hook(Box::new(|panic| {
+        eprintln!("{panic}");
+        process::exit(101);
+    }));
+    let socket = UnixDatagram::unbound()?;
+    socket.connect(recorder)?;
+    let reporter = Reporter { process: name.into(), socket: Arc::new(socket) };
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    runtime.block_on(async {
+        let simba = connect(url, reporter.clone())?;
+        elect(&simba, reporter.clone())?;
+        join_group(&simba, reporter.clone())?;
+        schedule(&simba, reporter.clone())?;
+        take_locks(&simba, &reporter).await
+    })
+}
+
+fn connect(url: &str, reporter: Reporter) -> Result<Simba, Box<dyn Error>> {
+    let builder = Simba::builder_from_url(url)?.node(&reporter.process);
+    let builder = builder.timing(Timing::builder().lease(LEASE).build()?).drainable(false);
+    let report = move |event: &simba::Event| match event {
+        simba::Event::Elected { .. } | simba::Event::Refused { .. } => {}
+        simba::Event::Revoked { reason, .. } if !reason.is_loss() => {}
+        _ => reporter.info(event.name(), format!("{event:?}")),
+    };
+    Ok(builder.on_event(report).build()?)
+}
+
+fn elect(simba: &Simba, reporter: Reporter) -> Result<(), simba::Error> {
+    let lead = |term, reporter: Reporter| async move {
+        reporter.work(term, LEASE / 2).await.map(|()| Flow::<()>::StepDown(LEASE / 10))
+    };
+    simba.election(ELECTION)?.run_while_leader(reporter, lead).map(drop)
+}
+
+fn join_group(simba: &Simba, reporter: Reporter) -> Result<(), simba::Error> {
+    let own =
+        |partition: Partition, reporter: Reporter| reporter.work(partition.term().clone(), Duration::MAX);
+    simba.group("group", 4)?.interrupt(Interrupt::Graceful).run(reporter, own).map(drop)
+}
+
+fn schedule(simba: &Simba, reporter: Reporter) -> Result<(), Box<dyn Error>> {
+    let current = Mutex::new(None::<Term>);
+    let run = move |tick: Tick, reporter: Reporter| {
+        reporter.send(now(), Event::Run { lease: SCHEDULE.into(), scheduled: tick.planned_millis() });
+        // The first run of each term starts the writes of that term.
+        let mut current = current.lock().expect("a panic exits the process");
+        if !current.as_ref().is_some_and(Term::is_valid) {
+            reporter.work(current.insert(tick.term().clone()).clone(), Duration::MAX);
+        }
+        async {}
+    };
+    // A new leader catches up on missed runs, so a forgotten claim shows as a repeat.
+    let every = When::every(Duration::from_millis(250))?;
+    Ok(simba.schedule(SCHEDULE, every)?.missed(up_to(40)).run(reporter, run).map(drop)?)
+}
+
+async fn take_locks(simba: &Simba, reporter: &Reporter) -> Result<Infallible, Box<dyn Error>> {
+    loop {
+        for name in LOCKS {
+            if let Err(error) = simba.lock(name)?.with(LEASE / 2, |term| reporter.work(term, STEP)).await {
+                reporter.info("lock_failed", error.to_string());
+            }
+            sleep(2 * STEP).await;
+        }
+    }
+}
