@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 
 use crate::{
     Certificates, Folder, Process, free_port,
-    process::{runs_as_a_process, try_run, wait_until, words},
+    process::{listens, runs_as_a_process, try_run, wait_until, words},
     programs::program,
 };
 
@@ -160,10 +160,12 @@ impl Etcd {
     fn wait_until_ready(&self) {
         wait_until("etcd is ready", || {
             assert!(self.process().is_running(), "etcd did not start:\n{}", self.process().log());
-            match self.prompt("--command-timeout=2s", &["get", "x"]) {
-                Ok(answer) => answer.is_empty(),
-                Err(error) => error.contains("user name is empty"),
-            }
+            // etcdctl waits a second after a refused connection.
+            listens(self.port)
+                && match self.prompt("--command-timeout=2s", &["get", "x"]) {
+                    Ok(answer) => answer.is_empty(),
+                    Err(error) => error.contains("user name is empty"),
+                }
         });
     }
 

@@ -106,7 +106,9 @@ impl Postgres {
         };
         file(&certificates.cert(), &cert);
         file(&certificates.key(), &key);
-        run(&words(&["chown", "postgres", &cert, &key]), None);
+        if rustix::process::geteuid().is_root() {
+            run(&words(&["chown", "postgres", &cert, &key]), None);
+        }
         run(&words(&["chmod", "600", &key]), None);
         let settings = ["ssl=on".to_owned(), format!("ssl_cert_file={cert}"), format!("ssl_key_file={key}")];
         let mut server = Self::start_with(&settings.each_ref().map(String::as_str));

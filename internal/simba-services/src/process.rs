@@ -213,9 +213,23 @@ fn family(root: i32) -> Vec<i32> {
     family
 }
 
-/// A temporary folder that a server's own user may use.
+/// Removes "$0" when standard input ends. A server that is being killed may still create a file there.
+const REMOVER: &str = r#"trap '' INT TERM HUP; read -r _; rm -rf "$0" || { sleep 1; rm -rf "$0"; }"#;
+
+/// A temporary directory that a server's own user may use. It is removed with its handle or with this process, so a server
+/// may live in a `static`.
 #[derive(Debug)]
-pub struct Folder(tempfile::TempDir);
+pub struct Folder {
+    path: PathBuf,
+    remover: Child,
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        // `wait` closes its standard input.
+        drop(self.remover.wait());
+    }
+}
 
 impl Folder {
     /// A new one, owned by `user` if this is root.
@@ -231,7 +245,15 @@ impl Folder {
         if let Some(user) = user.filter(|_| geteuid().is_root()) {
             chown(folder.path(), Some(id("-u", user)), Some(id("-g", user))).expect("root may give it away");
         }
-        Self(folder)
+        let path = folder.keep();
+        let mut shell = Command::new("sh");
+        shell
+            .args(["-c", REMOVER])
+            .arg(&path)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        Self { path, remover: shell.spawn().unwrap_or_else(|error| panic!("cannot start sh: {error}")) }
     }
 
     /// A folder in it that every user may write, as text.
@@ -258,7 +280,7 @@ impl Folder {
     /// A path in it.
     #[must_use]
     pub fn join(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
+        self.path.join(name)
     }
 
     /// The same, as text.

@@ -1,10 +1,10 @@
 //! Redis: alone, with a replica and Sentinels, as a Cluster.
 
-use std::fs;
+use std::{fs, time::Duration};
 
 use crate::{
     Certificates, Folder, Process, free_port,
-    process::{run, runs_as_a_process, try_run, wait_until, words},
+    process::{listens, run, runs_as_a_process, try_run, wait_until, words},
     programs::program,
 };
 
@@ -83,12 +83,14 @@ impl Redis {
         let mut command = words(&[&program("redis-server")]);
         command.extend(words(&at));
         command.extend(words(&["--bind", "127.0.0.1", "--dir", &self.folder.text("")]));
+        // By default a master waits five seconds for more replicas before it serves the first.
+        command.extend(words(&["--repl-diskless-sync-delay", "0"]));
         command.extend(self.settings.iter().cloned());
         let process = Process::start(&command, None, &self.folder.join("log"));
         self.process = Some(process);
         wait_until("Redis is ready", || {
             assert!(self.process().is_running(), "Redis did not start:\n{}", self.process().log());
-            self.try_cli(&["ping"]).is_ok_and(|answer| answer == "PONG")
+            listens(self.port) && self.try_cli(&["ping"]).is_ok_and(|answer| answer == "PONG")
         });
     }
 
@@ -193,6 +195,17 @@ impl Sentinels {
         &mut self.servers
     }
 
+    /// Sets how long the master must be silent before a failover. It is one second at first.
+    ///
+    /// # Panics
+    /// If a Sentinel refuses.
+    pub fn fail_over_after(&self, silence: Duration) {
+        let set = ["sentinel", "set", "main", "down-after-milliseconds", &silence.as_millis().to_string()];
+        for port in self.ports() {
+            assert_eq!(ask_sentinel(port, self.password.as_deref(), &set), "OK");
+        }
+    }
+
     /// The ports of the Sentinels.
     #[must_use]
     pub fn ports(&self) -> Vec<u16> {
@@ -275,6 +288,19 @@ impl Cluster {
             whole.servers.iter().all(state) && following == 3
         });
         whole
+    }
+
+    /// Sets how long a master must be silent before a failover. It is 1.5 seconds at first.
+    ///
+    /// # Panics
+    /// If a server does not run.
+    pub fn fail_over_after(&self, silence: Duration) {
+        for server in &self.servers {
+            assert_eq!(
+                server.cli(&["config", "set", "cluster-node-timeout", &silence.as_millis().to_string()]),
+                "OK"
+            );
+        }
     }
 
     /// The servers, masters and replicas.

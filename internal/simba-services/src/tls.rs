@@ -7,7 +7,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 /// An authority of our own, and a certificate of it for `localhost` and 127.0.0.1.
 #[derive(Debug)]
 pub struct Certificates {
-    folder: tempfile::TempDir,
+    folder: crate::Folder,
 }
 
 impl Certificates {
@@ -26,9 +26,7 @@ impl Certificates {
     /// If they cannot be made.
     #[must_use]
     pub fn for_hosts(names: &[&str]) -> Self {
-        use std::os::unix::fs::PermissionsExt;
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).expect("our own folder");
+        let folder = crate::Folder::new(None);
         let ca_key = KeyPair::generate().expect("a key");
         let mut authority = CertificateParams::new(Vec::new()).expect("no names");
         // Its name must differ from the server's, or the server's certificate would pass for one that signed itself.
@@ -50,19 +48,19 @@ impl Certificates {
     /// The authority, which clients are to trust.
     #[must_use]
     pub fn ca(&self) -> PathBuf {
-        self.folder.path().join("ca.pem")
+        self.folder.join("ca.pem")
     }
 
     /// The server's certificate.
     #[must_use]
     pub fn cert(&self) -> PathBuf {
-        self.folder.path().join("server.pem")
+        self.folder.join("server.pem")
     }
 
     /// The server's key.
     #[must_use]
     pub fn key(&self) -> PathBuf {
-        self.folder.path().join("server.key")
+        self.folder.join("server.key")
     }
 }
 
