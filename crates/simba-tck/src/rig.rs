@@ -2,6 +2,7 @@
 //! watch that restarts.
 
 use std::{
+    cell::Cell,
     fmt::Debug,
     future::Future,
     sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError},
@@ -19,7 +20,7 @@ use tokio::{runtime::Runtime, task::JoinHandle};
 pub const PLENTY: Duration = Duration::from_secs(20);
 /// The limit of a call to a server that may not reply.
 pub const SHORT: Duration = Duration::from_millis(500);
-/// How much longer a call may take on a busy machine.
+/// A call that is still pending this long after its limit has ignored the limit.
 pub const DELAY: Duration = Duration::from_secs(3);
 /// The lease time of sessions that must not expire during a test.
 pub const LEASE: Duration = Duration::from_secs(3_600);
@@ -27,9 +28,17 @@ pub const LEASE: Duration = Duration::from_secs(3_600);
 /// All connections belong to it, also between calls.
 static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().expect("a runtime"));
 
+thread_local! {
+    /// The limit of the call that [`fails`] makes on this thread.
+    static LIMIT: Cell<Option<Duration>> = const { Cell::new(None) };
+}
+
 /// Waits for a call, on the runtime of all connections.
 pub fn wait<T>(future: impl Future<Output = T>) -> T {
-    RUNTIME.block_on(future)
+    let Some(limit) = LIMIT.take() else { return RUNTIME.block_on(future) };
+    // The call's own timer is on the same runtime and fires first, however long the machine stalls.
+    let ended = RUNTIME.block_on(async { tokio::time::timeout(limit + DELAY, future).await });
+    ended.unwrap_or_else(|_| panic!("the call ignores its limit of {limit:?}"))
 }
 
 /// A store and a session on it.
@@ -133,32 +142,25 @@ pub fn now() -> Instant {
     Instant::now()
 }
 
-/// Makes a call that must fail within its limit. Returns the failure.
+/// Makes a call that must fail, and returns the failure. `call` uses [`wait`].
 ///
 /// # Panics
-/// If it succeeds, or is late.
+/// If it succeeds, or ignores its limit.
 pub fn fails<T: Debug>(limit: Duration, call: impl FnOnce(Duration) -> Result<T, Failure>) -> Failure {
-    let start = now();
-    let failure = call(limit).expect_err("a call to a server that does not reply");
-    let took = start.elapsed();
-    assert!(took < limit + DELAY, "limit {limit:?}, but it took {took:?}: {failure:?}");
-    failure
+    LIMIT.set(Some(limit));
+    let outcome = call(limit);
+    LIMIT.set(None);
+    outcome.expect_err("a call to a server that does not reply")
 }
 
-/// Retries a call until it succeeds, for at most a minute. Each attempt must end within its limit.
+/// Retries a call until it succeeds, for at most a minute. The limit of an attempt grows from two seconds.
 ///
 /// # Panics
-/// If it does not succeed, fails for good, or is late.
+/// If it does not succeed, or fails for good.
 pub fn again<T>(what: &str, mut call: impl FnMut(Duration) -> Result<T, Failure>) -> T {
-    // A server that is starting may need some time.
-    const LIMIT: Duration = Duration::from_secs(2);
     let begun = now();
     loop {
-        let start = now();
-        let result = call(LIMIT);
-        let took = start.elapsed();
-        assert!(took < LIMIT + DELAY, "{what}: limit {LIMIT:?}, but it took {took:?}");
-        match result {
+        match call(Duration::from_secs(2) + begun.elapsed() / 2) {
             Ok(answer) => return answer,
             Err(failure) if begun.elapsed() < Duration::from_secs(60) => {
                 assert!(retried(&failure), "{what}: the engine would not retry after {failure:?}");

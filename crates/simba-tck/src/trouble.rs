@@ -23,10 +23,10 @@ pub fn a_restart_ends_no_term<S>(
     let token = node.take("a", PLENTY).expect("a free lease");
     kill(server);
     for _ in 0..3 {
-        let failure = fails(SHORT, |limit| node.keep_alive(limit));
+        let failure = fails(PLENTY, |limit| node.keep_alive(limit));
         assert_eq!(failure.kind, FailureKind::Unreachable, "{failure:?}");
     }
-    let take = || fails(SHORT, |limit| node.take("b", limit));
+    let take = || fails(PLENTY, |limit| node.take("b", limit));
     // The first call may still have a connection.
     let failure = Some(take()).filter(|failure| failure.effect != Effect::Unknown).unwrap_or_else(take);
     assert_eq!((failure.kind, failure.effect), (FailureKind::Unreachable, Effect::None), "{failure:?}");

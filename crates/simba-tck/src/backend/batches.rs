@@ -119,7 +119,7 @@ async fn an_empty_batch_of_a_dead_session_is_answered_so(store: Shared) -> Verdi
 
 /// A list that is read at another point than its version hides a loss until the next change.
 async fn every_list_fits_its_version(store: Shared) -> Verdict {
-    let first = Node::open(&store, "a").await?;
+    let first = Node::lasting(&store, "a").await?;
     for round in 0..30 {
         let node = first.again(LEASE * 100).await?;
         let acquiring = node.clone();

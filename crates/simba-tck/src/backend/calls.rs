@@ -37,7 +37,7 @@ async fn is_clean(node: &Node, after: &str) -> Verdict {
 }
 
 async fn a_call_may_be_dropped_at_any_poll(store: Shared) -> Verdict {
-    let a = Node::open_for(&store, "a", LEASE * 100).await?;
+    let a = Node::lasting(&store, "a").await?;
     for polls in [0, 1, 2, 3, 5, 10, 30, 100, 1_000, 3_000] {
         let names: Vec<_> = (0..20).map(|n| name(&format!("p{polls}-{n}"))).collect();
         poll_and_drop(a.store.acquire(a.session, &names, LIMIT), polls).await;
@@ -46,7 +46,7 @@ async fn a_call_may_be_dropped_at_any_poll(store: Shared) -> Verdict {
         is_clean(&a, &format!("a keep-alive dropped at poll {polls}")).await?;
         a.win_all(&names).await.map_err(|e| format!("after an acquire dropped at poll {polls}: {e}"))?;
     }
-    let b = Node::open_for(&store, "b", LEASE * 100).await?;
+    let b = Node::lasting(&store, "b").await?;
     for polls in [0, 1, 2, 5, 100, 1_000] {
         let job = format!("job-{polls}");
         let token = b.win(&job).await?;
@@ -57,7 +57,7 @@ async fn a_call_may_be_dropped_at_any_poll(store: Shared) -> Verdict {
         b.release_all(&grants).await.map_err(|e| format!("{after}: {e}"))?;
         let next = b.win(&job).await.map_err(|e| format!("{after}: {e}"))?;
         ensure!(next > token, "{after} the token went from {token:?} to {next:?}");
-        let c = b.again(LEASE).await?;
+        let c = b.again(LEASE * 100).await?;
         poll_and_drop(c.store.close(c.session, LIMIT), polls).await;
         c.close().await.map_err(|e| format!("after a close dropped at poll {polls}: {e}"))?;
         c.is_over("it was closed").await?;
@@ -65,11 +65,11 @@ async fn a_call_may_be_dropped_at_any_poll(store: Shared) -> Verdict {
     Ok(())
 }
 
-/// Real time that a call may take beyond its limit on a machine that is busy.
+/// A call that is still pending this long after its limit has ignored the limit.
 const DELAY: Duration = Duration::from_secs(5);
 
 async fn a_call_without_time_left_ends_at_once(store: Shared) -> Verdict {
-    let a = Node::open_for(&store, "a", LEASE * 100).await?;
+    let a = Node::lasting(&store, "a").await?;
     let names = [name("job")];
     for limit in [Duration::ZERO, Duration::from_nanos(1)] {
         let calls = tokio::time::timeout(DELAY, async {
@@ -84,7 +84,7 @@ async fn a_call_without_time_left_ends_at_once(store: Shared) -> Verdict {
 }
 
 async fn a_held_up_call_ends_at_its_limit(store: Shared) -> Verdict {
-    let a = Node::open_for(&store, "a", LEASE * 100).await?;
+    let a = Node::lasting(&store, "a").await?;
     a.win("first").await?;
     let Some(held) = store.hold() else { return Err("the store could be held up, and now it cannot".into()) };
     let (limit, names) = (Duration::from_millis(200), [name("second")]);

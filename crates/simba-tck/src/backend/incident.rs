@@ -49,7 +49,7 @@ async fn a_forced_release_frees_and_raises_the_token(store: Shared) -> Verdict {
 }
 
 async fn a_forced_release_hits_no_other_term(store: Shared) -> Verdict {
-    let a = Node::open(&store, "a").await?;
+    let a = Node::lasting(&store, "a").await?;
     let first = a.win("job").await?;
     a.release("job", first).await?;
     ensure!(force(&store, "job", first).await? == Forced::Free, "nobody holds it");
@@ -104,7 +104,7 @@ async fn an_eviction_ends_one_session(store: Shared) -> Verdict {
 }
 
 async fn an_evicted_session_stays_over(store: Shared) -> Verdict {
-    let a = Node::open(&store, "a").await?;
+    let a = Node::lasting(&store, "a").await?;
     evict(&store, a.session).await?;
     a.is_over("evicted").await?;
     ensure!(!evict(&store, a.session).await?, "there is no such session any more");

@@ -61,7 +61,7 @@ async fn a_session_that_had_released_stays_dead(store: Shared) -> Verdict {
             "it has run out, and its acquire of free leases is answered {got:?}: {names:?}"
         );
         a.is_over("it held nothing any more when it ran out").await?;
-        let b = Node::open(&store, "b").await?;
+        let b = Node::lasting(&store, "b").await?;
         b.win_all(&names).await?;
         a.is_over("what it once held is another's").await?;
     }
@@ -81,7 +81,7 @@ async fn no_judgement_is_taken_back_by_the_clock(store: Shared) -> Verdict {
         }
         ensure!(store.step_back(LEASE), "the clock could be set back, and now it cannot");
         a.is_over(&format!("its own {judge} found it dead, then the clock was set back")).await?;
-        let b = Node::open(&store, "b").await?;
+        let b = Node::lasting(&store, "b").await?;
         b.win(&job).await?;
     }
     // A step back is no gift either: the lease time counts from the renewal, whatever the clock said before.
@@ -184,8 +184,7 @@ async fn nothing_is_written_for_the_dead(store: Shared) -> Verdict {
 
 async fn a_late_close_frees_nothing_of_the_next_owner(store: Shared) -> Verdict {
     let a = Node::open(&store, "a").await?;
-    let (b, c) =
-        (Node::open_for(&store, "b", LEASE * 3).await?, Node::open_for(&store, "c", LEASE * 3).await?);
+    let (b, c) = (Node::lasting(&store, "b").await?, Node::lasting(&store, "c").await?);
     a.win("job").await?;
     store.advance(OVER);
     b.win("job").await?;
@@ -201,7 +200,7 @@ async fn a_held_lease_keeps_its_token_over_a_restart(store: Shared) -> Verdict {
     ensure!(store.reopen(), "the store could be started anew, and now it cannot");
     // Its session may have come through the restart.
     store.advance(OVER);
-    let next = Node::open(&store, "b").await?.win("job").await?;
+    let next = Node::lasting(&store, "b").await?.win("job").await?;
     ensure!(next > token, "a lease was held over a restart; its token went from {token:?} to {next:?}");
     Ok(())
 }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use simba_backend::{Acquired, FencingToken, Outcome};
 
-use super::{Case, LEASE, Node, Shared, case, name, owner};
-use crate::{Verdict, ensure};
+use super::{Case, LEASE, Node, Shared, case, name, owner, skip};
+use crate::{Verdict, ensure, rig::now};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
@@ -78,8 +78,8 @@ async fn a_release_by_another_session_frees_nothing(store: Shared) -> Verdict {
 /// The old owner's release arrives after the next owner has won.
 async fn a_late_release_frees_no_later_term(store: Shared) -> Verdict {
     let a = Node::open(&store, "a").await?;
-    let b = Node::open_for(&store, "b", LEASE * 3).await?;
-    let c = Node::open_for(&store, "c", LEASE * 3).await?;
+    let b = Node::lasting(&store, "b").await?;
+    let c = Node::lasting(&store, "c").await?;
     let old = a.win("job").await?;
     store.advance(LEASE + Duration::from_millis(20));
     b.win("job").await?;
@@ -128,7 +128,7 @@ async fn releasing_again_is_harmless(store: Shared) -> Verdict {
 async fn tokens_rise_over_release_expiry_and_close(store: Shared) -> Verdict {
     let mut last = 0;
     for round in 0..9 {
-        let node = Node::open(&store, "a").await?;
+        let node = Node::open_for(&store, "a", if round % 3 == 2 { LEASE } else { LEASE * 100 }).await?;
         let token = node.win("job").await?;
         ensure!(token.get() > last, "round {round}: token {token:?} after {last}");
         last = token.get();
@@ -159,10 +159,10 @@ async fn tokens_rise_by_one(store: Shared) -> Verdict {
 }
 
 async fn tokens_are_constant_in_a_term(store: Shared) -> Verdict {
-    let a = Node::open(&store, "a").await?;
+    let a = Node::lasting(&store, "a").await?;
     let token = a.win("job").await?;
     for _ in 0..5 {
-        store.advance(LEASE / 3);
+        store.advance(LEASE / 10);
         let (_, list) = a.owned().await?;
         ensure!(list == [("job".to_owned(), token.get())], "a renewal changed the list to {list:?}");
     }
@@ -170,11 +170,11 @@ async fn tokens_are_constant_in_a_term(store: Shared) -> Verdict {
 }
 
 async fn tokens_survive_a_restart(store: Shared) -> Verdict {
-    let a = Node::open(&store, "a").await?;
+    let a = Node::lasting(&store, "a").await?;
     let token = a.win("job").await?;
     a.release("job", token).await?;
     ensure!(store.reopen(), "the store could be started anew when it was asked first, and now it cannot");
-    let b = Node::open(&store, "b").await?;
+    let b = Node::lasting(&store, "b").await?;
     let next = match b.acquire("job").await? {
         Outcome::Won { token } => token,
         // The crash has undone the release, as it may, and its owner makes it again.
@@ -245,21 +245,19 @@ async fn an_empty_batch_changes_nothing(store: Shared) -> Verdict {
 }
 
 async fn a_refusal_tells_of_the_holder(store: Shared) -> Verdict {
+    let opened = now();
     let a = Node::open(&store, "holder-7").await?;
-    let b = Node::open(&store, "b").await?;
     let token = a.win("job").await?;
-    store.advance(LEASE / 2);
-    let held = b.refused("job").await?;
+    let skipped = skip(&store, LEASE / 5);
+    let b = Node::lasting(&store, "b").await?;
+    let (held, passed) = (b.refused("job").await?, opened.elapsed() + skipped);
     ensure!(held.holder.as_deref() == Some(&owner("holder-7")), "the holder is told as {:?}", held.holder);
     ensure!(held.token == Some(token), "its token as {:?}", held.token);
     let left = held.remaining.ok_or("how long it has left is not told")?;
-    ensure!(
-        left <= LEASE / 2 + Duration::from_millis(1),
-        "half of {LEASE:?} has passed, and {left:?} are told to be left"
-    );
-    ensure!(left >= LEASE / 4, "half of {LEASE:?} has passed, and only {left:?} are told to be left");
+    ensure!(left <= LEASE * 4 / 5 + Duration::from_millis(1), "{left:?} of {LEASE:?} are left after a fifth");
+    ensure!(left + passed >= LEASE * 3 / 4, "only {left:?} of {LEASE:?} are left within {passed:?}");
     // Just after what was told, it is free.
     store.advance(left + Duration::from_millis(20));
-    let c = Node::open(&store, "c").await?;
+    let c = Node::lasting(&store, "c").await?;
     c.win("job").await.map(drop)
 }

@@ -89,7 +89,7 @@ async fn an_instant_is_claimed_once(store: Shared) -> Verdict {
 }
 
 async fn a_claim_needs_the_lease(store: Shared) -> Verdict {
-    let (a, b) = (Node::open(&store, "a").await?, Node::open(&store, "b").await?);
+    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
     let token = a.win("job").await?;
     ensure!(b.claim(token, night(1)).await? == Claimed::NotOwner, "another session owns the lease");
     let foreign = token.next().ok_or("a token")?;
@@ -101,10 +101,11 @@ async fn a_claim_needs_the_lease(store: Shared) -> Verdict {
     let forced = store.handle().force_release(&name("job"), second, LIMIT).await;
     ensure!(matches!(forced, Ok(Forced::Freed { .. })), "{forced:?}");
     ensure!(a.claim(second, night(1)).await? == Claimed::NotOwner, "it was taken away");
+    let b = b.again(LEASE).await?;
     let third = b.win("job").await?;
     store.advance(LEASE * 2);
     ensure!(b.claim(third, night(1)).await? == Claimed::NotOwner, "the session is over");
-    let c = Node::open(&store, "c").await?;
+    let c = Node::lasting(&store, "c").await?;
     let fourth = c.win("job").await?;
     c.close().await?;
     ensure!(c.claim(fourth, night(1)).await? == Claimed::NotOwner, "the session was closed");
@@ -182,21 +183,21 @@ async fn schedules_are_apart(store: Shared) -> Verdict {
 }
 
 async fn a_claim_outlives_its_term(store: Shared) -> Verdict {
-    let a = Node::open(&store, "a").await?;
+    let a = Node::lasting(&store, "a").await?;
     let token = a.term_with(night(1)).await?;
     let standing = Some(Claim { planned: night(1), token, finished: false });
     ensure!(a.last("job").await? == standing, "after a release");
     a.close().await?;
     store.advance(LEASE * 2);
-    let b = Node::open(&store, "b").await?;
+    let b = Node::lasting(&store, "b").await?;
     ensure!(b.last("job").await? == standing, "after a close: {:?}", b.last("job").await?);
     Ok(())
 }
 
 async fn a_claim_survives_a_restart(store: Shared) -> Verdict {
-    let token = Node::open(&store, "a").await?.term_with(night(1)).await?;
+    let token = Node::lasting(&store, "a").await?.term_with(night(1)).await?;
     ensure!(store.reopen(), "the store can be started again");
-    let b = Node::open(&store, "b").await?;
+    let b = Node::lasting(&store, "b").await?;
     let last = b.last("job").await?;
     ensure!(last == Some(Claim { planned: night(1), token, finished: false }), "{last:?}");
     Ok(())
@@ -204,8 +205,8 @@ async fn a_claim_survives_a_restart(store: Shared) -> Verdict {
 
 /// A term that is taken away while it claims, and the next one: whoever comes first, an instant is claimed by one.
 async fn of_two_owners_that_race_one_claims(store: Shared) -> Verdict {
-    let a = Arc::new(Node::open_for(&store, "a", LEASE * 100).await?);
-    let b = Arc::new(Node::open_for(&store, "b", LEASE * 100).await?);
+    let a = Arc::new(Node::lasting(&store, "a").await?);
+    let b = Arc::new(Node::lasting(&store, "b").await?);
     for round in 1..=40 {
         let first = a.win("job").await?;
         let late = Arc::clone(&a);

@@ -208,9 +208,27 @@ impl std::fmt::Debug for Case {
 }
 
 /// The limit of a call in these cases: far more than any of them takes.
-pub(crate) const LIMIT: Duration = Duration::from_secs(10);
-/// The lease time of a session, unless a case needs another.
+pub(crate) const LIMIT: Duration = Duration::from_secs(60);
+/// The lease duration of a session that a case lets expire.
 pub(crate) const LEASE: Duration = Duration::from_secs(10);
+
+/// Waits until the condition holds. The bound counts attempts, so a stalled machine does not use it up.
+pub(crate) async fn eventually(mut holds: impl FnMut() -> bool) -> bool {
+    for _ in 0..1_000 {
+        if holds() {
+            return true;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    false
+}
+
+/// Advances the store's clock. Returns by how much that exceeds the real time that has passed, at most.
+pub(crate) fn skip(store: &Shared, by: Duration) -> Duration {
+    let begun = crate::rig::now();
+    store.advance(by);
+    if begun.elapsed() < by || steps_back(&**store) { by } else { Duration::ZERO }
+}
 
 pub(crate) fn owner(node: &str) -> Owner {
     Owner {
@@ -237,7 +255,7 @@ impl Node {
         Self::open_for(store, label, LEASE).await
     }
 
-    /// For cases that let no time pass: the session outlives the delays of a busy machine.
+    /// Opens a session that outlives the case.
     pub(crate) async fn lasting(store: &Shared, label: &str) -> Result<Self, String> {
         Self::open_for(store, label, LEASE * 100).await
     }

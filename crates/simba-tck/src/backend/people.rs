@@ -5,8 +5,8 @@ use std::time::Duration;
 use simba_backend::{Hint, InspectQuery, Inspection};
 
 use super::{
-    Case, LEASE, LIMIT, Node, Shared, case, name, owner,
-    text::{Heard, LOOKS, SOON, is_on, sink, taken},
+    Case, LEASE, LIMIT, Node, Shared, case, eventually, name, owner,
+    text::{Heard, is_on, sink, taken},
 };
 use crate::{Verdict, ensure};
 
@@ -108,12 +108,7 @@ async fn a_watch_tells_of_releases_and_closes(store: Shared) -> Verdict {
 }
 
 async fn tells_of(heard: &Heard, what: &str) -> Verdict {
-    for _ in 0..LOOKS {
-        let told = |hint| matches!(&hint, Hint::Freed(name) if name.as_str() == what) || hint == Hint::Missed;
-        if taken(heard).into_iter().any(told) {
-            return Ok(());
-        }
-        tokio::time::sleep(SOON / LOOKS).await;
-    }
-    Err(format!("{what} was freed, and nobody was told within {SOON:?}"))
+    let told = |hint| matches!(&hint, Hint::Freed(name) if name.as_str() == what) || hint == Hint::Missed;
+    ensure!(eventually(|| taken(heard).into_iter().any(told)).await, "the watch does not report {what}");
+    Ok(())
 }

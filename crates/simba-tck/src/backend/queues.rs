@@ -8,11 +8,8 @@ use std::{
 use simba_backend::{Acquired, FencingToken, Grant, Hint, HintSink, LeaseName, Outcome, Turn};
 use tokio::task::JoinHandle;
 
-use super::{Case, LIMIT, Node, Shared, Store, case, name};
+use super::{Case, LIMIT, Node, Shared, Store, case, eventually, name};
 use crate::{Verdict, ensure, rig::now};
-
-/// How long something may take that comes at once.
-const SOON: Duration = Duration::from_secs(10);
 
 pub(crate) fn cases() -> Vec<Case> {
     let queues = |store: &dyn Store| store.handle().keeps_queues();
@@ -62,7 +59,7 @@ impl Waiter {
         });
         let store = Arc::clone(&node.store);
         let watch = tokio::spawn(async move { drop(store.watch(sink).await) });
-        let begins = tokio::time::timeout(SOON, begins.recv()).await;
+        let begins = tokio::time::timeout(LIMIT, begins.recv()).await;
         begins.map_err(|_| "the watch does not say that it has begun".to_owned())?;
         Ok(Self { node, turns, watch })
     }
@@ -94,13 +91,8 @@ impl Waiter {
     async fn is_called(&self, after: Duration) -> Verdict {
         let turn = Turn { session: self.node.session, name: name("job"), after };
         let called = || self.turns.lock().unwrap_or_else(PoisonError::into_inner).contains(&turn);
-        for _ in 0..1_000 {
-            if called() {
-                return Ok(());
-            }
-            tokio::time::sleep(SOON / 1_000).await;
-        }
-        Err(format!("{turn:?} does not come"))
+        ensure!(eventually(called).await, "{turn:?} does not come");
+        Ok(())
     }
 
     async fn wins(&self) -> Result<FencingToken, String> {
@@ -121,17 +113,13 @@ async fn queued(store: &Shared) -> Result<(Node, FencingToken, Waiter, Waiter), 
 async fn the_first_in_the_queue_is_called_and_gets_the_lease(store: Shared) -> Verdict {
     // A store may have a way of its own for a single lease.
     for asked in [&["job"][..], &["job", "other"]] {
-        for _ in 0..5 {
-            if is_given_to_the_first(&store, &asked.iter().copied().map(name).collect::<Vec<_>>()).await? {
-                break;
-            }
-        }
+        while !is_given_to_the_first(&store, &asked.iter().copied().map(name).collect::<Vec<_>>()).await? {}
     }
     Ok(())
 }
 
-/// The former owner asks for the lease again, in a call for `asked`. Returns `false` if the machine was too busy: it may need longer than
-/// a lease is kept.
+/// The former owner asks for the lease again, in a call for `asked`. Returns `false` if the reservation had
+/// expired by then, which proves nothing.
 async fn is_given_to_the_first(store: &Shared, asked: &[LeaseName]) -> Result<bool, String> {
     let (owner, token, first, next) = queued(store).await?;
     // Asking again keeps the place.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use simba_backend::{Acquired, KeepAlive, Outcome};
 
-use super::{Case, LEASE, Node, Shared, case, name};
+use super::{Case, Node, Shared, case, name};
 use crate::{Verdict, ensure};
 
 pub(crate) fn cases() -> Vec<Case> {
@@ -19,7 +19,7 @@ pub(crate) fn cases() -> Vec<Case> {
 async fn of_eight_that_race_one_wins(store: Shared) -> Verdict {
     let mut nodes = Vec::new();
     for n in 0..8 {
-        nodes.push(std::sync::Arc::new(Node::open_for(&store, &format!("n{n}"), LEASE * 100).await?));
+        nodes.push(std::sync::Arc::new(Node::lasting(&store, &format!("n{n}")).await?));
     }
     let mut last = 0;
     for round in 0..50 {
@@ -47,8 +47,8 @@ async fn of_eight_that_race_one_wins(store: Shared) -> Verdict {
 }
 
 async fn batches_in_opposite_orders_do_not_block_each_other(store: Shared) -> Verdict {
-    let a = std::sync::Arc::new(Node::open_for(&store, "a", LEASE * 100).await?);
-    let b = std::sync::Arc::new(Node::open_for(&store, "b", LEASE * 100).await?);
+    let a = std::sync::Arc::new(Node::lasting(&store, "a").await?);
+    let b = std::sync::Arc::new(Node::lasting(&store, "b").await?);
     for round in 0..20 {
         let names: Vec<_> = (0..50).map(|n| name(&format!("r{round}-{n}"))).collect();
         let reversed: Vec<_> = names.iter().rev().cloned().collect();
@@ -97,17 +97,20 @@ async fn owner_and_rival(
     job: String,
     lease: Duration,
 ) -> Result<(Node, Node, String), String> {
-    let b = Node::open_for(&store, "b", LEASE * 1_000).await?;
-    for _ in 0..5 {
-        let a = Node::open_for(&store, "a", lease).await?;
-        match a.win(&job).await {
-            Ok(_) => return Ok((a, b, job)),
-            // On a busy machine the short session may end before the race is set up.
-            Err(_) if !store.exact() && a.is_expired().await? => {}
-            Err(fault) => return Err(fault),
+    let b = Node::lasting(&store, "b").await?;
+    let mut fault = String::new();
+    // Under load the short session may expire before the race is set up.
+    for _ in 0..if store.exact() { 1 } else { 10 } {
+        let owner = async {
+            let a = Node::open_for(&store, "a", lease).await?;
+            a.win(&job).await.map(|_| a)
+        };
+        match owner.await {
+            Ok(a) => return Ok((a, b, job)),
+            Err(last) => fault = last,
         }
     }
-    Err(format!("{job}: five sessions expired before their first acquire; use a less busy machine"))
+    Err(fault)
 }
 
 /// At the end of its session the owner renews it, and another node acquires its lease.

@@ -91,7 +91,7 @@ async fn a_token_that_is_high_enough_stays(store: Shared) -> Verdict {
 }
 
 async fn a_raised_token_survives_expiry(store: Shared) -> Verdict {
-    let a = Node::open(&store, "a").await?;
+    let a = Node::lasting(&store, "a").await?;
     let floor = above(a.win("job").await?)?;
     let raised = raise(&store, "job", floor).await?;
     ensure!(raised > floor, "{floor:?} was asked for as the least, and the token is {raised:?}");
@@ -100,7 +100,7 @@ async fn a_raised_token_survives_expiry(store: Shared) -> Verdict {
     let next = b.win("job").await?;
     ensure!(next > raised, "the term after {raised:?} has {next:?}");
     store.advance(super::LEASE + std::time::Duration::from_millis(20));
-    let c = Node::open(&store, "c").await?;
+    let c = Node::lasting(&store, "c").await?;
     let last = c.win("job").await?;
     ensure!(last > next, "the term after {next:?} has {last:?}");
     Ok(())

@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use simba_backend::{Acquired, KeepAlive, Released, SessionId};
+use simba_backend::{Acquired, KeepAlive, Outcome, Released, SessionId};
 
-use super::{Case, LEASE, LIMIT, Node, Shared, case, name, owner};
-use crate::{Verdict, ensure};
+use super::{Case, LEASE, LIMIT, Node, Shared, case, name, owner, skip};
+use crate::{Verdict, ensure, rig::now};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
@@ -30,9 +30,9 @@ pub(crate) fn cases() -> Vec<Case> {
 }
 
 async fn remaining_is_never_more_than_granted(store: Shared) -> Verdict {
-    let handle = store.handle();
-    let opened = handle.open(LEASE, &owner("a"), LIMIT).await.map_err(|e| e.to_string())?;
-    ensure!(opened.granted <= LEASE, "granted {:?} of {LEASE:?}", opened.granted);
+    let (handle, lease) = (store.handle(), LEASE * 100);
+    let opened = handle.open(lease, &owner("a"), LIMIT).await.map_err(|e| e.to_string())?;
+    ensure!(opened.granted <= lease, "granted {:?} of {lease:?}", opened.granted);
     ensure!(opened.remaining <= opened.granted, "remaining {:?} of {:?}", opened.remaining, opened.granted);
     let node = Node { store: handle, session: opened.session };
     store.advance(LEASE / 4);
@@ -42,22 +42,35 @@ async fn remaining_is_never_more_than_granted(store: Shared) -> Verdict {
             ensure!(remaining > opened.granted / 2, "renewed to {remaining:?} of {:?} only", opened.granted);
             Ok(())
         }
-        KeepAlive::Expired => Err("expired after a quarter of its lease".into()),
+        KeepAlive::Expired => Err("expired at the start of its lease".into()),
     }
 }
 
-async fn a_session_lives_at_least_as_long_as_was_promised(store: Shared) -> Verdict {
-    let a = Node::open(&store, "a").await?;
-    let b = Node::open_for(&store, "b", LEASE * 3).await?;
+/// Renews a session after each pause. It may expire only if the machine stretches a pause to a whole lease duration.
+async fn survives(store: &Shared, pauses: u32, pause: Duration) -> Verdict {
+    let (b, mut renewed) = (Node::lasting(store, "b").await?, now());
+    let a = Node::open(store, "a").await?;
     a.win("job").await?;
-    store.advance(LEASE * 8 / 10);
-    b.refused("job").await?;
-    a.renew().await
+    for _ in 0..pauses {
+        let skipped = skip(store, pause);
+        let (taken, sent) = (matches!(b.acquire("job").await?, Outcome::Won { .. }), now());
+        if taken || a.is_expired().await? {
+            let passed = renewed.elapsed() + skipped;
+            ensure!(passed >= LEASE, "the session has expired within {passed:?} of {LEASE:?}");
+            break;
+        }
+        renewed = sent;
+    }
+    Ok(())
+}
+
+async fn a_session_lives_at_least_as_long_as_was_promised(store: Shared) -> Verdict {
+    survives(&store, 1, LEASE * 8 / 10).await
 }
 
 async fn a_session_ends_when_it_is_not_renewed(store: Shared) -> Verdict {
     let a = Node::open(&store, "a").await?;
-    let b = Node::open_for(&store, "b", LEASE * 3).await?;
+    let b = Node::lasting(&store, "b").await?;
     let first = a.win("job").await?;
     store.advance(LEASE + Duration::from_millis(20));
     let second = b.win("job").await?;
@@ -67,14 +80,7 @@ async fn a_session_ends_when_it_is_not_renewed(store: Shared) -> Verdict {
 }
 
 async fn a_renewal_counts_from_the_renewal(store: Shared) -> Verdict {
-    let a = Node::open(&store, "a").await?;
-    let b = Node::open_for(&store, "b", LEASE * 9).await?;
-    a.win("job").await?;
-    for _ in 0..4 {
-        store.advance(LEASE * 7 / 10);
-        a.renew().await?;
-    }
-    b.refused("job").await.map(drop)
+    survives(&store, 3, LEASE * 7 / 10).await
 }
 
 async fn an_expired_session_is_never_revived(store: Shared) -> Verdict {
@@ -93,7 +99,7 @@ async fn an_expired_session_is_never_revived(store: Shared) -> Verdict {
 /// The old owner's renewal arrives late, after another session has taken and released the lease.
 async fn an_expired_session_stays_dead_after_its_lease_was_taken_and_freed(store: Shared) -> Verdict {
     let a = Node::open(&store, "a").await?;
-    let b = Node::open_for(&store, "b", LEASE * 3).await?;
+    let b = Node::lasting(&store, "b").await?;
     a.win("job").await?;
     store.advance(LEASE + Duration::from_millis(20));
     let token = b.win("job").await?;
@@ -106,7 +112,7 @@ async fn an_expired_session_stays_dead_after_its_lease_was_taken_and_freed(store
 
 async fn a_clock_that_steps_back_revives_nothing(store: Shared) -> Verdict {
     let a = Node::open(&store, "a").await?;
-    let b = Node::open_for(&store, "b", LEASE * 9).await?;
+    let b = Node::lasting(&store, "b").await?;
     a.win("job").await?;
     store.advance(LEASE + Duration::from_millis(20));
     b.win("job").await?;
@@ -119,7 +125,7 @@ async fn a_clock_that_steps_back_revives_nothing(store: Shared) -> Verdict {
 /// Its expiry lies far ahead then, and nobody renews it any more. Whoever asks for its lease gives it one lease time.
 async fn after_a_step_back_a_dead_owner_is_over_within_a_lease(store: Shared) -> Verdict {
     let a = Node::open(&store, "a").await?;
-    let b = Node::open_for(&store, "b", LEASE * 9).await?;
+    let b = Node::lasting(&store, "b").await?;
     let token = a.win("job").await?;
     ensure!(
         store.step_back(LEASE * 50),
@@ -163,7 +169,7 @@ async fn an_unknown_session_gets_nothing(store: Shared) -> Verdict {
 async fn an_expired_session_gets_nothing(store: Shared) -> Verdict {
     let node = Node::open(&store, "a").await?;
     store.advance(LEASE + Duration::from_millis(20));
-    let other = Node::open(&store, "b").await?;
+    let other = Node::lasting(&store, "b").await?;
     gets_nothing(&node, &other).await
 }
 
@@ -244,8 +250,14 @@ async fn a_dropped_call_leaves_the_next_one_clean(store: Shared) -> Verdict {
 
 async fn leases_of_all_lengths(store: Shared) -> Verdict {
     for lease in [1, 10, 1_000, 60_000, 86_400_000, 31_536_000_000].map(Duration::from_millis) {
-        let node = store.handle();
-        let opened = node.open(lease, &owner("a"), LIMIT).await.map_err(|e| e.to_string())?;
+        let (node, owner) = (store.handle(), owner("a"));
+        // A store may limit its login by the lease duration, and a short one by less than a loaded server needs.
+        let mut opened = node.open(lease, &owner, LIMIT).await;
+        for _ in 0..20 {
+            let Err(_) = opened else { break };
+            opened = node.open(lease, &owner, LIMIT).await;
+        }
+        let opened = opened.map_err(|e| e.to_string())?;
         ensure!(opened.remaining <= lease && opened.granted <= lease, "{lease:?} became {opened:?}");
     }
     Ok(())

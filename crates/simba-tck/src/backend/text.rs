@@ -8,7 +8,7 @@ use std::{
 
 use simba_backend::{Hint, HintSink, InspectQuery, Inspection, LeaseName, NodeLabel, Owner};
 
-use super::{Case, LEASE, LIMIT, Node, Shared, case, name};
+use super::{Case, LEASE, LIMIT, Node, Shared, case, eventually, name};
 use crate::{Verdict, ensure};
 
 pub(crate) fn cases() -> Vec<Case> {
@@ -34,9 +34,7 @@ async fn names_that_look_alike_are_apart(store: Shared) -> Verdict {
         &["1", "01", "1.0", "1e0", "...", "-", "_", ":"],
         &[&long, &long[..127], &short, &other],
     ];
-    // Seven hundred calls, one after the other, and no renewal.
-    let lease = 10 * LEASE;
-    let (a, b) = (Node::open_for(&store, "a", lease).await?, Node::open_for(&store, "b", lease).await?);
+    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
     for group in groups {
         for one in group {
             for other in group.iter().filter(|other| *other != one) {
@@ -155,23 +153,19 @@ async fn an_owner_comes_back_as_it_was_given(store: Shared) -> Verdict {
             version: version.to_owned(),
         };
         let handle = store.handle();
-        let opened = handle.open(LEASE, &owner, LIMIT).await.map_err(|e| format!("open: {e}"))?;
+        let opened = handle.open(LEASE * 100, &owner, LIMIT).await.map_err(|e| format!("open: {e}"))?;
         let a = Node { store: handle, session: opened.session };
         a.win("job").await?;
         let page = page(&store, "job", None, 1).await?;
         let held = page.leases.first().and_then(|lease| lease.held.as_ref()).ok_or("it is held")?;
         ensure!(*held.owner == owner, "{owner:?} comes back as {:?}", held.owner);
-        let b = Node::open(&store, "b").await?;
+        let b = Node::lasting(&store, "b").await?;
         let holder = b.refused("job").await?.holder;
         ensure!(holder.as_deref() == Some(&owner), "{owner:?} is told to others as {holder:?}");
         a.close().await?;
     }
     Ok(())
 }
-
-/// Real time within which a watch has to do what it should.
-pub(super) const SOON: Duration = Duration::from_secs(10);
-pub(super) const LOOKS: u32 = 1_000;
 
 pub(super) type Heard = Arc<Mutex<Vec<Hint>>>;
 
@@ -189,7 +183,7 @@ pub(super) async fn is_on(heard: &Heard, node: &Node) -> Verdict {
     for _ in 0..100 {
         let token = node.win("probe").await?;
         node.release("probe", token).await?;
-        tokio::time::sleep(SOON / 200).await;
+        tokio::time::sleep(Duration::from_millis(50)).await;
         if !taken(heard).is_empty() {
             return Ok(());
         }
@@ -206,20 +200,18 @@ async fn a_watch_tells_of_every_lease_of_a_close(store: Shared) -> Verdict {
     let mut left: BTreeSet<_> = ["x", "X", "a.b:c-d_e"].map(name).into();
     b.win_all(&left.iter().cloned().collect::<Vec<_>>()).await?;
     b.close().await?;
-    for _ in 0..LOOKS {
+    let told = eventually(|| {
         for hint in taken(&heard) {
             match hint {
                 Hint::Freed(name) => drop(left.remove(&name)),
                 Hint::Missed => left.clear(),
             }
         }
-        if left.is_empty() {
-            watch.abort();
-            return Ok(());
-        }
-        tokio::time::sleep(SOON / LOOKS).await;
-    }
-    Err(format!("a close freed {left:?} too, and nobody was told within {SOON:?}"))
+        left.is_empty()
+    });
+    ensure!(told.await, "a close freed {left:?} too, and the watch does not report them");
+    watch.abort();
+    Ok(())
 }
 
 async fn a_watch_ends_with_its_future(store: Shared) -> Verdict {
@@ -229,11 +221,6 @@ async fn a_watch_ends_with_its_future(store: Shared) -> Verdict {
     let watch = tokio::spawn(async move { watcher.watch(sink).await });
     is_on(&heard, &a).await?;
     watch.abort();
-    for _ in 0..LOOKS {
-        if Arc::strong_count(&heard) == 1 {
-            return Ok(());
-        }
-        tokio::time::sleep(SOON / LOOKS).await;
-    }
-    Err(format!("a watch was dropped, and {SOON:?} later it still has its sink"))
+    ensure!(eventually(|| Arc::strong_count(&heard) == 1).await, "a dropped watch keeps its sink");
+    Ok(())
 }

@@ -46,14 +46,14 @@ async fn each_lease_is_one_step(store: Shared) -> Verdict {
 }
 
 async fn the_present_version_is_answered_without_a_list(store: Shared) -> Verdict {
-    let a = Node::open(&store, "a").await?;
+    let a = Node::lasting(&store, "a").await?;
     a.win("x").await?;
     for _ in 0..3 {
-        store.advance(LEASE / 3);
+        store.advance(LEASE / 10);
         ensure!(unchanged(&a, 1).await?, "the version is the present one, and a list came");
     }
     // What others do is none of its business.
-    let b = Node::open(&store, "b").await?;
+    let b = Node::lasting(&store, "b").await?;
     let token = b.win("y").await?;
     b.release("y", token).await?;
     ensure!(unchanged(&a, 1).await?, "another session's leases raised this one's version");
