@@ -18,11 +18,13 @@ use std::{
 
 use simba_backend::{DynBackend, LeaseName};
 use simba_etcd::{EtcdBackend, EtcdConfig};
-use simba_services::{Certificates, Etcd, EtcdCluster};
+use simba_services::{Certificates, Etcd, EtcdCluster, wait_until};
 use simba_tck::{
-    backend::{Store, judge_only, left_out, run_at_once},
-    failed, skips,
+    backend::{Store, judge_only, run_at_once},
+    rig::{Node, PLENTY, owner, wait},
+    skips,
 };
+use tokio::task::block_in_place;
 
 /// Cases at once: most of the time they wait.
 const AT_ONCE: Option<usize> = Some(12);
@@ -52,32 +54,50 @@ impl Servers {
     }
 }
 
-fn lock(server: &Mutex<Etcd>) -> MutexGuard<'_, Etcd> {
-    server.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
+
+/// Single members that no case uses now. etcd refuses calls while its applied index lags, so a large transaction of one case
+/// would fail the others on a shared one.
+type Pool = Arc<Mutex<Vec<Arc<Servers>>>>;
 
 /// A namespace on some servers.
 struct Stage {
     servers: Arc<Servers>,
     config: EtcdConfig,
-    /// Whether other cases run on the same servers at the same time.
-    shared: bool,
+    /// Where a server that the case has to itself goes afterwards; `None` if other cases use the servers too.
+    pool: Option<Pool>,
 }
 
 impl Stage {
-    fn on(servers: &Arc<Servers>, shared: bool) -> Box<dyn Store> {
+    fn alone(pool: &Pool) -> Box<dyn Store> {
+        let idle = lock(pool).pop();
+        let server = idle.unwrap_or_else(|| Arc::new(Servers::One(Mutex::new(Etcd::start()))));
+        Self::on(&server, Some(Arc::clone(pool)))
+    }
+
+    fn on(servers: &Arc<Servers>, pool: Option<Pool>) -> Box<dyn Store> {
         static NUMBER: AtomicU32 = AtomicU32::new(0);
         let namespace = format!("case-{}", NUMBER.fetch_add(1, Ordering::Relaxed));
         let config = EtcdConfig::from_url(&servers.url()).expect("a URL");
         let config = config.namespace(namespace.parse().expect("a namespace"));
-        Box::new(Self { servers: Arc::clone(servers), config, shared })
+        Box::new(Self { servers: Arc::clone(servers), config, pool })
     }
 
     /// The server, if no other case needs it.
     fn own(&self) -> Option<MutexGuard<'_, Etcd>> {
         match &*self.servers {
-            Servers::One(server) if !self.shared => Some(lock(server)),
+            Servers::One(server) => Some(lock(server)),
             _ => None,
+        }
+    }
+}
+
+impl Drop for Stage {
+    fn drop(&mut self) {
+        if let Some(pool) = &self.pool {
+            lock(pool).push(Arc::clone(&self.servers));
         }
     }
 }
@@ -97,10 +117,24 @@ impl Store for Stage {
         Arc::new(EtcdBackend::new(self.config.clone()).expect("a configuration that fits"))
     }
 
-    /// A tenth more: etcd finds an expired lease within half a second, and then a majority has to revoke it. No case
-    /// comes nearer to the end of a lease from below.
+    /// etcd revokes expired leases twice a second, oldest first, and later under load. So a wait that a session should not
+    /// survive lasts until etcd has revoked a probe session that expires after it.
     fn advance(&self, by: Duration) {
-        thread::sleep(by + by / 10);
+        // Sessions have tasks on this runtime.
+        block_in_place(|| {
+            if by < Duration::from_secs(5) {
+                return thread::sleep(by + by / 10);
+            }
+            thread::sleep(by - Duration::from_millis(400));
+            let store = Self::on(&self.servers, None).handle();
+            let rival = Node::open(Arc::clone(&store)).expect("a session");
+            let wins = |node: &Node| matches!(node.take("probe", PLENTY), Ok(1..));
+            wait_until("the probe has the lease", || {
+                let opened = wait(store.open(Duration::from_secs(1), &owner(), PLENTY));
+                opened.is_ok_and(|opened| wins(&Node { store: Arc::clone(&store), session: opened.session }))
+            });
+            wait_until("the probe has expired", || wins(&rival));
+        });
     }
 
     fn reopen(&self) -> bool {
@@ -120,39 +154,27 @@ impl Store for Stage {
     }
 }
 
-/// Runs all cases that can share servers.
-fn together(what: &str, servers: &Arc<Servers>) -> bool {
-    eprintln!("{what}:");
-    let servers = Arc::clone(servers);
-    run_at_once(move || Stage::on(&servers, true), AT_ONCE) == ExitCode::SUCCESS
-}
-
-/// Runs these cases one after the other.
-fn apart(what: &str, make: impl Fn() -> Box<dyn Store>, wanted: impl Fn(&str) -> bool) -> bool {
-    let judged = judge_only(make, wanted);
-    eprintln!("{what}: {} cases, failed: {:?}", judged.len(), failed(&judged));
-    !judged.is_empty() && failed(&judged).is_empty()
-}
-
 /// What encryption could change: connections that come and go, large answers, streams.
 fn encrypted() -> bool {
     let certificates = Certificates::new();
     let servers = Arc::new(Servers::Tls(Etcd::start_with_tls(&certificates), certificates));
     let wanted = ["C10_", "C11_", "C12_a_watch", "C8_the_list"];
-    apart("with TLS", || Stage::on(&servers, true), |name| wanted.iter().any(|start| name.starts_with(start)))
+    let judged =
+        judge_only(|| Stage::on(&servers, None), |name| wanted.iter().any(|start| name.starts_with(start)));
+    let failures: Vec<_> = judged.iter().filter(|case| case.verdict.is_err()).collect();
+    eprintln!("with TLS: {} cases, failed: {failures:?}", judged.len());
+    !judged.is_empty() && failures.is_empty()
 }
 
 fn main() -> ExitCode {
-    let one = Arc::new(Servers::One(Mutex::new(Etcd::start())));
-    let mut whole = together("one member", &one);
+    let pool = Pool::default();
+    let mut whole = run_at_once(move || Stage::alone(&pool), AT_ONCE) == ExitCode::SUCCESS;
     // With `--exact` the command line names one case.
-    if !std::env::args().any(|argument| argument == "--exact") {
-        let left = left_out(|| Stage::on(&one, true));
-        whole &= apart("restarted and held up", || Stage::on(&one, false), |name| left.contains(&name));
-        if !skips("thorough") {
-            whole &= together("a cluster of three", &Arc::new(Servers::Cluster(EtcdCluster::start())));
-            whole &= encrypted();
-        }
+    if !std::env::args().any(|argument| argument == "--exact") && !skips("thorough") {
+        eprintln!("a cluster of three:");
+        let cluster = Arc::new(Servers::Cluster(EtcdCluster::start()));
+        whole &= run_at_once(move || Stage::on(&cluster, None), AT_ONCE) == ExitCode::SUCCESS;
+        whole &= encrypted();
     }
     if whole { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

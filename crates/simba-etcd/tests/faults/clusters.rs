@@ -6,9 +6,7 @@ use simba_services::{Etcd, EtcdCluster, beside, wait_until};
 use simba_tck::trouble;
 use std::{thread, time::Duration};
 
-use crate::rig::{
-    LEASE, Node, PLENTY, SHORT, again, fails, grant, name, open, owner, rush, store, wait, won,
-};
+use crate::rig::{LEASE, PLENTY, SHORT, again, fails, grant, name, open, owner, owner_on, store, wait, won};
 
 /// Waits until they have one.
 pub(crate) fn leader(cluster: &EtcdCluster) -> usize {
@@ -20,11 +18,15 @@ pub(crate) fn leader(cluster: &EtcdCluster) -> usize {
     leader.unwrap()
 }
 
+/// A cluster that keeps its leader under load, and for seconds without a majority.
+pub(crate) fn stable() -> EtcdCluster {
+    EtcdCluster::start_with(&["--heartbeat-interval", "500", "--election-timeout", "5000", "--pre-vote"])
+}
+
 /// The leader answers a keep-alive by its own word. Without a majority behind it, that must not count.
 #[test]
 fn a_keep_alive_of_a_leader_without_a_majority_does_not_count() {
-    // The members miss each other so late that the leader leads on for seconds when the others are gone.
-    let cluster = EtcdCluster::start_with(&["--heartbeat-interval", "500", "--election-timeout", "5000"]);
+    let cluster = stable();
     let leader = leader(&cluster);
     let node = open(&format!("{}/?versions=any", cluster.members()[leader].url()));
     won(&node, "a");
@@ -48,8 +50,7 @@ fn a_session_does_not_move_to_another_cluster() {
     let port = |member: &Etcd| format!("127.0.0.1:{}", member.port());
     let [first, second, _] = cluster.members() else { panic!("three members") };
     let url = format!("etcd://{},{},{}/?versions=any", port(first), port(&stranger), port(second));
-    let node = open(&url);
-    let token = won(&node, "a");
+    let (node, token) = owner_on(&url);
     cluster.members_mut()[0].kill();
     assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", token)]));
     // Whoever knows that one alone finds the lease free there.
@@ -64,7 +65,7 @@ fn a_session_waits_for_its_own_cluster() {
     let token = won(&node, "a");
     own.kill();
     for _ in 0..3 {
-        let failure = node.keep_alive(SHORT).unwrap_err();
+        let failure = node.keep_alive(PLENTY).unwrap_err();
         assert_eq!(failure.kind, FailureKind::Unreachable, "{failure:?}");
     }
     own.start_again();
@@ -98,8 +99,7 @@ fn a_store_with_another_login_stays_with_its_cluster() {
 #[test]
 fn calls_go_on_through_the_other_members() {
     let mut cluster = EtcdCluster::start();
-    let node = open(&cluster.url());
-    let token = won(&node, "a");
+    let (node, token) = owner_on(&cluster.url());
     for number in 0..3 {
         cluster.members()[number].kill();
         assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", token)]));
@@ -114,8 +114,7 @@ fn calls_go_on_through_the_other_members() {
 #[test]
 fn a_member_without_a_majority_is_passed_over() {
     let cluster = EtcdCluster::start();
-    let node = open(&cluster.url());
-    let token = won(&node, "a");
+    let (node, token) = owner_on(&cluster.url());
     cluster.members()[0].process().freeze();
     // The connections that there are fail once each; new ones lead elsewhere.
     again("a keep-alive", |limit| node.keep_alive(limit));
@@ -128,8 +127,7 @@ fn a_member_without_a_majority_is_passed_over() {
 #[test]
 fn without_a_majority_nothing_is_answered_and_with_it_all_goes_on() {
     let mut cluster = EtcdCluster::start();
-    let node = open(&cluster.url());
-    let token = won(&node, "a");
+    let (node, token) = owner_on(&cluster.url());
     for number in [0, 1] {
         cluster.members()[number].kill();
     }
@@ -154,7 +152,7 @@ fn without_a_majority_nothing_is_answered_and_with_it_all_goes_on() {
 /// Debian's 3.4.23 is such a version.
 #[test]
 fn a_cluster_of_a_version_with_faulty_leases_is_refused_unless_it_is_wanted() {
-    let cluster = EtcdCluster::start();
+    let cluster = stable();
     let url = cluster.url();
     let safe = url.replace("versions=any", "versions=safe");
     let faulty = {
@@ -180,61 +178,45 @@ fn a_cluster_of_a_version_with_faulty_leases_is_refused_unless_it_is_wanted() {
 
 #[test]
 fn an_examination_of_three_members_counts_them() {
-    let cluster = EtcdCluster::start();
+    let cluster = stable();
     let found = wait(store(&cluster.url()).examine(PLENTY));
     assert_eq!(found.tokens.as_ref().map(|tokens| tokens.survives), Some(Survives::Failover), "{found:?}");
     assert!(
         found.findings.iter().any(|finding| finding.text == "3 members, of which 1 may fail"),
         "{found:?}"
     );
-    cluster.members()[2].kill();
-    let found = again("an examination", |limit| {
-        let found = wait(store(&cluster.url()).examine(limit));
-        let reached = found.tokens.is_some();
-        let away = simba_backend::Failure::new(FailureKind::Busy, Effect::None, "no leader yet");
-        if reached { Ok(found) } else { Err(away) }
-    });
-    let away = format!("127.0.0.1:{} does not report", cluster.members()[2].port());
+    let follower = &cluster.members()[if leader(&cluster) == 2 { 1 } else { 2 }];
+    follower.kill();
+    let found = wait(store(&cluster.url()).examine(PLENTY));
+    let away = format!("127.0.0.1:{} does not report", follower.port());
     assert!(found.findings.iter().any(|f| f.level == Level::Warn && f.text.starts_with(&away)), "{found:?}");
 }
 
-/// Ten of fifty names at once, each node in an order of its own, with sessions that run out beside them.
-#[test]
-fn b25_many_who_want_the_same_names_meet_no_failure() {
-    let cluster = EtcdCluster::start();
-    let url = cluster.url();
-    let failures = rush(|| store(&url), 6, 40);
-    assert!(failures.is_empty(), "{failures:?}");
-}
-
-/// The node that renews each second asks again when an answer fails to come, and is told of a hand that ends its lease.
+/// Keep-alives that overlap an election may fail, and never report the session as expired.
 #[test]
 fn b30_leaders_that_change_end_no_session_and_a_hand_does() {
     let mut cluster = EtcdCluster::start();
-    let store = store(&cluster.url());
-    let lease = Duration::from_secs(5);
-    let session = wait(store.open(lease, &owner(), PLENTY)).unwrap().session;
-    let node = Node { store, session };
-    let token = won(&node, "a");
-    let mut failed = 0;
+    let (node, token) = owner_on(&cluster.url());
     let renew = || {
-        match node.keep_alive(Duration::from_secs(1)) {
-            Ok(KeepAlive::Alive { .. }) => {}
-            Ok(KeepAlive::Expired) => panic!("a change of the leader has ended the session"),
-            Err(_) => failed += 1,
-        }
-        thread::sleep(Duration::from_millis(300));
+        assert_ne!(
+            node.keep_alive(Duration::from_secs(1)),
+            Ok(KeepAlive::Expired),
+            "an election has ended the session"
+        );
+        thread::sleep(Duration::from_millis(100));
     };
     beside(renew, || {
         for _ in 0..4 {
-            let leader = leader(&cluster);
-            cluster.members()[leader].kill();
-            thread::sleep(Duration::from_secs(2));
-            cluster.members_mut()[leader].start_again();
+            let old = leader(&cluster);
+            cluster.members()[old].kill();
+            assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", token)]));
+            cluster.members_mut()[old].start_again();
         }
     });
-    eprintln!("{failed} keep-alives failed");
     assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", token)]));
-    cluster.members()[0].try_ctl(&["lease", "revoke", &format!("{:x}", session.get())]).unwrap();
+    let revoke = ["lease", "revoke", &format!("{:x}", node.session.get())];
+    wait_until("the revocation", || {
+        cluster.members()[0].try_ctl(&revoke).err().is_none_or(|error| error.contains("not found"))
+    });
     assert_eq!(again("a keep-alive", |limit| node.owned(limit)), None);
 }

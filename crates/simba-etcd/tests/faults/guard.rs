@@ -1,14 +1,15 @@
 //! Sessions that end too early, and what their owners were promised.
 
-use std::time::Duration;
-
 use simba_backend::{Effect, Failure, FailureKind, Forced, HeldRecord, InspectQuery, KeepAlive};
 use simba_proxy::Direction;
-use simba_services::{Etcd, EtcdCluster, wait_until};
+use simba_services::{Etcd, wait_until};
 
 use crate::{
-    clusters::leader,
-    rig::{LEASE, Node, PLENTY, again, grant, name, now, open, owner, proxy, store, wait, won},
+    clusters::{leader, stable},
+    rig::{
+        LEASE, Node, PLENTY, again, grant, name, now, open, owner, proxy, store, wait, with_expiring_owner,
+        won,
+    },
     servers::{fill, make_room},
 };
 
@@ -25,13 +26,13 @@ pub(crate) fn takes_over(node: &Node) -> u64 {
 fn nobody_gets_what_the_owner_of_a_revoked_session_was_promised() {
     let server = Etcd::start();
     let url = server.url();
-    let session = wait(store(&url).open(Duration::from_secs(3), &owner(), PLENTY)).unwrap().session;
-    let node = Node { store: store(&url), session };
-    let token = won(&node, "a");
-    let sent = now();
-    // The one that renews did not open the session, and does not know how old its lease is.
-    let KeepAlive::Alive { remaining, .. } = node.keep_alive(PLENTY).unwrap() else { panic!("it lives") };
-    server.try_ctl(&["lease", "revoke", &format!("{:x}", session.get())]).unwrap();
+    // The store that renews did not open the session, and does not know how old its lease is.
+    let (node, token, sent, remaining) = with_expiring_owner(&url, "a", 3, |node, token, _| {
+        let sent = now();
+        let KeepAlive::Alive { remaining, .. } = node.keep_alive(PLENTY).unwrap() else { return None };
+        server.try_ctl(&["lease", "revoke", &format!("{:x}", node.session.get())]).ok()?;
+        Some((node, token, sent, remaining))
+    });
     assert!(takes_over(&open(&url)) > token);
     let after = sent.elapsed();
     assert!(after >= remaining, "{after:?} after a promise of {remaining:?}");
@@ -42,43 +43,26 @@ fn nobody_gets_what_the_owner_of_a_revoked_session_was_promised() {
 /// once.
 #[test]
 fn a_new_leader_moves_the_guard_of_a_session() {
-    // On a busy machine a cluster can change its leader by itself.
-    let calm = (0..5).find_map(|_| guards_around_a_change_of_the_leader());
-    let [session, moved, later] = calm.expect("a cluster that changes its leader only once");
-    assert_ne!(moved, session);
-    assert_eq!(later, moved);
-}
-
-/// The lease of the session, that of its guard after the leader was killed, and later. Nothing if there was another change.
-fn guards_around_a_change_of_the_leader() -> Option<[u128; 3]> {
-    let mut cluster = EtcdCluster::start();
+    let cluster = stable();
     let node = open(&cluster.url());
     won(&node, "a");
-    let number = |cluster: &EtcdCluster, question: &[&str], key: &str| {
-        let shown = cluster.members()[leader(cluster)].ctl(question);
-        let value = shown.split(key).nth(1).expect("the key");
+    let old = leader(&cluster);
+    let (old, next) = (&cluster.members()[old], &cluster.members()[(old + 1) % 3]);
+    let guard_after_a_renewal = || {
+        again("a keep-alive", |limit| node.keep_alive(limit));
+        let shown = next.ctl(&["get", "--prefix", "simba//g/", "-w", "json"]);
+        let value = shown.split("\"lease\":").nth(1).expect("a guard");
         value.split(|c: char| !c.is_ascii_digit()).next().unwrap().parse::<u128>().unwrap()
     };
-    let guard = |cluster: &EtcdCluster| {
-        number(cluster, &["get", "--prefix", "simba//g/", "-w", "json"], "\"lease\":")
-    };
-    let term =
-        |cluster: &EtcdCluster| number(cluster, &["endpoint", "status", "-w", "json"], "\"raftTerm\":");
-    again("a keep-alive", |limit| node.keep_alive(limit));
-    if guard(&cluster) != node.session.get() {
-        return None;
-    }
-    let old = leader(&cluster);
-    cluster.members()[old].kill();
-    let before = term(&cluster);
-    again("a keep-alive", |limit| node.keep_alive(limit));
-    let moved = guard(&cluster);
-    cluster.members_mut()[old].start_again();
+    assert_eq!(guard_after_a_renewal(), node.session.get());
+
+    let status = next.ctl(&["endpoint", "status"]);
+    old.try_ctl(&["move-leader", status.split(", ").nth(1).expect("its id")]).unwrap();
+    let moved = guard_after_a_renewal();
+    assert_ne!(moved, node.session.get());
     for _ in 0..3 {
-        again("a keep-alive", |limit| node.keep_alive(limit));
+        assert_eq!(guard_after_a_renewal(), moved);
     }
-    let later = guard(&cluster);
-    (term(&cluster) == before).then_some([node.session.get(), moved, later])
 }
 
 /// A session that renewed in the present term of Raft, and was ended too early after that.

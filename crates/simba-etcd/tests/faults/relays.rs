@@ -8,12 +8,13 @@ use std::{
 
 use simba_backend::{Hint, KeepAlive};
 use simba_proxy::Direction;
-use simba_services::{Etcd, EtcdCluster, GrpcProxy};
+use simba_services::{Etcd, GrpcProxy};
 use simba_tck::trouble;
 
 use crate::{
+    clusters::stable,
     guard::takes_over,
-    rig::{Node, PLENTY, Watcher, again, name, now, open, owner, proxy, store, wait, won},
+    rig::{PLENTY, Watcher, again, name, now, open, proxy, store, with_expiring_owner, won},
 };
 
 /// Each answer of the member comes late. So the proxy passes on the answers to its own earlier requests.
@@ -22,20 +23,21 @@ fn a_renewal_by_way_of_a_proxy_counts_from_its_sending() {
     let server = Etcd::start();
     let (slow, _) = proxy(&server);
     let relay = GrpcProxy::start(&[slow.addr()]);
-    let lease = Duration::from_secs(3);
-    let session = wait(store(&relay.url()).open(lease, &owner(), PLENTY)).unwrap().session;
-    let node = Node { store: store(&relay.url()), session };
-    let token = won(&node, "a");
-    slow.delay(Direction::ToClient, Duration::from_millis(300));
-    let (begun, mut promised) = (now(), now());
-    while begun.elapsed() < lease + Duration::from_millis(500) {
-        let sent = now();
-        let kept = node.keep_alive(PLENTY).unwrap();
-        let KeepAlive::Alive { remaining, .. } = kept else { panic!("{kept:?}") };
-        assert!(remaining <= lease);
-        promised = promised.max(sent + remaining);
-        thread::sleep(Duration::from_millis(200));
-    }
+    let (token, promised) = with_expiring_owner(&relay.url(), "a", 3, |node, token, lease| {
+        slow.delay(Direction::ToClient, Duration::from_millis(300));
+        let (begun, mut promised) = (now(), now());
+        while begun.elapsed() < lease + Duration::from_millis(500) {
+            let sent = now();
+            let KeepAlive::Alive { remaining, .. } = node.keep_alive(PLENTY).unwrap() else {
+                assert!(now() >= promised, "the session has expired before its promise");
+                return None;
+            };
+            assert!(remaining <= lease);
+            promised = promised.max(sent + remaining);
+            thread::sleep(Duration::from_millis(200));
+        }
+        Some((token, promised))
+    });
     assert!(takes_over(&open(&server.url())) > token);
     let won = now();
     assert!(won >= promised, "{:?} too early", promised - won);
@@ -44,7 +46,7 @@ fn a_renewal_by_way_of_a_proxy_counts_from_its_sending() {
 /// The proxy asks the members in turn.
 #[test]
 fn a_proxy_before_a_cluster_renews_sessions_and_reports_releases() {
-    let cluster = EtcdCluster::start();
+    let cluster = stable();
     let members: Vec<_> =
         cluster.members().iter().map(|m| SocketAddr::from((Ipv4Addr::LOCALHOST, m.port()))).collect();
     let relay = GrpcProxy::start(&members);

@@ -1,11 +1,14 @@
 //! One member: it restarts, stands still, is full, is cut off.
 
+use std::time::Duration;
+
 use simba_backend::{Effect, FailureKind, FencingToken, Forced, Hint, InspectQuery, KeepAlive, Level};
 use simba_services::{Etcd, wait_until};
 use simba_tck::trouble;
 
 use crate::rig::{
-    LEASE, Node, PLENTY, Watcher, again, give_up_acquires, grant, name, open, owner, proxy, store, wait, won,
+    LEASE, Node, PLENTY, Watcher, again, give_up_acquires, grant, name, now, open, owner, proxy, rush, store,
+    wait, with_expiring_owner, won,
 };
 
 #[test]
@@ -78,9 +81,7 @@ fn the_watch_tells_of_an_expiry() {
     let server = Etcd::start();
     let watcher = Watcher::start(store(&server.url()));
     watcher.waits_for(&Hint::Missed, "at first");
-    let store = store(&server.url());
-    let session = wait(store.open(std::time::Duration::from_secs(1), &owner(), PLENTY)).unwrap().session;
-    won(&Node { store, session }, "w");
+    with_expiring_owner(&server.url(), "w", 1, |_, _, _| Some(()));
     watcher.waits_for(&Hint::Freed(name("w")), "after the lease");
 }
 
@@ -184,20 +185,15 @@ fn b28_keys_and_leases_of_others_are_left_as_they_are() {
 #[test]
 fn what_a_crashed_node_leaves_is_cleared_away() {
     let server = Etcd::start();
-    let store = store(&server.url());
-    let session = wait(store.open(std::time::Duration::from_secs(1), &owner(), PLENTY)).unwrap().session;
-    let node = Node { store, session };
-    let token = won(&node, "a");
     let keys = || server.ctl(&["get", "--prefix", "simba/", "--keys-only"]);
+    let lasting = open(&server.url());
+    won(&lasting, "a");
     assert_eq!(keys().split_whitespace().count(), 6, "{}", keys());
-    again("its end", |limit| match node.keep_alive(limit)? {
-        KeepAlive::Expired => Ok(()),
-        KeepAlive::Alive { .. } => {
-            std::thread::sleep(std::time::Duration::from_secs(2));
-            Err(simba_backend::Failure::new(FailureKind::Busy, Effect::None, "it lives"))
-        }
-    });
-    assert_eq!(keys().split_whitespace().collect::<Vec<_>>(), ["simba//l/a"]);
+    wait(lasting.store.close(lasting.session, PLENTY)).unwrap();
+
+    let (node, token) = with_expiring_owner(&server.url(), "a", 1, |node, token, _| Some((node, token)));
+    wait_until("only the record is left", || keys().split_whitespace().eq(["simba//l/a"]));
+    assert_eq!(node.keep_alive(PLENTY), Ok(KeepAlive::Expired));
     let gone = FencingToken::new(token).unwrap();
     assert_eq!(wait(node.store.force_release(&name("a"), gone, PLENTY)), Ok(Forced::Free));
 }
@@ -208,11 +204,20 @@ fn lease_times_are_rounded_down_and_reported_as_granted() {
     let server = Etcd::start();
     let store = store(&server.url());
     for (asked, granted) in [(400, 400), (1_000, 1_000), (2_900, 2_000), (10_000, 10_000)] {
-        let opened = wait(store.open(std::time::Duration::from_millis(asked), &owner(), PLENTY)).unwrap();
-        let granted = std::time::Duration::from_millis(granted);
-        assert_eq!((opened.granted, opened.remaining), (granted, granted), "{asked} ms");
-        let kept = wait(store.keep_alive(opened.session, None, PLENTY)).unwrap();
-        assert!(matches!(kept, KeepAlive::Alive { remaining, .. } if remaining == granted), "{kept:?}");
+        let [asked, granted] = [asked, granted].map(Duration::from_millis);
+        wait_until("a keep-alive before the session expires", || {
+            let sent = now();
+            let kept = wait(store.open(asked, &owner(), PLENTY)).and_then(|opened| {
+                assert_eq!((opened.granted, opened.remaining), (granted, granted), "{asked:?}");
+                wait(store.keep_alive(opened.session, None, PLENTY))
+            });
+            let Ok(KeepAlive::Alive { remaining, .. }) = kept else {
+                assert!(sent.elapsed() >= granted, "{asked:?}: {kept:?}");
+                return false;
+            };
+            assert_eq!(remaining, granted);
+            true
+        });
     }
 }
 
@@ -250,4 +255,13 @@ fn b16_acquires_that_are_given_up_are_whole_or_not_there() {
         node.release(lease, token, PLENTY).unwrap();
     }
     assert_eq!(node.owned(PLENTY), Ok(Some(Vec::new())));
+}
+
+/// Ten of fifty names at once, each node in an order of its own, with sessions that run out beside them.
+#[test]
+fn b25_many_who_want_the_same_names_meet_no_failure() {
+    let server = Etcd::start();
+    let url = server.url();
+    let failures = rush(|| store(&url), 6, 40);
+    assert!(failures.is_empty(), "{failures:?}");
 }

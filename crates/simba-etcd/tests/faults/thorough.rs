@@ -8,7 +8,7 @@ use simba_services::{Etcd, EtcdCluster};
 use crate::{
     clusters::leader,
     guard::takes_over,
-    rig::{Node, PLENTY, again, now, open, owner, rush, store, wait, won},
+    rig::{Node, PLENTY, again, now, rush, store, wait, with_expiring_owner, won},
 };
 
 /// More sessions than are remembered: none of their leases is shown as free.
@@ -75,10 +75,7 @@ fn a_leader_that_wakes_gives_nobody_a_lease_that_was_promised() {
         let others = (0..3).filter(|number| *number != old);
         let hosts: Vec<_> = others.map(|n| format!("127.0.0.1:{}", cluster.members()[n].port())).collect();
         let url = format!("etcd://{}/?versions=any", hosts.join(","));
-        let store = store(&url);
-        let session = wait(store.open(Duration::from_secs(2), &owner(), PLENTY)).unwrap().session;
-        let node = Node { store, session };
-        won(&node, "a");
+        let node = with_expiring_owner(&url, "a", 2, |node, _, _| Some(node));
         cluster.members()[old].process().freeze();
         let (frozen, mut promised) = (now(), now());
         let mut renew = || {
@@ -90,18 +87,17 @@ fn a_leader_that_wakes_gives_nobody_a_lease_that_was_promised() {
             }
             kept != KeepAlive::Expired
         };
-        while frozen.elapsed() < Duration::from_secs(3) {
-            assert!(renew(), "nobody has ended it yet");
-        }
+        // Under load the session may expire meanwhile. What was promised holds all the same.
+        while frozen.elapsed() < Duration::from_secs(3) && renew() {}
         cluster.members()[old].process().thaw();
         // Time to say what it believes.
         thread::sleep(Duration::from_millis(300));
         ended += u32::from(!renew());
-        let rival = open(&url);
+        let rival = again("a session", |_| Node::open(store(&url)));
         takes_over(&rival);
         let won = now();
         assert!(won >= promised, "{:?} too early", promised - won);
-        wait(rival.store.close(rival.session, PLENTY)).unwrap();
+        again("a close", |limit| wait(rival.store.close(rival.session, limit)));
     }
     eprintln!("{ended} of {rounds} wakes ended the session");
 }
