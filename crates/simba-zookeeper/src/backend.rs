@@ -304,7 +304,7 @@ mod tests {
 
     /// Another connection with the session's password closes it.
     #[test]
-    fn a_session_that_another_connection_closes_is_over() {
+    fn a_session_that_another_connection_closes_is_over_on_zookeeper() {
         let server = ZooKeeper::start();
         let proxy = Proxy::start(server.addr()).unwrap();
         let url = format!("zk://{}/simba?tick={TICK}", proxy.addr());

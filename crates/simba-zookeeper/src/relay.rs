@@ -203,12 +203,15 @@ mod tests {
 
     /// The client library connects again and again until the servers know that its session is over.
     #[tokio::test(flavor = "multi_thread")]
-    async fn the_ports_are_kept_until_the_session_is_over() {
+    async fn the_ports_are_kept_until_the_session_is_over_on_zookeeper() {
         let certificates = simba_services::Certificates::new();
         let server = simba_services::ZooKeeper::start_with_tls(&certificates);
         let config = crate::ZooKeeperConfig::from_url(&server.url()).unwrap();
         let relay = TlsRelay::open(&config.addresses, &config.tls.unwrap()).await.unwrap();
-        let (at, connector) = (relay.hosts(), zookeeper_client::Client::connector());
+        let (at, connector) = (
+            relay.hosts(),
+            zookeeper_client::Client::connector().with_session_timeout(simba_tck::rig::LEASE),
+        );
         let client = connector.with_auth("ip", relay.secret()).connect(&at).await.unwrap();
         relay.keep(client.state_watcher());
         let is_free = || std::net::TcpListener::bind(&at).is_ok();

@@ -1,7 +1,7 @@
 //! The fenced writer against the fencing kit.
 
 use std::sync::{
-    Arc, LazyLock, Mutex, PoisonError, Weak,
+    LazyLock,
     atomic::{AtomicU32, Ordering},
 };
 
@@ -10,6 +10,7 @@ use simba_services::ZooKeeper;
 use simba_tck::{
     failed,
     fencing::{FencedResource, Written, judge},
+    rig::LEASE,
 };
 use simba_zookeeper::{
     fence,
@@ -19,34 +20,26 @@ use tokio::runtime::Runtime;
 
 static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().expect("a runtime"));
 
-/// The server that all of them share, for as long as one of them is there.
-static SERVER: Mutex<Weak<ZooKeeper>> = Mutex::new(Weak::new());
-
-fn server() -> Arc<ZooKeeper> {
-    let mut place = SERVER.lock().unwrap_or_else(PoisonError::into_inner);
-    place.upgrade().unwrap_or_else(|| {
-        let started = Arc::new(ZooKeeper::start());
-        *place = Arc::downgrade(&started);
-        started
-    })
-}
+static SERVER: LazyLock<ZooKeeper> = LazyLock::new(ZooKeeper::start);
 
 /// A node, and two connections that take turns, as two processes have.
 struct Ledger {
     clients: [Client; 2],
     turn: AtomicU32,
     path: String,
-    _server: Arc<ZooKeeper>,
 }
 
 impl Ledger {
     fn new() -> Self {
         static NUMBER: AtomicU32 = AtomicU32::new(0);
-        let server = server();
-        let hosts = server.addr().to_string();
-        let connect = || RUNTIME.block_on(Client::connect(&hosts)).expect("a connection");
+        let hosts = SERVER.addr().to_string();
+        let connect = || {
+            RUNTIME
+                .block_on(Client::connector().with_session_timeout(LEASE).connect(&hosts))
+                .expect("a connection")
+        };
         let path = format!("/ledger-{}", NUMBER.fetch_add(1, Ordering::Relaxed));
-        Self { clients: [connect(), connect()], turn: AtomicU32::new(0), path, _server: server }
+        Self { clients: [connect(), connect()], turn: AtomicU32::new(0), path }
     }
 
     fn client(&self) -> &Client {

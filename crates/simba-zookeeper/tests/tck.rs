@@ -17,12 +17,14 @@ use std::{
 };
 
 use simba_backend::{DynBackend, LeaseName};
-use simba_services::{Certificates, Ensemble, ZooKeeper};
+use simba_services::{Certificates, Ensemble, ZooKeeper, wait_until};
 use simba_tck::{
     backend::{Store, judge_only, left_out, run_at_once},
-    failed, skips,
+    rig::{Node, PLENTY, owner, wait},
+    skips,
 };
 use simba_zookeeper::{ZooKeeperBackend, ZooKeeperConfig, zookeeper_client::Client};
+use tokio::task::block_in_place;
 
 /// Cases at once: most of the time they wait.
 const AT_ONCE: Option<usize> = Some(8);
@@ -100,9 +102,24 @@ impl Store for Stage {
         Arc::new(ZooKeeperBackend::new(self.config.clone()).expect("a configuration that fits"))
     }
 
-    /// The process closes a session that is over, which takes a moment.
+    /// This process closes its expired sessions, and the server removes their nodes, later under load. So a wait that a
+    /// session should not survive lasts until a probe session that expires after it has lost its lease.
     fn advance(&self, by: Duration) {
-        thread::sleep(by + Duration::from_millis(200));
+        // Sessions have tasks on this runtime.
+        block_in_place(|| {
+            if by < Duration::from_secs(3) {
+                return thread::sleep(by);
+            }
+            thread::sleep(by - Duration::from_millis(400));
+            let store = Self::on(&self.servers, true).handle();
+            let rival = Node::open(Arc::clone(&store)).expect("a session");
+            let wins = |node: &Node| matches!(node.take("probe", PLENTY), Ok(1..));
+            wait_until("the probe has the lease", || {
+                let opened = wait(store.open(Duration::from_secs(1), &owner(), PLENTY));
+                opened.is_ok_and(|opened| wins(&Node { store: Arc::clone(&store), session: opened.session }))
+            });
+            wait_until("the probe has expired", || wins(&rival));
+        });
     }
 
     fn reopen(&self) -> bool {
@@ -123,11 +140,8 @@ impl Store for Stage {
     /// As `zkCli` would.
     fn tamper_free(&self, name: &LeaseName) -> bool {
         let (addr, path) = (self.servers.addr().to_string(), format!("{}/held/{name}", self.config.base()));
-        let deleted = thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
-            runtime.block_on(async { Client::connect(&addr).await.ok()?.delete(&path, None).await.ok() })
-        });
-        deleted.join().is_ok_and(|deleted| deleted.is_some())
+        let client = Client::connector().with_session_timeout(PLENTY * 10);
+        block_in_place(|| wait(async { client.connect(&addr).await?.delete(&path, None).await })).is_ok()
     }
 }
 
@@ -141,8 +155,9 @@ fn together(what: &str, servers: &Arc<Servers>) -> bool {
 /// Runs these cases one after the other.
 fn apart(what: &str, make: impl Fn() -> Box<dyn Store>, wanted: impl Fn(&str) -> bool) -> bool {
     let judged = judge_only(make, wanted);
-    eprintln!("{what}: {} cases, failed: {:?}", judged.len(), failed(&judged));
-    !judged.is_empty() && failed(&judged).is_empty()
+    let failures: Vec<_> = judged.iter().filter(|case| case.verdict.is_err()).collect();
+    eprintln!("{what}: {} cases, failed: {failures:?}", judged.len());
+    !judged.is_empty() && failures.is_empty()
 }
 
 /// What encryption could change: connections that come and go, large answers, streams.
@@ -161,7 +176,13 @@ fn main() -> ExitCode {
         let left = left_out(|| Stage::on(&one, true));
         whole &= apart("restarted and held up", || Stage::on(&one, false), |name| left.contains(&name));
         if !skips("thorough") {
-            whole &= together("an ensemble", &Arc::new(Servers::Ensemble(Ensemble::start())));
+            whole &= together(
+                "an ensemble",
+                &Arc::new(Servers::Ensemble(Ensemble::start_with(
+                    |_, _, peer| peer,
+                    "initLimit=300\nsyncLimit=150",
+                ))),
+            );
             whole &= encrypted();
         }
     }

@@ -1,32 +1,32 @@
 //! Three servers: each restarts in turn, the leader dies, or the majority is lost.
 
 use std::{
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{LazyLock, Mutex, PoisonError},
     time::Duration,
 };
 
 use simba_backend::{Effect, Failure, FailureKind, KeepAlive, Level};
-use simba_services::{Ensemble, TICK, ZooKeeper};
+use simba_services::{Ensemble, ZooKeeper};
 use simba_tck::trouble;
 
 use crate::rig::{
-    Node, PLENTY, SHORT, Shared, again, eventually, fails, grant, now, open, owner, store, wait,
+    Node, PLENTY, SHORT, STABLE, Shared, again, eventually, fails, grant, now, open, owner, proxy, store,
+    wait,
 };
 
-/// Runs a test on the ensemble that these tests share, one after the other. Each test leaves all servers running.
+/// Runs a test on the ensemble that these tests share, one after the other.
 fn in_turn(path: &str, test: impl FnOnce(&mut Ensemble, &str)) {
-    static ENSEMBLE: Mutex<Weak<Mutex<Ensemble>>> = Mutex::new(Weak::new());
-    let ensemble = {
-        let mut place = ENSEMBLE.lock().unwrap_or_else(PoisonError::into_inner);
-        place.upgrade().unwrap_or_else(|| {
-            let started = Arc::new(Mutex::new(Ensemble::start()));
-            *place = Arc::downgrade(&started);
-            started
-        })
-    };
-    let mut all =
-        ensemble.lock().expect("a test before this one has failed, and left the ensemble as it was");
-    eventually("there is a leader", || all.leader().is_some());
+    static ENSEMBLE: LazyLock<Mutex<Ensemble>> =
+        LazyLock::new(|| Mutex::new(Ensemble::start_with(|_, _, peer| peer, STABLE)));
+    let mut all = ENSEMBLE.lock().unwrap_or_else(PoisonError::into_inner);
+    // The last test may have left servers paused or killed.
+    for number in 0..3 {
+        all.servers()[number].process().thaw();
+        if !all.servers()[number].process().is_running() {
+            all.launch(number);
+        }
+    }
+    eventually("all servers serve", || all.servers().iter().all(|server| server.mode().is_some()));
     let url = all.url().replace("/simba?", &format!("/{path}?"));
     test(&mut all, &url);
 }
@@ -69,7 +69,6 @@ fn a_leader_that_is_killed_is_replaced_and_nothing_is_lost() {
         let next = again("an acquire", |limit| node.take("a", limit));
         // The numbers of a new leader begin above all those of the last one.
         assert!(next >> 32 > token >> 32, "{next} is not of a later leader than {token}");
-        all.servers_mut()[leader].start_again();
     });
 }
 
@@ -79,40 +78,43 @@ fn a_leader_that_is_killed_is_replaced_and_nothing_is_lost() {
 fn a_server_that_stands_still_costs_its_clients_no_term() {
     const LASTS: Duration = Duration::from_secs(12);
     const RENEWED: Duration = Duration::from_secs(4);
-    // Many beats while the silent server is waited for.
-    let all = Ensemble::start_with(|_, _, peer| peer, "tickTime=50\ninitLimit=200\nsyncLimit=100");
-    let store = store(&all.url().replace(&format!("tick={TICK}"), "tick=50"));
-    let leader = all.leader().expect("a leader");
-    let (node, with) = loop {
-        let session = wait(store.open(LASTS, &owner(), PLENTY)).unwrap().session;
-        let id = format!("sid=0x{:x}", session.get());
-        let is_with = |server: &ZooKeeper| server.ask("cons").is_some_and(|all| all.contains(&id));
-        match all.servers().iter().position(is_with) {
-            Some(with) if with != leader => break (Node { store: store.clone(), session }, with),
-            _ => wait(store.close(session, PLENTY)).unwrap(),
-        }
-    };
-    let token = node.take("a", PLENTY).unwrap();
-    let begun = now();
-    eventually("its beginning proves nothing any more", || {
-        assert!(node.owned(PLENTY).unwrap().is_some());
-        begun.elapsed() > LASTS
+    in_turn("paused", |all, _| {
+        let proxies: Vec<_> = all.servers().iter().map(|server| proxy(server.addr()).0).collect();
+        let hosts: Vec<_> = proxies.iter().map(|proxy| proxy.addr().to_string()).collect();
+        // Many beats while the silent server is waited for.
+        let store = store(&format!("zk://{}/paused?tick=50", hosts.join(",")));
+        let leader = all.leader().expect("a leader");
+        let (node, with) = loop {
+            let session = wait(store.open(LASTS, &owner(), PLENTY)).unwrap().session;
+            let id = format!("sid=0x{:x}", session.get());
+            let is_with = |server: &ZooKeeper| server.ask("cons").is_some_and(|all| all.contains(&id));
+            match all.servers().iter().position(is_with) {
+                Some(with) if with != leader => break (Node { store: store.clone(), session }, with),
+                _ => wait(store.close(session, PLENTY)).unwrap(),
+            }
+        };
+        let token = node.take("a", PLENTY).unwrap();
+        let begun = now();
+        eventually("its beginning proves nothing any more", || {
+            assert!(node.owned(PLENTY).unwrap().is_some());
+            begun.elapsed() > LASTS
+        });
+        all.servers()[with].process().freeze();
+        let mut kept = None;
+        eventually("another server answers", || {
+            kept = node.keep_alive(RENEWED).ok();
+            kept.is_some()
+        });
+        let Some(KeepAlive::Alive { remaining, .. }) = kept else { panic!("nobody ended the session") };
+        // The silent one is not waited for again.
+        let passes_it_over = |_| {
+            let before = proxies[with].counts();
+            assert_eq!(node.owned(PLENTY), Ok(Some(vec![grant("a", token)])));
+            proxies[with].counts().since(&before).connections == 0
+        };
+        assert!((0..3).any(passes_it_over));
+        assert!(!remaining.is_zero(), "nothing is promised, and so every term ends");
     });
-    all.servers()[with].process().freeze();
-    let mut kept = None;
-    eventually("another server answers", || {
-        kept = node.keep_alive(RENEWED).ok();
-        kept.is_some()
-    });
-    let Some(KeepAlive::Alive { remaining, .. }) = kept else { panic!("nobody ended the session") };
-    // The silent one is not waited for again.
-    let times = (0..3).map(|_| {
-        let from = now();
-        assert_eq!(node.owned(RENEWED), Ok(Some(vec![grant("a", token)])));
-        from.elapsed()
-    });
-    assert!(times.min().unwrap() < Duration::from_millis(500));
-    assert!(!remaining.is_zero(), "nothing is promised, and so every term ends");
 }
 
 #[test]

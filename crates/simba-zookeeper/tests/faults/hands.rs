@@ -4,15 +4,11 @@ use std::time::Duration;
 
 use simba_backend::{Acquired, FencingToken, Forced, KeepAlive, Outcome, Owned, Version};
 use simba_proxy::Direction;
-use simba_zookeeper::zookeeper_client::Client;
 
-use crate::rig::{PLENTY, Shared, again, grant, name, open, store, wait};
+use crate::rig::{PLENTY, Shared, again, grant, name, open, operator, store, wait};
 
 fn delete(server: &Shared, node: &str) {
-    wait(async {
-        let client = Client::connect(&server.addr().to_string()).await.unwrap();
-        client.delete(&format!("{}/{node}", server.base), None).await.unwrap();
-    });
+    wait(operator(server).delete(&format!("{}/{node}", server.base), None)).unwrap();
 }
 
 /// A keep-alive looks at a few of many leases. In the end it finds the one that was taken past the contract.
@@ -87,24 +83,29 @@ fn a_forced_release_between_two_transactions_of_a_call_is_told() {
     let (proxy, url) = server.proxy();
     let node = open(&url);
     let first = FencingToken::new(node.take("z", PLENTY).unwrap()).unwrap();
-    let more: Vec<_> = (0..401).map(|n| name(&format!("more-{n}"))).collect();
-    let way = Duration::from_millis(200);
-    proxy.delay(Direction::ToServer, way);
-    proxy.delay(Direction::ToClient, way);
-    let person = store(&server.url());
-    let acquired = wait(async {
-        let force = async {
-            let client = Client::connect(&server.addr().to_string()).await.unwrap();
-            let taken = format!("{}/held/more-0", server.base);
-            while client.check_stat(&taken).await.unwrap().is_none() {
-                tokio::time::sleep(Duration::from_millis(5)).await;
+    let more: Vec<_> = (0..401).map(|n| name(&format!("more-{n:03}"))).collect();
+    let (person, client) = (store(&server.url()), operator(&server));
+    wait(person.last_claim(&name("z"), PLENTY)).expect("a connection");
+    let is_held =
+        async |name| client.check_stat(&format!("{}/held/{name}", server.base)).await.unwrap().is_some();
+    proxy.hold(Direction::ToServer);
+    proxy.hold(Direction::ToClient);
+    let force = async {
+        // One round trip at a time.
+        while !is_held(&more[0]).await {
+            for direction in [Direction::ToServer, Direction::ToClient] {
+                proxy.pass(direction);
+                tokio::time::sleep(Duration::from_millis(10)).await;
+                proxy.hold(direction);
             }
-            let forced = person.force_release(&name("z"), first, PLENTY).await.unwrap();
-            assert!(matches!(forced, Forced::Freed { .. }), "{forced:?}");
-        };
-        tokio::join!(node.store.acquire(node.session, &more, PLENTY), force).0
-    });
-    proxy.heal();
+        }
+        let forced = person.force_release(&name("z"), first, PLENTY).await.unwrap();
+        assert!(matches!(forced, Forced::Freed { .. }), "{forced:?}");
+        assert!(!is_held(&more[400]).await, "the last transaction is still to come");
+        proxy.pass(Direction::ToServer);
+        proxy.pass(Direction::ToClient);
+    };
+    let acquired = wait(async { tokio::join!(node.store.acquire(node.session, &more, PLENTY), force).0 });
     let Acquired::Judged { step, outcomes } = acquired.unwrap() else { panic!("the session lives") };
     assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Won { .. })));
     let kept = wait(node.store.keep_alive(node.session, Some(step.after), PLENTY)).unwrap();
@@ -123,8 +124,8 @@ fn a_lease_whose_session_has_no_node_is_taken_over() {
     let token = node.take("a", PLENTY).unwrap();
     let id = format!("{:016x}", node.session.get());
     let paths = ["set", "beat", "session"].map(|folder| format!("{}/{folder}/{id}", server.base));
+    let client = operator(&server);
     wait(async {
-        let client = Client::connect(&server.addr().to_string()).await.unwrap();
         // In one step: a beat between two of them would end the session.
         let mut multi = client.new_multi_writer();
         for path in &paths {

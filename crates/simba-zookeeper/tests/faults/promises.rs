@@ -9,9 +9,10 @@ use std::{
 use simba_backend::KeepAlive;
 use simba_proxy::Proxy;
 use simba_services::{Ensemble, Peer, ZooKeeper};
-use simba_zookeeper::zookeeper_client::Client;
 
-use crate::rig::{Node, PLENTY, Shared, again, eventually, grant, now, open, owner, proxy, store, wait};
+use crate::rig::{
+    Node, PLENTY, STABLE, Shared, again, eventually, grant, now, open, operator, owner, proxy, store, wait,
+};
 
 /// Checks that a promise ends before the leader frees the lease.
 ///
@@ -31,7 +32,7 @@ pub(crate) fn a_promise_ends_in_time(tick: u64, quiet: Duration) {
         ways.lock().unwrap().push(between);
         Peer { quorum, ..peer }
     };
-    let all = Ensemble::start_with(way, &format!("tickTime={tick}"));
+    let all = Ensemble::start_with(way, &format!("tickTime={tick}\n{STABLE}"));
     let follower = &all.servers()[0];
     assert_eq!(follower.mode().as_deref(), Some("follower"), "the first one is started last");
     let (client_way, _) = proxy(follower.addr());
@@ -41,20 +42,25 @@ pub(crate) fn a_promise_ends_in_time(tick: u64, quiet: Duration) {
     let node = Node { store, session };
     assert!(node.take("a", PLENTY).unwrap() > 0);
     let leader = &all.servers()[all.leader().expect("a leader")];
-    let hosts = leader.addr().to_string();
-    let watcher = wait(Client::connect(&hosts)).unwrap();
-    node.keep_alive(PLENTY).unwrap();
-    thread::sleep(quiet);
-    let sent = now();
-    let kept = node.keep_alive(PLENTY).unwrap();
+    let watcher = operator(leader);
+    // Late beats shorten a promise, and a short one proves nothing here.
+    let long_promise = |_| {
+        node.keep_alive(PLENTY).unwrap();
+        thread::sleep(quiet);
+        let sent = now();
+        let KeepAlive::Alive { remaining, .. } = node.keep_alive(PLENTY).unwrap() else {
+            panic!("the session lives")
+        };
+        (remaining > PROMISE / 2).then_some((sent, remaining))
+    };
+    let (sent, remaining) = (0..10).find_map(long_promise).expect("a promise of half the lease duration");
     for between in ways.lock().unwrap().iter() {
         between.refuse();
         between.freeze();
     }
     client_way.refuse();
     follower.kill();
-    let KeepAlive::Alive { remaining, .. } = kept else { panic!("the session lives: {kept:?}") };
-    assert!(remaining > PROMISE / 2, "{remaining:?} of {PROMISE:?}");
+
     let freed = wait(async {
         loop {
             let held = watcher.check_stat("/simba/held/a").await.unwrap();
@@ -78,16 +84,14 @@ fn f1_a_promise_has_run_out_before_the_leader_ends_the_session() {
     a_promise_ends_in_time(800, Duration::from_millis(2_600));
 }
 
-/// A restarted server grants less. If the owner still believed its promise of a minute, somebody else would have the
+/// A restarted server grants less. If the owner still believed its promise of an hour, somebody else would have the
 /// lease before that.
 #[test]
 fn a_session_that_would_be_granted_less_is_over() {
     let mut server = ZooKeeper::start();
-    let store = store(&server.url());
-    let session = wait(store.open(Duration::from_secs(60), &owner(), PLENTY)).unwrap().session;
-    let node = Node { store, session };
+    let node = open(&server.url());
     assert!(node.take("a", PLENTY).unwrap() > 0);
-    server.start_again_with("maxSessionTimeout=6000");
+    server.start_again_with("maxSessionTimeout=600000");
     let mut kept = None;
     // A call with little time would leave the question open.
     eventually("a keep-alive", || {
@@ -103,7 +107,7 @@ fn a_server_that_does_not_say_what_it_grants_is_asked_again() {
     let mut server = ZooKeeper::start();
     let (proxy, url) = proxy(server.addr());
     let node = open(&url);
-    server.start_again_with("maxSessionTimeout=6000");
+    server.start_again_with("maxSessionTimeout=600000");
     let id = format!("sid=0x{:x}", node.session.get());
     eventually("the client has come back", || server.ask("cons").is_some_and(|all| all.contains(&id)));
     proxy.mute();

@@ -4,7 +4,7 @@ use std::{
     net::SocketAddr,
     ops::Deref,
     sync::{
-        Arc, Mutex, PoisonError, Weak,
+        Arc, LazyLock,
         atomic::{AtomicU32, Ordering},
     },
 };
@@ -16,26 +16,20 @@ use simba_services::{TICK, ZooKeeper};
 pub(crate) use simba_tck::rig::{
     LEASE, Node, PLENTY, SHORT, Watcher, again, fails, grant, name, now, owner, wait,
 };
-use simba_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
+use simba_zookeeper::{ZooKeeperBackend, ZooKeeperConfig, zookeeper_client::Client};
+
+/// Settings of an ensemble whose members wait 150 ticks for each other, and so keep their leader under load.
+pub(crate) const STABLE: &str = "initLimit=300\nsyncLimit=150";
 
 /// The shared server, with a path for one test.
 pub(crate) struct Shared {
-    server: Arc<ZooKeeper>,
     pub(crate) base: String,
 }
 
 impl Shared {
     pub(crate) fn new() -> Self {
-        /// It runs for as long as a test has it.
-        static SERVER: Mutex<Weak<ZooKeeper>> = Mutex::new(Weak::new());
         static NUMBER: AtomicU32 = AtomicU32::new(0);
-        let mut place = SERVER.lock().unwrap_or_else(PoisonError::into_inner);
-        let server = place.upgrade().unwrap_or_else(|| {
-            let started = Arc::new(ZooKeeper::start());
-            *place = Arc::downgrade(&started);
-            started
-        });
-        Self { server, base: format!("/t{:04}", NUMBER.fetch_add(1, Ordering::Relaxed)) }
+        Self { base: format!("/t{:04}", NUMBER.fetch_add(1, Ordering::Relaxed)) }
     }
 
     fn url_at(&self, addr: SocketAddr) -> String {
@@ -58,7 +52,8 @@ impl Deref for Shared {
     type Target = ZooKeeper;
 
     fn deref(&self) -> &ZooKeeper {
-        &self.server
+        static SERVER: LazyLock<ZooKeeper> = LazyLock::new(ZooKeeper::start);
+        &SERVER
     }
 }
 
@@ -75,4 +70,9 @@ pub(crate) fn proxy(to: SocketAddr) -> (Proxy, String) {
     let proxy = Proxy::start(to).unwrap();
     let url = format!("zk://{}/simba?tick={TICK}", proxy.addr());
     (proxy, url)
+}
+
+/// An operator's connection, whose session outlives the test.
+pub(crate) fn operator(server: &ZooKeeper) -> Client {
+    wait(Client::connector().with_session_timeout(LEASE).connect(&server.addr().to_string())).unwrap()
 }

@@ -1,6 +1,6 @@
 //! Users, passwords, rights, TLS.
 
-use std::fs;
+use std::{fs, sync::LazyLock};
 
 use simba_backend::{Effect, FailureKind, InspectQuery};
 use simba_services::{Certificates, TICK, ZooKeeper, free_port};
@@ -111,29 +111,33 @@ fn tls_that_fails_says_what_to_do() {
     refused(&ZooKeeper::start_with_tls(&elsewhere).url(), "write the host in the URL");
 }
 
+/// A server that demands a client certificate.
+static STRICT: LazyLock<(ZooKeeper, Certificates)> = LazyLock::new(|| {
+    let certificates = Certificates::new();
+    (ZooKeeper::start_with_tls_for(&certificates, "ssl.clientAuth=need"), certificates)
+});
+
 #[test]
 fn a_certificate_is_shown_where_one_is_wanted() {
-    let certificates = Certificates::new();
-    let server = ZooKeeper::start_with_tls_for(&certificates, "ssl.clientAuth=need");
+    let (server, certificates) = &*STRICT;
     let (cert, key) = (certificates.cert(), certificates.key());
     let url = format!("{}&cert={}&key={}", server.url(), cert.display(), key.display());
-    assert!(first(&url).take("a", PLENTY).unwrap() > 0);
+    assert!(first(&url).take("shown", PLENTY).unwrap() > 0);
     refused(&server.url(), "?cert=FILE&key=FILE");
 }
 
 /// Earlier versions made the nodes for everybody, and processes without a certificate may use them still.
 #[test]
 fn what_a_certificate_creates_is_for_its_owner_unless_everybody_uses_the_store() {
-    let certificates = Certificates::new();
-    let server = ZooKeeper::start_with_tls_for(&certificates, "ssl.clientAuth=need");
+    let (server, certificates) = &*STRICT;
     let (cert, key) = (certificates.cert(), certificates.key());
     let known = format!("{}&cert={}&key={}", server.url(), cert.display(), key.display());
     let plain = format!("zk://{}/simba?tick={TICK}", server.addr());
     assert!(first(&known).take("a", PLENTY).unwrap() > 0);
     let failure = wait(store(&plain).open(LEASE, &owner(), PLENTY)).unwrap_err();
     assert_eq!((failure.kind, failure.effect), (FailureKind::Denied, Effect::None), "{failure:?}");
-    let everybodys = |url: &str| url.replace("/simba", "/shared");
-    let (stranger, node) = (open(&everybodys(&plain)), open(&everybodys(&known)));
+    let everybodys = |url: &str| url.replace("/simba?", "/shared?");
+    let (stranger, node) = (open(&everybodys(&plain)), first(&everybodys(&known)));
     for name in ["a", "b"] {
         let token = node.take(name, PLENTY).unwrap();
         node.release(name, token, PLENTY).unwrap();

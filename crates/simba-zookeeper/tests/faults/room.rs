@@ -54,10 +54,13 @@ fn nobody_owns_more_than_the_servers_can_end() {
 /// Two nodes stand by for the same names, more than one of them has room for.
 #[test]
 fn who_stands_by_for_more_than_it_has_room_for_takes_what_fits() {
-    const HALF: usize = 4_000;
+    // Below a path of 250 bytes fewer names fill the room.
+    const ROOM: usize = 2_577;
+    const HALF: usize = 1_500;
     // Its own, because thousands of long names would slow down every other test on it.
     let server = ZooKeeper::start();
-    let (node, other) = (open(&server.url()), open(&server.url()));
+    let url = server.url().replace("/simba?", &format!("/{0}/{0}?", "p".repeat(124)));
+    let (node, other) = (open(&url), open(&url));
     assert_eq!(won(&take(&node, 0..HALF).unwrap()), HALF);
     assert_eq!(won(&take(&other, HALF..2 * HALF).unwrap()), HALF);
     // What others have needs no room here.

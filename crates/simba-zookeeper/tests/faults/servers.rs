@@ -1,12 +1,18 @@
 //! One server that grants less, restarts, stands still, falls silent or loses its data.
 
-use std::{thread, time::Duration};
+use std::{
+    future::poll_fn,
+    sync::atomic::{AtomicU32, Ordering},
+    task::Poll,
+    thread,
+    time::Duration,
+};
 
 use simba_backend::{
     Acquired, Effect, Failure, FailureKind, Forced, Hint, InspectQuery, KeepAlive, Level, Outcome, Owned,
     Version,
 };
-use simba_proxy::Direction;
+use simba_proxy::{Direction, Proxy};
 use simba_services::{TICK, ZooKeeper};
 use simba_tck::trouble;
 use simba_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
@@ -46,10 +52,10 @@ fn the_nodes_are_created_when_they_are_missing_unless_it_is_forbidden() {
 
 #[test]
 fn what_the_servers_grant_is_what_is_promised() {
-    let server = ZooKeeper::start_with("maxSessionTimeout=3000");
+    let server = ZooKeeper::start_with("maxSessionTimeout=120000");
     let store = store(&server.url());
     let opened = wait(store.open(LEASE, &owner(), PLENTY)).unwrap();
-    let granted = Duration::from_millis(3_000 - 2 * TICK);
+    let granted = Duration::from_millis(120_000 - 2 * TICK);
     assert_eq!((opened.granted, opened.remaining), (granted, granted));
     let KeepAlive::Alive { remaining, .. } = wait(store.keep_alive(opened.session, None, PLENTY)).unwrap()
     else {
@@ -57,7 +63,7 @@ fn what_the_servers_grant_is_what_is_promised() {
     };
     assert!(remaining <= granted, "{remaining:?}");
     // Two ticks are never certain. Here they are the whole session, and nothing could be promised.
-    let slow = server.url().replace(&format!("tick={TICK}"), "tick=1500");
+    let slow = server.url().replace(&format!("tick={TICK}"), "tick=60000");
     let failure = wait(crate::rig::store(&slow).open(LEASE, &owner(), PLENTY)).unwrap_err();
     assert_eq!((failure.kind, failure.effect), (FailureKind::Unsuitable, Effect::None), "{failure:?}");
     assert!(failure.message.contains("raise maxSessionTimeout"), "{failure:?}");
@@ -86,9 +92,15 @@ fn a_tick_that_nobody_names_is_found_out() {
 
 #[test]
 fn a_server_that_was_emptied_ends_the_sessions_and_serves_new_ones() {
-    let mut server = ZooKeeper::start_with("maxSessionTimeout=3000");
-    let node = open(&server.url());
-    assert!(node.take("a", PLENTY).unwrap() > 0);
+    let mut server = ZooKeeper::start();
+    let store = store(&server.url());
+    let expiring_owner = |seconds| {
+        let session = wait(store.open(Duration::from_secs(seconds), &owner(), PLENTY)).ok()?.session;
+        let node = Node { store: store.clone(), session };
+        matches!(node.take("a", PLENTY), Ok(1..)).then_some(node)
+    };
+    let node =
+        [3, 6, 12, 24].into_iter().find_map(expiring_owner).expect("a session that lasts until its acquire");
     server.start_empty();
     // It refuses whoever has seen more than it knows, and so the session is over by its own time.
     eventually("the session is over", || node.keep_alive(SHORT) == Ok(KeepAlive::Expired));
@@ -347,11 +359,9 @@ fn a_beat_is_a_transaction() {
         let zxid = text.lines().find_map(|line| line.strip_prefix("Zxid: 0x")).unwrap();
         u64::from_str_radix(zxid, 16).unwrap()
     };
-    let before = last();
-    thread::sleep(Duration::from_millis(TICK * 10));
-    let passed = last() - before;
-    // One a tick, and the time of a busy machine.
-    assert!((3..=11).contains(&passed), "{passed} transactions in ten ticks");
+    let (begun, before) = (now(), last());
+    eventually("five beats", || last() >= before + 5);
+    assert!(begun.elapsed() >= Duration::from_millis(3 * TICK), "there is one beat a tick at most");
     assert_eq!(node.owned(PLENTY), Ok(Some(Vec::new())));
 }
 
@@ -448,59 +458,69 @@ fn nobody_is_told_a_shorter_time_than_a_lease_is_held() {
     assert!(held.remaining >= Some(least), "{held:?}, and at least {least:?} are left");
 }
 
+/// Makes a call while the proxy passes one direction at a time, and counts the rounds in which the client gets a reply.
+fn round_trips(proxy: &Proxy, call: &(dyn Fn() + Sync)) -> usize {
+    proxy.hold(Direction::ToServer);
+    proxy.hold(Direction::ToClient);
+    let mut trips = 0;
+    thread::scope(|scope| {
+        let call = scope.spawn(call);
+        while !call.is_finished() {
+            let before = proxy.counts().to_client;
+            for direction in [Direction::ToServer, Direction::ToClient] {
+                proxy.pass(direction);
+                thread::sleep(Duration::from_millis(50));
+                proxy.hold(direction);
+            }
+            trips += usize::from(proxy.counts().to_client > before);
+        }
+    });
+    proxy.heal();
+    trips
+}
+
 /// On a long way each round trip counts: a call has the renew period, and no more.
 #[test]
 fn a_call_on_a_long_way_costs_few_round_trips() {
-    const THERE: Duration = Duration::from_millis(150);
     let server = Shared::new();
     let (proxy, url) = server.proxy();
+    // No beats beside the calls.
+    let url = url.replace(&format!("tick={TICK}"), "tick=60000");
     let (node, holder) = (open(&url), open(&server.url()));
-    let held = holder.take("held", PLENTY).unwrap();
+    assert!(holder.take("held", PLENTY).unwrap() > 0);
     let own = node.take("own", PLENTY).unwrap();
     assert_eq!(node.take("held", PLENTY), Ok(0));
-    for direction in [Direction::ToServer, Direction::ToClient] {
-        proxy.delay(direction, THERE);
-    }
-    // The fastest of three: the machine has other things to do.
-    let trips = |call: &dyn Fn()| {
-        let timed = (0..3).map(|_| {
-            let from = now();
-            call();
-            from.elapsed()
-        });
-        timed.min().unwrap().as_millis() / (2 * THERE).as_millis()
+    // A ping, or a reply that the server sends late, adds to a count. Nothing lowers one.
+    let costs = |trips: usize, what: &str, call: &(dyn Fn() + Sync)| {
+        let least = (0..30).map(|_| round_trips(&proxy, call)).find(|counted| *counted <= trips);
+        assert_eq!(least, Some(trips), "{what}");
     };
     let version = Version(1);
     let unchanged = || wait(node.store.keep_alive(node.session, Some(version), PLENTY)).unwrap();
     assert!(matches!(unchanged(), KeepAlive::Alive { owned: Owned::Unchanged, .. }));
-    assert_eq!(trips(&|| drop(unchanged())), 1, "a keep-alive");
-    assert_eq!(trips(&|| drop(node.owned(PLENTY).unwrap())), 1, "a list");
-    assert_eq!(trips(&|| assert_eq!(node.take("held", PLENTY), Ok(0))), 1, "a refusal by the same owner");
-    assert_eq!(trips(&|| assert_eq!(node.take("own", PLENTY), Ok(own))), 1, "its own lease");
-    let free = std::cell::Cell::new(0);
+    costs(1, "a keep-alive", &|| drop(unchanged()));
+    costs(1, "a list", &|| drop(node.owned(PLENTY).unwrap()));
+    costs(1, "a refusal by the same owner", &|| assert_eq!(node.take("held", PLENTY), Ok(0)));
+    costs(1, "its own lease", &|| assert_eq!(node.take("own", PLENTY), Ok(own)));
+    let free = AtomicU32::new(0);
     let take = || {
-        free.set(free.get() + 1);
-        assert!(node.take(&format!("free-{}", free.get()), PLENTY).unwrap() > 0);
+        assert!(node.take(&format!("free-{}", free.fetch_add(1, Ordering::Relaxed)), PLENTY).unwrap() > 0);
     };
-    assert_eq!(trips(&take), 2, "a look and a transaction");
+    costs(2, "a look and a transaction", &take);
     let again = || {
         let token = node.take("again", PLENTY).unwrap();
         node.release("again", token, PLENTY).unwrap();
     };
     again();
-    assert_eq!(trips(&again), 2, "a lease that it had before, and its release");
-    // A keep-alive beside a call that takes long does not wait for it.
-    let from = now();
-    let together = wait(async {
+    costs(2, "a lease that it had before, and its release", &again);
+    // A keep-alive does not wait for an acquire that has begun and is not polled.
+    wait(async {
         let names = [name("beside")];
-        let acquire = node.store.acquire(node.session, &names, PLENTY);
-        let renewal = async {
-            let kept = node.store.keep_alive(node.session, None, PLENTY).await;
-            (kept.is_ok(), from.elapsed())
-        };
-        tokio::join!(acquire, renewal)
+        let mut acquire = node.store.acquire(node.session, &names, PLENTY * 2);
+        proxy.hold(Direction::ToClient);
+        assert!(poll_fn(|context| Poll::Ready(acquire.as_mut().poll(context).is_pending())).await);
+        proxy.pass(Direction::ToClient);
+        node.store.keep_alive(node.session, None, PLENTY).await.unwrap();
+        acquire.await.unwrap();
     });
-    assert!(together.0.is_ok() && together.1.0);
-    assert!(together.1.1 < THERE * 5, "{:?}", together.1.1);
-    assert!(held > 0);
 }
