@@ -11,5 +11,7 @@ use simba_services::Redis;
 use stage::Stage;
 
 fn main() -> ExitCode {
-    simba_tck::backend::run(|| Box::new(Stage::new(&Arc::new(Mutex::new(Redis::start_durable())), "")))
+    // The log survives a kill without fsync, so no case waits for the disk.
+    let start = || Redis::start_with(&["--save", "", "--appendonly", "yes", "--appendfsync", "no"]);
+    simba_tck::backend::run(move || Box::new(Stage::new(&Arc::new(Mutex::new(start())), "")))
 }

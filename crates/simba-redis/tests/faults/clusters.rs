@@ -5,7 +5,10 @@ use simba_redis::{RedisBackend, RedisConfig};
 use simba_services::{Cluster, Redis, Sentinels};
 
 use crate::{
-    rig::{LEASE, Node, PLENTY, again, eventually, grant, open, owner, store, wait},
+    rig::{
+        LEASE, Node, PLENTY, SOON, again, eventually, grant, open, owner, stable_cluster, stable_sentinels,
+        store, wait,
+    },
     rights::{CANARY, least_rights, uses_everything},
 };
 
@@ -39,7 +42,7 @@ fn goes_on(what: &str, node: &Node, held: u64) -> u64 {
 
 #[test]
 fn sentinels_that_appoint_another_master_are_followed() {
-    let all = Sentinels::start();
+    let all = stable_sentinels();
     let [first, second] = all.servers();
     let node = open(&all.url());
     let token = node.take("a", PLENTY).unwrap();
@@ -48,7 +51,10 @@ fn sentinels_that_appoint_another_master_are_followed() {
 
     // A person's order, while everything is well. The old master goes on as a replica, on the same port.
     let sentinel = all.ports()[0].to_string();
-    assert_eq!(first.cli(&["-p", &sentinel, "sentinel", "failover", "main"]), "OK");
+    // It refuses while its information on the replica is stale.
+    eventually("the failover begins", || {
+        first.cli(&["-p", &sentinel, "sentinel", "failover", "main"]) == "OK"
+    });
     eventually("the Sentinels name the other", || all.master_port() == Some(second.port()));
     eventually("the old master follows", || {
         first.cli(&["info", "replication"]).contains("master_link_status:up")
@@ -58,8 +64,9 @@ fn sentinels_that_appoint_another_master_are_followed() {
 
     // A loss of power.
     second.kill();
+    all.fail_over_after(SOON);
     let token = goes_on("after the master's end", &node, token);
-    assert_eq!(all.master_port(), Some(first.port()));
+    eventually("the Sentinels name the first", || all.master_port() == Some(first.port()));
     let newcomer = open(&all.url());
     assert_eq!(newcomer.take("a", PLENTY), Ok(0), "{token} is held");
 }
@@ -67,6 +74,7 @@ fn sentinels_that_appoint_another_master_are_followed() {
 #[test]
 fn sentinels_that_want_a_password_get_that_of_the_url() {
     let all = Sentinels::start_with_password("hunter2");
+    all.fail_over_after(PLENTY);
     // The servers have no password, and take any for this user.
     let url = |password| all.url().replace("//", &format!("//default:{password}@"));
     assert_eq!(open(&url("hunter2")).take("a", PLENTY), Ok(1));
@@ -94,17 +102,16 @@ fn a_server_that_becomes_a_replica_is_refused_and_serves_again_when_it_is_master
     let (server, other) = (Redis::start(), Redis::start());
     let node = open(&server.url());
     assert_eq!(node.take("a", PLENTY), Ok(1));
+    // So the server keeps its own data.
+    other.process().freeze();
     assert_eq!(server.cli(&["replicaof", "127.0.0.1", &other.port().to_string()]), "OK");
     for _ in 0..3 {
         let failure = node.take("b", PLENTY).unwrap_err();
-        // Loading the other's data, it is busy for a moment.
         assert!(matches!(failure.kind, FailureKind::Denied | FailureKind::Busy), "{failure:?}");
         assert_eq!(failure.effect, Effect::None, "{failure:?}");
     }
     assert_eq!(server.cli(&["replicaof", "no", "one"]), "OK");
-    // Whatever the other one had, and it had nothing.
-    let owned = again("a keep-alive", |limit| node.owned(limit));
-    assert!(owned.is_none() || owned == Some(vec![grant("a", 1)]), "{owned:?}");
+    assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", 1)]));
 }
 
 fn cluster_url(cluster: &Cluster) -> String {
@@ -123,7 +130,7 @@ fn follower<'a>(cluster: &'a Cluster, master: &Redis) -> &'a Redis {
 
 #[test]
 fn a_cluster_that_fails_over_is_followed() {
-    let cluster = Cluster::start();
+    let cluster = stable_cluster();
     let node = open(&cluster_url(&cluster));
     let token = node.take("a", PLENTY).unwrap();
     assert_eq!(token, 1);
@@ -143,15 +150,16 @@ fn a_cluster_that_fails_over_is_followed() {
         old.cli(&["info", "replication"]).contains("master_link_status:up")
     });
     replicated(new, old);
+    cluster.fail_over_after(SOON);
     new.kill();
     let token = goes_on("after the master's end", &node, token);
-    let newcomer = open(&cluster_url(&cluster));
-    assert_eq!(newcomer.take("a", PLENTY), Ok(0), "{token} is held");
+    let newcomer = again("a session", |_| Node::open(store(&cluster_url(&cluster))));
+    assert_eq!(again("an acquire", |limit| newcomer.take("a", limit)), 0, "{token} is held");
 }
 
 #[test]
 fn every_server_of_a_cluster_leads_to_the_right_one_and_the_listed_rights_are_enough() {
-    let cluster = Cluster::start();
+    let cluster = stable_cluster();
     let node = open(&cluster_url(&cluster));
     assert_eq!(node.take("a", PLENTY), Ok(1));
     for server in cluster.servers() {

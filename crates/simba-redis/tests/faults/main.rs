@@ -1,10 +1,11 @@
 //! What happens to a server, and what the next calls make of it: they work again by themselves.
 
 mod clusters;
-mod deposed;
+
 mod forgotten;
 mod rig;
 mod rights;
+mod sentinel;
 mod servers;
 #[path = "../stage/mod.rs"]
 mod stage;

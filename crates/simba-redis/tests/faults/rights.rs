@@ -211,7 +211,8 @@ fn a_server_that_is_not_what_the_url_says_is_refused_with_what_to_write() {
         (format!("redis+cluster://127.0.0.1:{port}"), FailureKind::Unsuitable, "no part of a Cluster"),
         (format!("rediss://127.0.0.1:{port}"), FailureKind::TimedOut, "protocol of the URL"),
     ] {
-        let failure = wait(store(&url).open(LEASE, &owner(), SHORT)).unwrap_err();
+        let limit = if kind == FailureKind::TimedOut { SHORT } else { PLENTY };
+        let failure = wait(store(&url).open(LEASE, &owner(), limit)).unwrap_err();
         assert_eq!((failure.kind, failure.effect), (kind, Effect::None), "{url}: {failure:?}");
         assert!(failure.message.contains(words), "{url}: {failure:?}");
     }

@@ -8,7 +8,10 @@ use simba_tck::{
     failed,
 };
 
-use crate::stage::{Servers, Stage};
+use crate::{
+    rig::{stable_cluster, stable_sentinels},
+    stage::{Servers, Stage},
+};
 
 struct Tls(Redis, #[expect(dead_code, reason = "the server reads its files")] Certificates);
 
@@ -60,12 +63,12 @@ fn the_suite_passes_with_tls() {
 
 #[test]
 fn the_suite_passes_with_sentinels() {
-    passes(Sentinels::start());
+    passes(stable_sentinels());
 }
 
 #[test]
 fn the_suite_passes_on_a_cluster() {
-    let cluster = Cluster::start();
+    let cluster = stable_cluster();
     let port = cluster.master_of("{simba}:").expect("a master").port();
     let master = cluster.servers().iter().position(|server| server.port() == port).expect("one of them");
     passes(Slots(cluster, master));

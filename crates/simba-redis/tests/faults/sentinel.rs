@@ -5,7 +5,7 @@ use std::thread;
 use simba_backend::{Effect, FailureKind};
 use simba_services::{Redis, Sentinels};
 
-use crate::rig::{Node, PLENTY, again, eventually, open};
+use crate::rig::{Node, PLENTY, SOON, again, eventually, open, stable_sentinels};
 
 /// Has the Sentinels replace the first server, which stands still until `thaw` is called by `during`.
 fn replace(all: &Sentinels, during: impl FnOnce(&(dyn Fn() + Sync))) {
@@ -13,13 +13,15 @@ fn replace(all: &Sentinels, during: impl FnOnce(&(dyn Fn() + Sync))) {
     let sessions = |server: &Redis| server.cli(&["keys", "simba:s:*"]).lines().count();
     eventually("the replica knows the sessions", || sessions(first) == sessions(second));
     first.process().freeze();
+    all.fail_over_after(SOON);
     eventually("the Sentinels name the other", || all.master_port() == Some(second.port()));
+    all.fail_over_after(PLENTY);
     during(&|| first.process().thaw());
 }
 
 #[test]
 fn a_master_that_was_replaced_hands_out_no_lease() {
-    let all = Sentinels::start();
+    let all = stable_sentinels();
     let [first, second] = all.servers();
     let (idle, asking) = (open(&all.url()), open(&all.url()));
     for (node, lease) in [(&idle, "a"), (&asking, "b")] {
@@ -46,7 +48,7 @@ fn a_master_that_was_replaced_hands_out_no_lease() {
 /// The old master refuses a call, since it misses its replica. The next call finds the new one.
 #[test]
 fn a_master_without_its_replicas_is_not_asked_again() {
-    let all = Sentinels::start();
+    let all = stable_sentinels();
     let first = &all.servers()[0];
     let node = open(&all.url());
     assert_eq!(node.take("a", PLENTY), Ok(1));
