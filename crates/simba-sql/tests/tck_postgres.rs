@@ -252,7 +252,7 @@ fn main() -> ExitCode {
     let mut passed = passes(&ground, None) && passes_over_restarts(&ground);
     if !skips("thorough") {
         passed &= passes(&ground, Some("staging".parse().expect("a namespace")));
-        passed &= passes(&ground.pooled(), None);
+        passed &= skips("pgbouncer") || passes(&ground.pooled(), None);
         passed &= passes_without_queues(&ground.without_queues());
         passed &= catches_all(&ground.without_queues(), tables(), MISTAKES);
         passed &= catches_all(&ground, schema::sql(), QUEUE_MISTAKES);

@@ -132,6 +132,7 @@ pub type FenceError = crate::fence::FenceError<rusqlite::Error>;
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
     use std::thread;
 
     use super::*;
@@ -253,7 +254,13 @@ mod tests {
         db.execute_batch(&format!("pragma journal_mode = wal; create table t ({PLAIN})")).unwrap();
         let t = FencedTable::new("t", "id");
         t.ensure(&db, &1).unwrap();
-        db.busy_timeout(std::time::Duration::from_secs(30)).unwrap();
+        static WAITS: AtomicBool = AtomicBool::new(false);
+        let wait = |_| {
+            WAITS.store(true, Ordering::Relaxed);
+            thread::yield_now();
+            true
+        };
+        db.busy_handler(Some(wait)).unwrap();
         let other = Connection::open(&path).unwrap();
         other.execute_batch("begin immediate; update t set v = 1").unwrap();
         thread::scope(|scope| {
@@ -263,7 +270,7 @@ mod tests {
                 tx.commit()?;
                 Ok::<_, FenceError>(written)
             });
-            thread::sleep(std::time::Duration::from_millis(200));
+            simba_services::wait_until("it waits", || WAITS.load(Ordering::Relaxed) || late.is_finished());
             other.execute_batch("commit").unwrap();
             assert_eq!(late.join().unwrap().unwrap(), Written::Accepted);
         });

@@ -25,8 +25,9 @@ pub(crate) fn passes(databases: &impl Databases, namespace: Option<Namespace>) -
 pub(crate) fn passes_over_restarts(databases: &impl Databases) -> bool {
     let left = left_out(|| databases.store(None, false));
     let judged = judge_only(|| databases.store(None, true), |name| left.contains(&name));
-    eprintln!("over restarts: {} cases, failed: {:?}", judged.len(), failed(&judged));
-    judged.len() >= 2 && failed(&judged).is_empty()
+    let failures: Vec<_> = judged.iter().filter(|case| case.verdict.is_err()).collect();
+    eprintln!("over restarts: {} cases, failed: {failures:?}", judged.len());
+    judged.len() >= 2 && failures.is_empty()
 }
 
 /// A mistake in the schema: its name, each text as it should be and as it is with the mistake, and the case that must fail.

@@ -20,12 +20,16 @@ use simba_sql::sqlite::{SqliteBackend, SqliteConfig};
 
 use crate::rig::{FOREVER, LEASE, Node, Rig, Rng, child, eventually, holder, wait};
 
-/// What this program does as another test's child process.
+/// Also the entry point of all child processes, which the environment tells what to do.
 #[test]
-fn a_part_of_another_test() {
+fn a_child_process_sees_the_leases_of_its_parent() {
     let (Ok(part), Some(folder)) = (std::env::var("SIMBA_TEST_PART"), std::env::var_os("SIMBA_TEST_FOLDER"))
     else {
-        return;
+        let rig = Rig::new();
+        let parent = Node::open(store(rig.folder()), FOREVER).unwrap();
+        assert_eq!(parent.take("shared"), 1);
+        let output = child("start", rig.folder()).stdin(Stdio::null()).output().unwrap();
+        return assert_eq!(said(&String::from_utf8_lossy(&output.stdout)), ["0 1"]);
     };
     let folder = PathBuf::from(folder);
     match part.as_str() {
@@ -87,61 +91,10 @@ fn ten_processes_make_the_tables_at_once() {
     }
 }
 
-/// What a part of a test says in a process that sees one file at the place of another; `None` where nobody may mount one.
-fn mounted(part: &str, folder: &Path, file: &Path, place: &Path) -> Option<Vec<String>> {
-    let program = child(part, folder);
-    let mount = "mount --bind \"$0\" \"$1\" || exit 77; shift; exec \"$@\"";
-    let mut command = Command::new("unshare");
-    command.args(["--mount", "sh", "-c", mount]).args([file, place]).arg(program.get_program());
-    command.args(program.get_args());
-    for (key, value) in program.get_envs() {
-        command.env(key, value.unwrap());
-    }
-    let output = command.stdin(Stdio::null()).output().unwrap();
-    // What the test harness itself exits with; anything else is a refusal of the mount.
-    if matches!(output.status.code(), Some(0 | 101)) {
-        return Some(said(&String::from_utf8_lossy(&output.stdout)));
-    }
-    eprintln!("not run: this machine lets nobody mount a file (unshare --mount)");
-    None
-}
-
-/// As LXC and systemd-nspawn do it: each container has a boot id of its own, mounted over the kernel's.
-#[test]
-fn processes_that_see_other_boot_ids_end_nobodys_session() {
-    let rig = Rig::new();
-    let host = Node::open(store(rig.folder()), FOREVER).unwrap();
-    assert_eq!(host.take("shared"), 1);
-    for container in 1..=2_u32 {
-        let id = rig.folder().join(format!("boot-id-{container}"));
-        fs::write(&id, format!("{container:08}-0000-4000-8000-000000000000\n")).unwrap();
-        let kernels = Path::new("/proc/sys/kernel/random/boot_id");
-        let Some(said) = mounted("start", rig.folder(), &id, kernels) else { return };
-        assert_eq!(said, ["0 1"], "container {container}");
-        assert!(host.is_alive(), "container {container} has ended the host's session");
-    }
-    let clocks = "select count(distinct clock) from simba_session";
-    let clocks: u32 = rig.prompt().query_row(clocks, [], |row| row.get(0)).unwrap();
-    assert_eq!(clocks, 3, "the sessions of the host and of both containers are there");
-}
-
 fn be_refused_alone(folder: &Path) {
     let opened = SqliteBackend::new(SqliteConfig::new(folder.join("container/leases.db")));
     let failure = opened.and_then(|store| Node::open(store, FOREVER)).map(|_| ()).unwrap_err();
     say(&format!("{:?}: {failure}", failure.kind));
-}
-
-/// As a container gets it that is given the file alone: its log would lie beside another path than the host's.
-#[test]
-fn a_file_that_is_mounted_without_its_folder_is_refused() {
-    let rig = Rig::new();
-    assert_eq!(Node::open(store(rig.folder()), FOREVER).unwrap().take("shared"), 1);
-    let place = rig.folder().join("container/leases.db");
-    fs::create_dir(place.parent().unwrap()).unwrap();
-    fs::write(&place, "").unwrap();
-    if let Some(said) = mounted("mounted", rig.folder(), &rig.path(), &place) {
-        assert!(said[0].starts_with("Unsuitable") && said[0].contains("mount the folder"), "{said:?}");
-    }
 }
 
 /// Somebody has taken the log and its index away. Whoever comes then begins new ones, in which nothing of the old ones stands.
@@ -404,7 +357,10 @@ fn a_file_without_the_rights_is_refused_before_anything_is_written() {
     }
     mode(rig.folder(), 0o755);
     let program = rig.folder().join("program");
-    fs::copy(std::env::current_exe().unwrap(), &program).unwrap();
+    // In another process: a child that this one forks meanwhile would keep the copy open for writing, and so busy.
+    assert!(
+        Command::new("cp").arg(std::env::current_exe().unwrap()).arg(&program).status().unwrap().success()
+    );
     mode(&program, 0o755);
     let template = child("rights", rig.folder());
     let mut command = Command::new(&program);
@@ -513,4 +469,54 @@ fn the_threads_and_files_end_with_the_last_handle() {
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     );
+}
+
+mod as_root {
+    use super::*;
+
+    /// What a part of a test says in a process that sees one file at the place of another.
+    fn mounted(part: &str, folder: &Path, file: &Path, place: &Path) -> Vec<String> {
+        let program = child(part, folder);
+        let mount = "mount --bind \"$0\" \"$1\" && shift && exec \"$@\"";
+        let mut command = Command::new("unshare");
+        command.args(["--mount", "sh", "-c", mount]).args([file, place]).arg(program.get_program());
+        command.args(program.get_args());
+        for (key, value) in program.get_envs() {
+            command.env(key, value.unwrap());
+        }
+        let output = command.stdin(Stdio::null()).output().unwrap();
+        assert!(output.status.success(), "this test needs the privilege to mount: {output:?}");
+        said(&String::from_utf8_lossy(&output.stdout))
+    }
+
+    /// As LXC and systemd-nspawn do it: each container has a boot id of its own, mounted over the kernel's.
+    #[test]
+    fn processes_that_see_other_boot_ids_end_nobodys_session() {
+        let rig = Rig::new();
+        let host = Node::open(store(rig.folder()), FOREVER).unwrap();
+        assert_eq!(host.take("shared"), 1);
+        for container in 1..=2_u32 {
+            let id = rig.folder().join(format!("boot-id-{container}"));
+            fs::write(&id, format!("{container:08}-0000-4000-8000-000000000000\n")).unwrap();
+            let kernels = Path::new("/proc/sys/kernel/random/boot_id");
+            let said = mounted("start", rig.folder(), &id, kernels);
+            assert_eq!(said, ["0 1"], "container {container}");
+            assert!(host.is_alive(), "container {container} has ended the host's session");
+        }
+        let clocks = "select count(distinct clock) from simba_session";
+        let clocks: u32 = rig.prompt().query_row(clocks, [], |row| row.get(0)).unwrap();
+        assert_eq!(clocks, 3, "the sessions of the host and of both containers are there");
+    }
+
+    /// As a container gets it that is given the file alone: its log would lie beside another path than the host's.
+    #[test]
+    fn a_file_that_is_mounted_without_its_folder_is_refused() {
+        let rig = Rig::new();
+        assert_eq!(Node::open(store(rig.folder()), FOREVER).unwrap().take("shared"), 1);
+        let place = rig.folder().join("container/leases.db");
+        fs::create_dir(place.parent().unwrap()).unwrap();
+        fs::write(&place, "").unwrap();
+        let said = mounted("mounted", rig.folder(), &rig.path(), &place);
+        assert!(said[0].starts_with("Unsuitable") && said[0].contains("mount the folder"), "{said:?}");
+    }
 }

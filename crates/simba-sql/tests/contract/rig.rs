@@ -191,7 +191,7 @@ pub(crate) fn wait<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(future)
 }
 
-/// Real time, for bounds on how long a call takes.
+/// Real time.
 #[expect(clippy::disallowed_methods, reason = "a test measures; nothing of the product decides by it")]
 pub(crate) fn now() -> Instant {
     Instant::now()
@@ -209,7 +209,12 @@ pub(crate) fn eventually(what: &str, mut met: impl FnMut() -> bool) {
 /// This test program again, as a process that plays `part` (see `processes`) in `folder`.
 pub(crate) fn child(part: &str, folder: &Path) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", "processes::a_part_of_another_test", "--nocapture", "--test-threads=1"]);
+    command.args([
+        "--exact",
+        "processes::a_child_process_sees_the_leases_of_its_parent",
+        "--nocapture",
+        "--test-threads=1",
+    ]);
     command.env("SIMBA_TEST_PART", part).env("SIMBA_TEST_FOLDER", folder);
     command
 }

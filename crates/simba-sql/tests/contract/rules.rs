@@ -1,10 +1,10 @@
 //! Sessions, leases and tokens, on a clock that is moved by hand.
 
-use std::{sync::Barrier, thread, time::Duration};
+use std::{fs, sync::Barrier, thread, time::Duration};
 
 use simba_backend::{Acquired, Backend, InspectQuery, KeepAlive, Owned};
 
-use crate::rig::{FOREVER, LEASE, Node, PLENTY, Rig, Rng, holder, name, now, record, wait};
+use crate::rig::{FOREVER, LEASE, Node, PLENTY, Rig, Rng, holder, name, record, wait};
 
 /// A takeover and a keep-alive meet at the very nanosecond of expiry, while the clock steps back: the session is
 /// either renewed or dead, and a dead one stays dead.
@@ -307,25 +307,31 @@ fn a_clock_that_steps_back_prolongs_nothing_beyond_the_lease() {
     assert_eq!(remaining, LEASE);
 }
 
-/// `simba status` reads page after page. The fastest of many tries says how much work a page is, also on a busy machine.
+/// `simba status` reads page after page. The rows in the middle are destroyed here, so a call that reads them fails.
 #[test]
 fn a_page_of_leases_does_not_read_the_others() {
     let rig = Rig::new();
-    let node = rig.node(FOREVER);
-    let fill = "with recursive n(i) as (select 0 union all select i + 1 from n where i < 99999) \
-                insert into simba_lease select printf('n-%06d', i), 1, null, 1 from n";
+    rig.node(FOREVER).close();
+    let fill = "with recursive n(i) as (select 0 union all select i + 1 from n where i < 9999) \
+                insert into simba_lease select printf('n-%04d', i), 1, null, 1 from n";
     rig.prompt().execute_batch(fill).unwrap();
+    rig.settle();
+    let mut file = fs::read(rig.path()).unwrap();
+    for block in file.chunks_mut(4_096) {
+        let is_leaf = matches!(block[0], 0x0a | 0x0d);
+        if is_leaf && block.windows(3).any(|bytes| bytes == b"n-5") {
+            block.fill(0);
+        }
+    }
+    fs::write(rig.path(), file).unwrap();
+
     let page = |after: &str| {
         let query = InspectQuery { prefix: "n-".into(), after: Some(name(after)), limit: 10 };
-        let once = |_| {
-            let start = now();
-            let found = wait(node.store.inspect(&query, PLENTY)).unwrap().leases;
-            let took = start.elapsed();
-            assert!(found.len() == 10 && found.iter().all(|lease| lease.name > name(after)), "{found:?}");
-            took
-        };
-        (0..30).map(once).min().unwrap()
+        wait(rig.store().inspect(&query, PLENTY))
     };
-    let (first, last) = (page("n-000000"), page("n-099980"));
-    assert!(last < first * 10, "the first page takes {first:?}, and the last one {last:?}");
+    page("n-5500").expect_err("these rows are destroyed");
+    for after in ["n-0000", "n-9980"] {
+        let found = page(after).unwrap().leases;
+        assert!(found.len() == 10 && found.iter().all(|lease| lease.name > name(after)), "{found:?}");
+    }
 }

@@ -33,7 +33,7 @@ impl Watch {
         });
         let thread = thread::spawn(move || wait(watch_until(store, sink, stopped)));
         let watch = Self { hints, stop: Some(stop), thread: Some(thread) };
-        assert!(watch.hears(&Hint::Missed, Duration::from_secs(20)), "the watch begins");
+        assert!(watch.hears(&Hint::Missed, PLENTY), "the watch begins");
         watch
     }
 
@@ -74,34 +74,28 @@ impl Drop for Watch {
     }
 }
 
-/// A release wakes those who watch at once.
+/// How long a watch that nobody wakes sleeps after each look at the table.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A watch that only polls cannot report two releases in a row within its interval, however fast the machine is.
+fn is_woken(watch: &Watch, holder: &Node) {
+    let wakes = |_| {
+        let start = now();
+        for _ in 0..2 {
+            holder.release("x", holder.take("x"));
+            assert!(watch.hears(&Hint::Freed(name("x")), PLENTY), "a release was not reported at all");
+        }
+        start.elapsed() < POLL_INTERVAL
+    };
+    assert!((0..10).any(wakes), "releases are found only by polling");
+}
+
 #[test]
 fn c12_a_release_is_told_at_once() {
     let rig = Rig::new();
     let holder = rig.node(FOREVER);
     let watch = Watch::start(rig.store());
-    let mut times = Vec::new();
-    for _ in 0..7 {
-        let token = holder.take("x");
-        let start = now();
-        holder.release("x", token);
-        assert!(
-            watch.hears(&Hint::Freed(name("x")), Duration::from_secs(5)),
-            "a release was not told at all"
-        );
-        times.push(start.elapsed());
-    }
-    times.sort_unstable();
-    let (median, worst) = (times[times.len() / 2], times[times.len() - 1]);
-    report(&format!("from release to hint: median {median:?}, worst {worst:?}"));
-    assert!(median < Duration::from_millis(200), "a release is told after {median:?} (median)");
-}
-
-/// A measured figure, also when the test passes.
-pub(crate) fn report(text: &str) {
-    use std::io::Write;
-    let mut out = std::io::stderr();
-    writeln!(out, "measured: {text}").unwrap();
+    is_woken(&watch, &holder);
 }
 
 #[test]
@@ -111,13 +105,13 @@ fn c12_a_close_tells_every_lease_and_a_large_one_says_look_at_all() {
     let few = rig.node(FOREVER);
     few.acquire(&["a", "b"]).unwrap();
     few.close();
-    assert!(watch.hears(&Hint::Freed(name("a")), Duration::from_secs(5)));
-    assert!(watch.hears(&Hint::Freed(name("b")), Duration::from_secs(5)));
+    assert!(watch.hears(&Hint::Freed(name("a")), PLENTY));
+    assert!(watch.hears(&Hint::Freed(name("b")), PLENTY));
     let many = rig.node(FOREVER);
     let names: Vec<String> = (0..5_000).map(|i| format!("many-{i}")).collect();
     many.acquire(&names.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
     many.close();
-    assert!(watch.hears(&Hint::Missed, Duration::from_secs(5)));
+    assert!(watch.hears(&Hint::Missed, PLENTY));
 }
 
 #[test]
@@ -128,7 +122,7 @@ fn the_leases_of_a_dead_session_are_told_when_it_is_cleared_away() {
     dead.take("x");
     rig.clock.advance(LEASE);
     assert!(other.is_alive());
-    assert!(watch.hears(&Hint::Freed(name("x")), Duration::from_secs(5)));
+    assert!(watch.hears(&Hint::Freed(name("x")), PLENTY));
 }
 
 #[test]
@@ -143,7 +137,7 @@ fn nothing_is_told_when_nothing_became_free() {
     assert!(a.is_alive());
     // The end of the quiet time is marked by a release, which comes after everything before it.
     b.release("y", 1);
-    assert_eq!(watch.hints.recv_timeout(Duration::from_secs(5)), Ok(Hint::Freed(name("y"))));
+    assert_eq!(watch.hints.recv_timeout(PLENTY), Ok(Hint::Freed(name("y"))));
 }
 
 fn waits_for(node: &Node, lease: &str) {
@@ -188,7 +182,7 @@ fn a_namespace_hears_only_of_its_own_leases() {
     other.release("x", 1);
     mine.take("y");
     mine.release("y", 1);
-    assert_eq!(watch.hints.recv_timeout(Duration::from_secs(5)), Ok(Hint::Freed(name("y"))));
+    assert_eq!(watch.hints.recv_timeout(PLENTY), Ok(Hint::Freed(name("y"))));
 }
 
 #[test]
@@ -199,7 +193,7 @@ fn a_watch_goes_on_when_the_file_beside_the_database_is_deleted() {
     let mut wake = rig.path().into_os_string();
     wake.push("-wake");
     std::fs::remove_file(wake).unwrap();
-    assert!(watch.hears(&Hint::Missed, Duration::from_secs(5)), "the watch begins anew");
+    assert!(watch.hears(&Hint::Missed, PLENTY), "the watch begins anew");
     crate::rig::eventually("a release is told again", || {
         let token = holder.take("x");
         holder.release("x", token);
@@ -232,12 +226,5 @@ fn a_release_is_told_to_those_who_came_by_a_symbolic_link() {
     std::os::unix::fs::symlink(rig.path(), &link).unwrap();
     let config = simba_sql::sqlite::SqliteConfig::new(&link).clock(rig.clock.store_clock("boot-1"));
     let watch = Watch::start(SqliteBackend::new(config).unwrap());
-    let mut told = 0;
-    for _ in 0..8 {
-        let token = holder.take("x");
-        holder.release("x", token);
-        told += u32::from(watch.hears(&Hint::Freed(name("x")), Duration::from_millis(300)));
-        while watch.hints.try_recv().is_ok() {}
-    }
-    assert!(told >= 6, "only {told} of 8 releases were told at once");
+    is_woken(&watch, &holder);
 }

@@ -12,7 +12,7 @@ use simba_sql::mysql::{
 use simba_tck::{
     failed,
     fencing::{FencedResource, Written, judge_each, names},
-    rig::{PLENTY, SHORT, again, grant, name, wait},
+    rig::{PLENTY, again, grant, name, wait},
 };
 
 use crate::{Database, connect, node};
@@ -159,11 +159,11 @@ fn works_under_a_lease(url: &str) {
         let other = a.store.acquire(a.session, &[name("other")], PLENTY).await.expect("an answer");
         assert!(format!("{other:?}").contains("Won"), "{other:?}");
         let both = [grant("job", first), grant("other", 1)];
-        let failure = a.store.release(a.session, &both, SHORT).await.expect_err("one is worked under");
+        let failure = a.store.release(a.session, &both, PLENTY).await.expect_err("one is worked under");
         assert_eq!((failure.kind, failure.effect), (FailureKind::Busy, Effect::Unknown), "{failure:?}");
-        let failure = b.store.force_release(&name("job"), token(first), SHORT).await.expect_err("the same");
+        let failure = b.store.force_release(&name("job"), token(first), PLENTY).await.expect_err("the same");
         assert_eq!(failure.kind, FailureKind::Busy, "{failure:?}");
-        let alive = a.store.keep_alive(a.session, None, SHORT).await.expect("a keep-alive");
+        let alive = a.store.keep_alive(a.session, None, PLENTY).await.expect("a keep-alive");
         assert!(format!("{alive:?}").contains("job") && !format!("{alive:?}").contains("other"), "{alive:?}");
         assert!(a.store.evict(a.session, PLENTY).await.expect("an end"));
         // The session is over, and still the lease does not change hands.

@@ -67,8 +67,11 @@ pub(crate) fn of_several_hosts_the_one_that_accepts_writes_is_used<B: Brand>() {
     assert_eq!(node(&url).take("a", PLENTY), Ok(1));
     assert_eq!(node(&database.url()).take("a", PLENTY), Ok(0), "it has an owner");
     assert_eq!(replica.sql("mysql", "set global read_only = off"), "");
-    let found = wait(store(&url).identify(None, PLENTY)).expect("an identity");
-    assert!(matches!(found.state, IdentityState::Split(_)), "one lease may have two owners: {found:?}");
+    // A host that does not answer within a second is left out of the comparison.
+    simba_services::wait_until("the two hosts that accept writes are found", || {
+        let found = wait(store(&url).identify(None, PLENTY)).expect("an identity");
+        matches!(found.state, IdentityState::Split(_))
+    });
 }
 
 /// MariaDB's manual recommends the first kind.

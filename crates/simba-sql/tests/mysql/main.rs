@@ -13,7 +13,7 @@ use std::{
     any::Any,
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, PoisonError, Weak,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicU32, Ordering},
     },
 };
@@ -33,25 +33,21 @@ struct Database<B> {
 }
 
 impl<B: Brand> Database<B> {
-    /// On a server that the tests share for as long as any of them runs.
+    /// On a server that the tests share.
     fn new() -> Self {
-        static SHARED: Mutex<BTreeMap<&str, Weak<dyn Any + Send + Sync>>> = Mutex::new(BTreeMap::new());
+        static SHARED: Mutex<BTreeMap<&str, Arc<dyn Any + Send + Sync>>> = Mutex::new(BTreeMap::new());
         let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
-        let running = shared.get(B::NAME).and_then(Weak::upgrade).and_then(|server| server.downcast().ok());
-        let server = running.unwrap_or_else(|| {
-            let settings = ["--max-connections=400", "--innodb-flush-log-at-trx-commit=0", "--sync-binlog=0"];
-            let server = Arc::new(Mysqld::<B>::start_with(&settings));
-            let weak: Weak<Mysqld<B>> = Arc::downgrade(&server);
-            shared.insert(B::NAME, weak);
-            server
-        });
+        let settings = ["--max-connections=400", "--innodb-flush-log-at-trx-commit=0", "--sync-binlog=0"];
+        let server = shared.entry(B::NAME).or_insert_with(|| Arc::new(Mysqld::<B>::start_with(&settings)));
+        let server = Arc::clone(server).downcast().unwrap_or_else(|_| unreachable!("a name has one brand"));
         drop(shared);
         Self::on(server)
     }
 
     /// On a server of its own with these settings.
     fn alone(settings: &[&str]) -> Self {
-        Self::on(Arc::new(Mysqld::start_with(settings)))
+        let no_sync = ["--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0"];
+        Self::on(Arc::new(Mysqld::start_with(&[&no_sync, settings].concat())))
     }
 
     fn on(server: Arc<Mysqld<B>>) -> Self {

@@ -1,80 +1,50 @@
 //! A renewal that was sent in time waits for a lock that a takeover holds.
 //!
 //! Each round is the worst case by construction: the taker's transaction locks the session's row; the owner's keep-alive
-//! is sent, and waits; the session runs out; the taker takes the lease and commits. The taker is a person's
+//! is sent, and is seen to wait; the taker moves its expiry to the present, takes the lease and
+//! commits. The taker is a person's
 //! transaction here, since a procedure cannot be stopped in its middle; it does what the procedures do.
-
-use std::time::Duration;
 
 use simba_backend::KeepAlive;
 use simba_services::Brand;
 use simba_sql::mysql::{mysql_async::prelude::Queryable, schema};
-use simba_tck::rig::{PLENTY, name, owner, wait};
+use simba_tck::rig::{Node, PLENTY, wait};
 
 use crate::{Database, connect, store};
 
-/// So many rounds show a mistake; see the test that makes one.
-const ENOUGH: u32 = 50;
-const LEASE: Duration = Duration::from_millis(15);
-
-/// What the rounds have shown.
-#[derive(Debug, Default)]
-struct Seen {
-    /// Rounds that were begun too late, on a machine that is busy, and prove nothing.
-    void: u32,
-    /// Rounds in which the lease went to the taker after the keep-alive had been sent in time.
-    taken: u32,
-    /// And the keep-alive was answered as if the session lived.
-    revived: u32,
-}
-
-/// `end` is what the taker does with the row of a session that it found over.
-fn race(url: &str, rounds: u32, end: &str) -> Seen {
-    let mut taker = connect(url);
+/// Returns in how many rounds the keep-alive was answered as if the session lived. `end` is what the taker does with the row
+/// of a session that it found expired.
+fn race(url: &str, rounds: u32, end: &str) -> usize {
+    let (mut taker, mut watcher) = (connect(url), connect(url));
     let store = store(url);
-    let mut seen = Seen::default();
-    for round in 0.. {
-        if seen.taken == rounds {
-            break;
-        }
-        assert!(seen.void < rounds * 5, "this machine is too busy for the race: {seen:?}");
-        // A busy machine needs a longer lease to send the keep-alive in time.
-        let lease: Duration = LEASE * (1 + seen.void / (1 + seen.taken));
-        let job = format!("job-{round}");
+    let other = Node::open(store.clone()).expect("a session").session;
+    let is_revived = |_: &u32| {
+        let owner = Node::open(store.clone()).expect("a session");
+        let (session, job) = (owner.session, format!("job-{}", owner.session));
+        assert_eq!(owner.take(&job, PLENTY), Ok(1));
         wait(async {
-            let other = store.open(PLENTY, &owner(), PLENTY).await.expect("a session").session;
-            let session = store.open(lease, &owner(), PLENTY).await.expect("a session").session;
-            if store.acquire(session, &[name(&job)], PLENTY).await.is_err() {
-                seen.void += 1;
-                return;
-            }
             let lock =
                 format!("start transaction; select 1 from simba_session where id = x'{session}' for update");
             taker.query_drop(lock).await.expect("a lock");
-
-            let sent = std::sync::Arc::clone(&store);
-            let renewal = tokio::spawn(async move { sent.keep_alive(session, None, PLENTY).await });
-            // It was sent, and is not answered while the row is locked, until the session has run out.
-            tokio::time::sleep(lease).await;
-            if renewal.is_finished() {
-                taker.query_drop("rollback").await.expect("an end");
-                seen.void += 1;
-                return;
+            let ids = format!("{}, connection_id()", taker.id());
+            let renewal = tokio::spawn(async move { owner.store.keep_alive(session, None, PLENTY).await });
+            let waiting = format!(
+                "select id from information_schema.processlist \
+                 where db = database() and id not in ({ids}) and info like '%for update'"
+            );
+            while watcher.query::<u64, _>(&waiting).await.expect("an answer").is_empty() {
+                assert!(!renewal.is_finished(), "the keep-alive does not wait for the lock");
             }
             let take = format!(
-                "update simba_lease set token = token + 1, session = x'{other}' where name = '{job}'; \
-                 {}; commit",
+                "update simba_session set expires_us = unix_timestamp(sysdate(6)) * 1000000 where id = x'{session}'; \
+                 update simba_lease set token = token + 1, session = x'{other}' where name = '{job}'; {}; commit",
                 end.replace("SESSION", &session.to_string())
             );
             taker.query_drop(take).await.expect("a takeover");
-
-            let renewed = renewal.await.expect("no panic").expect("an answer");
-            seen.taken += 1;
-            seen.revived += u32::from(matches!(renewed, KeepAlive::Alive { .. }));
-            store.close(other, PLENTY).await.expect("an end");
-        });
-    }
-    seen
+            renewal.await.expect("no panic").expect("an answer") != KeepAlive::Expired
+        })
+    };
+    (0..rounds).filter(is_revived).count()
 }
 
 fn database<B: Brand>(sql: &str) -> Database<B> {
@@ -87,14 +57,12 @@ fn database<B: Brand>(sql: &str) -> Database<B> {
 fn nobody_is_revived<B: Brand>(rounds: u32) {
     let database = database::<B>(schema::sql());
     for end in ["delete from simba_session where id = x'SESSION'", "do 1"] {
-        let seen = race(&database.url(), rounds, end);
-        eprintln!("{rounds} rounds, and the taker ends by {end:?}: {seen:?}");
-        assert_eq!((seen.taken, seen.revived), (rounds, 0));
+        assert_eq!(race(&database.url(), rounds, end), 0, "the taker ends by {end:?}");
     }
 }
 
 pub(crate) fn a_renewal_that_waits_for_a_takeover_revives_nothing<B: Brand>() {
-    nobody_is_revived::<B>(ENOUGH);
+    nobody_is_revived::<B>(3);
 }
 
 pub(crate) fn f4_no_session_is_revived_in_a_thousand_races<B: Brand>() {
@@ -115,7 +83,5 @@ pub(crate) fn a_clock_that_was_read_before_the_lock_is_caught<B: Brand>() {
         &format!("    declare v_begun bigint;\n{declared}"),
         1,
     );
-    // On a busy machine most renewals begin too late to show it.
-    let database = database::<B>(&bent);
-    assert!((0..10).any(|_| race(&database.url(), ENOUGH, "do 1").revived > 0));
+    assert_eq!(race(&database::<B>(&bent).url(), 1, "do 1"), 1);
 }

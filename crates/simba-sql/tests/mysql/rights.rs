@@ -106,11 +106,15 @@ pub(crate) fn tables_are_made_although_nobody_waits_any_more<B: Brand>() {
     let url = database.url();
     let mut person = crate::connect(&url);
     wait(person.query_drop("flush tables with read lock")).expect("nothing can be made");
-    let failure = wait(store(&url).apply_schema(Duration::from_secs(2))).expect_err("it takes longer");
-    assert_eq!(failure.kind, FailureKind::TimedOut, "{failure}");
+    let waiting = "select count(*) from information_schema.processlist where state like 'Waiting for%'";
+    simba_services::wait_until("a call has begun to create them, and has timed out", || {
+        let failure = wait(store(&url).apply_schema(Duration::from_secs(2))).expect_err("it takes longer");
+        assert_eq!(failure.kind, FailureKind::TimedOut, "{failure}");
+        database.sql(waiting) != "0"
+    });
     wait(person.query_drop("unlock tables")).expect("it goes on");
     simba_services::wait_until("the tables are there", || {
-        database.sql("select value from simba_meta where name = 'schema'") == "3"
+        wait(store(&url).check_schema(PLENTY)) == Ok(SchemaState::Present)
     });
 }
 

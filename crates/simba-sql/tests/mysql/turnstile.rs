@@ -3,7 +3,7 @@
 use std::{sync::Arc, thread, time::Duration};
 
 use simba_backend::{Admission, Turnstile};
-use simba_services::Brand;
+use simba_services::{Brand, wait_until};
 use simba_tck::rig::{name, now, wait};
 
 use crate::{Database, connect, store};
@@ -25,21 +25,23 @@ pub(crate) fn the_turnstile_admits_clients_in_the_order_in_which_they_came<B: Br
     let database = Database::<B>::new();
     let (url, mut person) = (database.url(), connect(&database.url()));
     wait(person.query_drop(format!("do get_lock({JOB}, 0)"))).expect("the lock");
-    let impatient = wait(client(&url).enter(&name("job"), Duration::from_secs(1)));
-    assert!(matches!(impatient, Ok(None)), "{impatient:?}");
+    // The call has one more second for its login.
+    wait_until("a client gives up", || {
+        let impatient = wait(client(&url).enter(&name("job"), Duration::from_secs(1)));
+        assert!(!matches!(impatient, Ok(Some(_))), "{impatient:?}");
+        impatient.is_ok()
+    });
     let waiting =
         "select count(*) from information_schema.processlist where db = database() and state = 'User lock'";
     let come = |place: usize| {
-        let (client, begun) = (client(&url), now());
+        let client = client(&url);
         let admitted = thread::spawn(move || {
             let (admission, at) = (enter(&*client, "job"), now());
             assert!(admission.has_waited);
             wait(admission.leave);
             (at, client)
         });
-        while database.sql(waiting).trim() != place.to_string() {
-            assert!(begun.elapsed() < PLENTY, "client {place} does not wait");
-        }
+        wait_until("the client waits", || database.sql(waiting).trim() == place.to_string());
         admitted
     };
     let clients = [1, 2, 3, 4].map(come);

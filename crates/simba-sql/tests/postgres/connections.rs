@@ -8,9 +8,12 @@ use std::{
 
 use simba_backend::{DynBackend, Hint, HintSink, InspectQuery};
 use simba_services::{Postgres, wait_until};
-use simba_tck::rig::{PLENTY, SHORT, Watcher, again, name, owner, wait};
+use simba_tck::rig::{PLENTY, Watcher, again, name, now, owner, wait};
 
 use crate::{Database, as_user, connect, node, store};
+
+/// The shortest time for which an idle connection stays open.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Otherwise a slow call for one lease would cost the others.
 #[test]
@@ -21,12 +24,12 @@ fn a_renewal_waits_for_no_other_call() {
     let person = connect(&database.url());
     wait(person.batch_execute("begin; lock table simba_fire in access exclusive mode")).expect("a lock");
     let store = node.store.clone();
-    let slow = thread::spawn(move || wait(store.last_claim(&name("a"), PLENTY)));
+    let slow = thread::spawn(move || wait(store.last_claim(&name("a"), PLENTY * 10)));
     let blocked = "select count(*) from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
     wait_until("the call waits for the lock", || database.sql(blocked) == "1");
-    node.keep_alive(SHORT).expect("a renewal");
+    node.keep_alive(PLENTY).expect("a renewal");
     let all = InspectQuery { prefix: String::new(), after: None, limit: 10 };
-    assert_eq!(wait(node.store.inspect(&all, SHORT)).expect("a page").leases.len(), 1);
+    assert_eq!(wait(node.store.inspect(&all, PLENTY)).expect("a page").leases.len(), 1);
     assert!(!slow.is_finished());
     wait(person.batch_execute("commit")).expect("a commit");
     assert_eq!(slow.join().expect("no panic"), Ok(None));
@@ -50,8 +53,10 @@ fn a_client_at_rest_keeps_one_connection() {
     watcher.waits_for(&Hint::Freed(name("a")), "on the connection that is left");
     for _ in 0..4 {
         thread::sleep(Duration::from_millis(100));
+        let sent = now();
         assert!(node.take("a", PLENTY).is_ok());
-        assert_eq!(open(), "2");
+        let open = open();
+        assert!(open == "2" || sent.elapsed() >= IDLE_TIMEOUT, "{open} connections");
     }
 }
 
@@ -71,7 +76,8 @@ fn a_watch_begins_without_another_connection() {
     let before: String = processes(&database);
     let watcher = Watcher::start(node.store.clone());
     watcher.waits_for(&Hint::Missed, "at its beginning");
-    assert_eq!(processes(&database), before);
+    let after: String = processes(&database);
+    assert!(after.split(' ').all(|pid| before.split(' ').any(|old| old == pid)), "{before}, then {after}");
     assert_eq!(node.take("a", PLENTY), Ok(1));
     node.release("a", 1, PLENTY).expect("a release");
     watcher.waits_for(&Hint::Freed(name("a")), "on the connection of the session");
@@ -118,7 +124,7 @@ fn a_server_that_ends_quiet_connections_fails_nothing() {
     for _ in 0..2 {
         assert_eq!(hints.recv_timeout(PLENTY), Ok(Hint::Missed), "it listens");
         quiet();
-        let ended = "select count(pg_terminate_backend(pid)) > 0 from pg_stat_activity \
+        let ended = "select count(pg_terminate_backend(pid, 20000)) > 0 from pg_stat_activity \
                      where datname = current_database() and application_name = 'simba'";
         assert_eq!(database.sql(ended), "t");
         quiet();

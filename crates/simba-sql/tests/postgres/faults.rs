@@ -14,7 +14,7 @@ use crate::{Database, connect, node, one_and_many::answer_the_same, store};
 
 #[test]
 fn a_restart_that_keeps_everything_ends_no_term() {
-    let mut server = Postgres::start();
+    let mut server = Postgres::start_with(&["fsync=off"]);
     let node = node(&server.url("postgres"));
     trouble::a_restart_ends_no_term(&node, &mut server, Postgres::kill, Postgres::start_again);
 }
@@ -22,7 +22,7 @@ fn a_restart_that_keeps_everything_ends_no_term() {
 #[test]
 fn a_release_that_a_crash_undoes_is_told_to_its_owner() {
     // What waits for no disk is written by and by: a slow machine may take longer than the server is told to.
-    let mut server = Postgres::start_with(&["wal_writer_delay=10s"]);
+    let mut server = Postgres::start_with(&["fsync=off", "wal_writer_delay=10s"]);
     let [node, other] = [(); 2].map(|()| node(&server.url("postgres")));
     let undone = (1..=5).any(|round| {
         let [undone, taken] = ["undone", "taken"].map(|lease| format!("{lease}-{round}"));
@@ -77,7 +77,7 @@ fn b19_connections_that_the_server_ends_are_replaced() {
     assert_eq!(node.take("a", PLENTY), Ok(1));
     for _ in 0..5 {
         let ended = database.sql(
-            "select count(pg_terminate_backend(pid)) from pg_stat_activity \
+            "select count(pg_terminate_backend(pid, 20000)) from pg_stat_activity \
              where datname = current_database() and application_name = 'simba'",
         );
         assert!(ended.parse::<u32>().expect("a number") > 0);
@@ -125,7 +125,7 @@ fn a_server_that_lost_everything_ends_the_sessions_and_serves_new_ones() {
 
 #[test]
 fn a_promoted_standby_serves_the_same_session() {
-    let primary = Postgres::start();
+    let primary = Postgres::start_with(&["fsync=off"]);
     let standby = primary.standby();
     let url = format!(
         "postgres://postgres@127.0.0.1:{},127.0.0.1:{}/postgres",
@@ -198,30 +198,39 @@ fn without_its_standby(schema: &str) -> (Postgres, Node) {
     let absent = "alter system set synchronous_standby_names = 'absent'";
     assert_eq!(server.sql("postgres", absent), "");
     assert_eq!(server.sql("postgres", "select pg_reload_conf()"), "t");
-    wait_until("the server waits for the standby", || node.keep_alive(SHORT).is_err());
+    wait_until("the server waits for the standby", || cancel_waits(&server, || node.keep_alive(PLENTY)).1);
     (server, node)
+}
+
+/// Makes a call, and cancels each of its waits for a standby. Returns its result, and whether it has waited.
+fn cancel_waits<T: Send>(server: &Postgres, call: impl FnOnce() -> T + Send) -> (T, bool) {
+    let cancel = "select count(pg_cancel_backend(pid)) from pg_stat_activity where wait_event = 'SyncRep'";
+    thread::scope(|scope| {
+        let (call, mut has_waited) = (scope.spawn(call), false);
+        wait_until("the call has ended", || {
+            has_waited |= server.sql("postgres", cancel) != "0";
+            call.is_finished()
+        });
+        (call.join().expect("no panic"), has_waited)
+    })
 }
 
 /// The server then reports a success, although a failover would lose it.
 #[test]
 fn a_call_whose_wait_for_a_standby_is_cancelled_fails() {
     let (server, node) = without_its_standby(schema::sql());
-    let taken = thread::spawn(move || node.take("a", PLENTY));
-    wait_until("the call has ended", || {
-        let cancel =
-            "select count(pg_cancel_backend(pid)) from pg_stat_activity where wait_event = 'SyncRep'";
-        drop(server.sql("postgres", cancel));
-        taken.is_finished()
-    });
-    let failure = taken.join().expect("no panic").expect_err("the standby does not have the lease");
+    let (taken, has_waited) = cancel_waits(&server, || node.take("a", PLENTY));
+    assert!(has_waited, "{taken:?}");
+    let failure = taken.expect_err("the standby does not have the lease");
     assert_eq!(failure.effect, Effect::Unknown, "{failure:?}");
 }
 
 /// The first call has got the token, and waits. The second one finds it, and must not answer sooner.
 fn repeated_acquires_wait(schema: &str) {
-    let (_server, node) = without_its_standby(schema);
+    let (server, node) = without_its_standby(schema);
     for _ in 0..2 {
-        fails(SHORT, |limit| node.take("a", limit));
+        let (taken, has_waited) = cancel_waits(&server, || node.take("a", PLENTY));
+        assert!(has_waited && taken.is_err(), "{taken:?}");
     }
 }
 
@@ -259,9 +268,13 @@ fn a_new_connection_cancels_calls_whose_limits_have_passed() {
         drop(node(&url));
         late.is_finished()
     });
+    let sleeping =
+        "select count(*) from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'";
+    wait_until("the other call runs", || database.sql(sleeping) == "1");
+    drop(node(&url));
     assert!(!in_time.is_finished());
     let others = "select count(pg_terminate_backend(pid)) from pg_stat_activity \
-                  where datname = current_database() and state = 'active' and pid <> pg_backend_pid()";
+                  where datname = current_database() and wait_event = 'PgSleep' and pid <> pg_backend_pid()";
     assert_eq!(database.sql(others), "1");
     assert!(in_time.join().expect("no panic").is_err());
 }
@@ -430,7 +443,7 @@ mod thorough {
 /// One of them has replaced the other, which came back.
 #[test]
 fn two_primaries_in_one_url_are_two_stores() {
-    let (one, other) = (Database::new(), Postgres::start());
+    let (one, other) = (Database::new(), Postgres::start_with(&["fsync=off"]));
     other.create_database(&one.name);
     let [at, other_at] = [one.url(), other.url(&one.name)].map(|url| host_of(&url));
     let stores = [(&at, &other_at), (&other_at, &at)]

@@ -5,6 +5,7 @@ mod faults;
 mod fencing;
 #[path = "../one_and_many/mod.rs"]
 mod one_and_many;
+mod pgbouncer;
 mod plans;
 mod poolers;
 mod queues;
@@ -13,7 +14,7 @@ mod rights;
 mod urls;
 
 use std::sync::{
-    Arc, Mutex, PoisonError, Weak,
+    Arc, LazyLock,
     atomic::{AtomicU32, Ordering},
 };
 
@@ -22,23 +23,18 @@ use simba_services::Postgres;
 use simba_sql::postgres::{PostgresBackend, PostgresConfig, tokio_postgres};
 use simba_tck::rig::{Node, wait};
 
-/// A new database on a server that the tests share for as long as any of them runs.
+/// A new database on a server that the tests share.
 struct Database {
-    server: Arc<Postgres>,
+    server: &'static Postgres,
     name: String,
 }
 
 impl Database {
     fn new() -> Self {
-        static SHARED: Mutex<Weak<Postgres>> = Mutex::new(Weak::new());
+        static SHARED: LazyLock<Postgres> =
+            LazyLock::new(|| Postgres::start_with(&["fsync=off", "max_connections=400"]));
         static MADE: AtomicU32 = AtomicU32::new(0);
-        let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
-        let server = shared.upgrade().unwrap_or_else(|| {
-            let server = Arc::new(Postgres::start_with(&["fsync=off", "max_connections=400"]));
-            *shared = Arc::downgrade(&server);
-            server
-        });
-        drop(shared);
+        let server = &*SHARED;
         let name = format!("test{}", MADE.fetch_add(1, Ordering::Relaxed));
         server.create_database(&name);
         Self { server, name }

@@ -1,44 +1,13 @@
-//! Poolers before a server.
+//! Poolers that refuse the options of a login.
 
 use std::{
     io::{Read, Write},
     net::{TcpListener, TcpStream},
 };
 
-use simba_backend::{FailureKind, Hint};
-use simba_services::PgBouncer;
-use simba_tck::rig::{Node, PLENTY, Watcher, again, grant, name, wait};
+use simba_tck::rig::PLENTY;
 
-use crate::{Database, node, store};
-
-#[test]
-fn behind_a_pooler_a_watch_says_that_it_hears_nothing() {
-    let database = Database::new();
-    for start in [PgBouncer::start, PgBouncer::start_dropping_options] {
-        let pooler: PgBouncer = start(&database.server);
-        let node = node(&pooler.url(&database.name));
-        let failure = wait(node.store.watch(simba_backend::HintSink::new(drop)));
-        assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure:?}");
-        assert!(failure.message.contains("broadcast=off"), "{failure}");
-        let examined = format!("{:?}", wait(node.store.examine(PLENTY)));
-        assert!(examined.contains("there is a pooler"), "{examined}");
-        assert!(!examined.contains("check the time service"), "the wait is no offset of a clock: {examined}");
-    }
-}
-
-#[test]
-fn a_pooler_in_session_mode_passes_releases_on() {
-    let database: Database = Database::new();
-    let pooler: PgBouncer = PgBouncer::start_in_session_mode(&database.server);
-    let node: Node = node(&pooler.url(&database.name));
-    let examined: String = format!("{:?}", wait(node.store.examine(PLENTY)));
-    assert!(examined.contains("learn of a release at once"), "{examined}");
-    let hears: Watcher = Watcher::start(node.store.clone());
-    hears.waits_for(&Hint::Missed, "at its beginning");
-    let token: u64 = node.take("job", PLENTY).expect("the lease");
-    node.release("job", token, PLENTY).expect("a release");
-    hears.waits_for(&Hint::Freed(name("job")), "through the pooler");
-}
+use crate::{Database, node};
 
 /// A way to a server that refuses options with this code.
 fn refuse_options(listener: &TcpListener, server: u16, code: &str) {
@@ -86,27 +55,4 @@ fn poolers_that_refuse_options_in_their_own_words_are_asked_without_them() {
             assert!(node(&url).take("a", PLENTY).is_ok(), "{code} {hosts}");
         }
     }
-}
-
-/// They may name the schema of the tables, so no others may be used instead.
-#[test]
-fn options_of_the_url_that_a_pooler_refuses_are_not_left_out() {
-    let database = Database::new();
-    let pooler = PgBouncer::start(&database.server);
-    let url = format!("{}?broadcast=off&options=-csearch_path%3Dops", pooler.url(&database.name));
-    let failure = Node::open(store(&url)).expect_err("the options are refused");
-    assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure}");
-    assert!(failure.message.contains("alter role"), "{failure}");
-}
-
-#[test]
-fn a_pooler_that_is_restarted_ends_no_term() {
-    let database = Database::new();
-    let pooler = PgBouncer::start(&database.server);
-    let node = node(&format!("{}?broadcast=off", pooler.url(&database.name)));
-    assert_eq!(node.take("a", PLENTY), Ok(1));
-    let cut = "select count(pg_terminate_backend(pid)) from pg_stat_activity \
-               where datname = current_database() and pid <> pg_backend_pid()";
-    assert_ne!(database.sql(cut), "0");
-    assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", 1)]));
 }

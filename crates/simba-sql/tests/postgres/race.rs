@@ -1,99 +1,46 @@
 //! A renewal that was sent in time waits for a lock that a takeover holds.
 //!
 //! Each round is the worst case by construction: the taker's transaction locks the session's row; the owner's keep-alive
-//! is sent, and is seen to wait; the session runs out; the taker takes the lease and commits.
-
-use std::time::Duration;
+//! is sent, and is seen to wait; the taker moves its expiry to the present, takes the lease and commits.
 
 use simba_backend::KeepAlive;
-use simba_sql::postgres::tokio_postgres::Client;
-use simba_tck::rig::{PLENTY, name, owner, wait};
-use tokio::task::JoinHandle;
+use simba_tck::rig::{Node, PLENTY, wait};
 
 use crate::{Database, connect, store};
 
-/// So many rounds show a mistake; see the test that makes one.
-const ENOUGH: u32 = 20;
-const LEASE: Duration = Duration::from_millis(12);
-
-/// What the rounds have shown.
-#[derive(Debug, Default)]
-struct Seen {
-    /// Rounds that were begun too late, on a machine that is busy, and prove nothing.
-    void: u32,
-    /// Rounds in which the lease went to the taker after the keep-alive had been sent in time.
-    taken: u32,
-    /// And the keep-alive was answered as if the session lived.
-    revived: u32,
-}
-
-fn race(url: &str, rounds: u32) -> Seen {
+/// Returns in how many rounds the keep-alive was answered as if the session lived.
+fn race(url: &str, rounds: u32) -> usize {
     let (taker, watcher) = (connect(url), connect(url));
     let store = store(url);
-    let mut seen = Seen::default();
-    for round in 0.. {
-        if seen.taken == rounds {
-            break;
-        }
-        assert!(seen.void < rounds * 5, "this machine is too busy for the race: {seen:?}");
-        // A busy machine needs a longer lease to send the keep-alive in time.
-        let lease: Duration = LEASE * (1 + seen.void / (1 + seen.taken));
-        let job = format!("job-{round}");
+    let other = Node::open(store.clone()).expect("a session").session;
+    let is_revived = |round: &u32| {
+        let (owner, job) = (Node::open(store.clone()).expect("a session"), format!("job-{round}"));
+        assert_eq!(owner.take(&job, PLENTY), Ok(1));
+        let session = owner.session;
         wait(async {
-            let other = store.open(PLENTY, &owner(), PLENTY).await.expect("a session").session;
-            let session = store.open(lease, &owner(), PLENTY).await.expect("a session").session;
-            if store.acquire(session, &[name(&job)], PLENTY).await.is_err() {
-                seen.void += 1;
-                return;
-            }
             let lock = format!("begin; select from simba_session where id = '{session}' for update");
             taker.batch_execute(&lock).await.expect("a lock");
-
-            let sent = std::sync::Arc::clone(&store);
-            let renewal = tokio::spawn(async move { sent.keep_alive(session, None, PLENTY).await });
-            if !is_blocked(&watcher, &renewal).await {
-                taker.batch_execute("rollback").await.expect("an end");
-                seen.void += 1;
-                return;
+            let renewal = tokio::spawn(async move { owner.store.keep_alive(session, None, PLENTY).await });
+            let waiting = "select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
+            while watcher.query(waiting, &[]).await.expect("an answer").is_empty() {
+                assert!(!renewal.is_finished(), "the keep-alive does not wait for the lock");
             }
-            tokio::time::sleep(lease).await;
-            let take = format!(
-                "select tokens[1], holders[1] from simba_acquire('{other}', array['{job}'], true, 1000)"
-            );
+            let expire = format!("update simba_session set expires_us = simba_now() where id = '{session}'");
+            taker.batch_execute(&expire).await.expect("an expiry");
+            let take =
+                format!("select holders[1] from simba_acquire('{other}', array['{job}'], true, 20000)");
             let row = taker.query_one(&take, &[]).await.expect("an answer");
             taker.batch_execute("commit").await.expect("a commit");
-
-            assert_eq!(row.get::<_, Option<i64>>(1), Some(0), "the lease is not taken over");
-            let renewed = renewal.await.expect("no panic").expect("an answer");
-            seen.taken += 1;
-            seen.revived += u32::from(matches!(renewed, KeepAlive::Alive { .. }));
-            store.close(other, PLENTY).await.expect("an end");
-        });
-    }
-    seen
-}
-
-/// Waits until the keep-alive waits for the lock; answers whether it does.
-async fn is_blocked<T>(watcher: &Client, renewal: &JoinHandle<T>) -> bool {
-    let waiting = "select count(*) from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
-    while !renewal.is_finished() {
-        let row = watcher.query_one(waiting, &[]).await.expect("an answer");
-        if row.get::<_, i64>(0) > 0 {
-            return true;
-        }
-    }
-    false
-}
-
-fn nobody_is_revived(rounds: u32) {
-    let seen = race(&Database::new().url(), rounds);
-    eprintln!("{rounds} rounds: {seen:?}");
-    assert_eq!((seen.taken, seen.revived), (rounds, 0));
+            assert_eq!(row.get::<_, Option<i64>>(0), Some(0), "the lease is not taken over");
+            renewal.await.expect("no panic").expect("an answer") != KeepAlive::Expired
+        })
+    };
+    (0..rounds).filter(is_revived).count()
 }
 
 #[test]
 fn a_renewal_that_waits_for_a_takeover_revives_nothing() {
-    nobody_is_revived(ENOUGH);
+    assert_eq!(race(&Database::new().url(), 3), 0);
 }
 
 mod thorough {
@@ -103,7 +50,7 @@ mod thorough {
 
     #[test]
     fn f3_no_session_is_revived_in_a_thousand_races() {
-        nobody_is_revived(1_000);
+        assert_eq!(race(&Database::new().url(), 1_000), 0);
     }
 
     /// The session is judged before the lock, and the taker leaves the row as it was.
@@ -131,7 +78,6 @@ mod thorough {
             assert!(sql.contains(right), "the schema has no {right:?}");
             sql.replacen(right, wrong, 1)
         });
-        let seen = race(&Database::made_of(&bent).url(), ENOUGH);
-        assert!(seen.revived > 0, "{seen:?}");
+        assert_eq!(race(&Database::made_of(&bent).url(), 1), 1);
     }
 }

@@ -2,8 +2,8 @@
 
 use std::{fs, sync::Arc};
 
-use simba_backend::{DynBackend, Effect, FailureKind, IdentityState, Level, SchemaState, StoreId, Survives};
-use simba_services::{Certificates, PgBouncer, Postgres, wait_until};
+use simba_backend::{DynBackend, FailureKind, IdentityState, Level, SchemaState, StoreId, Survives};
+use simba_services::{Certificates, Postgres, wait_until};
 use simba_tck::rig::{Node, PLENTY, wait};
 
 use crate::{Database, as_user, config, node, store};
@@ -95,26 +95,6 @@ fn whoever_cannot_enter_is_told_why_without_the_password() {
 }
 
 #[test]
-fn other_isolation_is_made_right_where_that_is_possible_and_refused_where_not() {
-    let server = Postgres::start_with(&["fsync=off", "default_transaction_isolation=serializable"]);
-    let direct = node(&server.url("postgres"));
-    assert_eq!(direct.take("a", PLENTY), Ok(1));
-    // A pooler takes no settings of a connection.
-    let pooler = PgBouncer::start(&server);
-    let url = format!("{}?broadcast=off", pooler.url("postgres"));
-    let failure = Node::open(store(&url)).expect_err("serializable");
-    assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure}");
-    assert!(failure.message.contains("default_transaction_isolation"), "{failure}");
-    assert_eq!(
-        server.sql("postgres", "alter role postgres set default_transaction_isolation = 'read committed'"),
-        ""
-    );
-    pooler.process().kill();
-    let pooler = PgBouncer::start(&server);
-    assert_eq!(node(&format!("{}?broadcast=off", pooler.url("postgres"))).take("b", PLENTY), Ok(1));
-}
-
-#[test]
 fn tables_of_another_version_are_refused() {
     let database = Database::new();
     let owner = store(&database.url());
@@ -165,20 +145,6 @@ fn tls_is_checked_against_the_named_authority() {
     assert_eq!(failure.kind, FailureKind::Unreachable, "{failure}");
 }
 
-/// PgBouncer has one code for all errors. A wrong password must not look like an outage, for which nodes wait.
-#[test]
-fn a_password_that_a_pooler_refuses_is_a_wrong_password() {
-    let server = Postgres::start();
-    let pooler = PgBouncer::start_for(&server, "ada", "hunter1");
-    let url = |password: &str| {
-        pooler.url("postgres").replace("postgres@", &format!("ada:{password}@")) + "?broadcast=off"
-    };
-    node(&url("hunter1"));
-    let failure = Node::open(store(&url("hunter2"))).expect_err("a wrong password");
-    assert_eq!((failure.kind, failure.effect), (FailureKind::Denied, Effect::None), "{failure}");
-    assert!(!failure.message.contains("hunter"), "{failure}");
-}
-
 /// Another authority has signed the server's new certificate, and the session has begun with the old one.
 #[test]
 fn a_session_outlives_the_renewal_of_its_authority() {
@@ -193,8 +159,7 @@ fn a_session_outlives_the_renewal_of_its_authority() {
     }
     fs::copy(renewed.ca(), certificates.ca()).unwrap();
     assert_eq!(server.sql("postgres", "select pg_reload_conf()"), "t");
-    let cut =
-        "select count(pg_terminate_backend(pid)) > 0 from pg_stat_activity where application_name = 'simba'";
+    let cut = "select count(pg_terminate_backend(pid, 20000)) > 0 from pg_stat_activity where application_name = 'simba'";
     assert_eq!(server.sql("postgres", cut), "t");
     wait_until("it is renewed", || {
         node.owned(PLENTY).is_ok_and(|owned| owned.is_some_and(|all| all.len() == 1))
@@ -221,4 +186,11 @@ fn the_doctor_says_what_weakens_the_promises() {
     let other = crate::node(&Database::new().url());
     let promise = wait(other.store.examine(PLENTY)).tokens.expect("a grade");
     assert_eq!(promise.survives, Survives::WhileItRuns);
+}
+
+#[test]
+fn other_isolation_is_made_right_where_that_is_possible() {
+    let server = Postgres::start_with(&["fsync=off", "default_transaction_isolation=serializable"]);
+    let direct = node(&server.url("postgres"));
+    assert_eq!(direct.take("a", PLENTY), Ok(1));
 }

@@ -87,6 +87,8 @@ fn a_login_may_be_a_certificate_or_a_line_of_the_password_file() {
         let set = format!("alter system set {setting} = '{}'", file.display());
         assert_eq!(server.sql("postgres", &set), "");
     }
+    // Otherwise the restart syncs every file.
+    assert_eq!(server.sql("postgres", "alter system set fsync = off"), "");
     let mut server = server;
     server.kill();
     server.start_again();

@@ -1,0 +1,91 @@
+//! PgBouncer before a server.
+
+use simba_backend::{Effect, FailureKind, Hint};
+use simba_services::{PgBouncer, Postgres};
+use simba_tck::rig::{Node, PLENTY, Watcher, again, grant, name, wait};
+
+use crate::{Database, node, store};
+
+#[test]
+fn behind_a_pooler_a_watch_says_that_it_hears_nothing() {
+    let database = Database::new();
+    for start in [PgBouncer::start, PgBouncer::start_dropping_options] {
+        let pooler: PgBouncer = start(database.server);
+        let node = node(&pooler.url(&database.name));
+        let failure = wait(node.store.watch(simba_backend::HintSink::new(drop)));
+        assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure:?}");
+        assert!(failure.message.contains("broadcast=off"), "{failure}");
+        let examined = format!("{:?}", wait(node.store.examine(PLENTY)));
+        assert!(examined.contains("there is a pooler"), "{examined}");
+        assert!(!examined.contains("check the time service"), "the wait is no offset of a clock: {examined}");
+    }
+}
+
+#[test]
+fn a_pooler_in_session_mode_passes_releases_on() {
+    let database: Database = Database::new();
+    let pooler: PgBouncer = PgBouncer::start_in_session_mode(database.server);
+    let node: Node = node(&pooler.url(&database.name));
+    let examined: String = format!("{:?}", wait(node.store.examine(PLENTY)));
+    assert!(examined.contains("learn of a release at once"), "{examined}");
+    let hears: Watcher = Watcher::start(node.store.clone());
+    hears.waits_for(&Hint::Missed, "at its beginning");
+    let token: u64 = node.take("job", PLENTY).expect("the lease");
+    node.release("job", token, PLENTY).expect("a release");
+    hears.waits_for(&Hint::Freed(name("job")), "through the pooler");
+}
+
+/// They may name the schema of the tables, so no others may be used instead.
+#[test]
+fn options_of_the_url_that_a_pooler_refuses_are_not_left_out() {
+    let database = Database::new();
+    let pooler = PgBouncer::start(database.server);
+    let url = format!("{}?broadcast=off&options=-csearch_path%3Dops", pooler.url(&database.name));
+    let failure = Node::open(store(&url)).expect_err("the options are refused");
+    assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure}");
+    assert!(failure.message.contains("alter role"), "{failure}");
+}
+
+#[test]
+fn a_pooler_that_is_restarted_ends_no_term() {
+    let database = Database::new();
+    let pooler = PgBouncer::start(database.server);
+    let node = node(&format!("{}?broadcast=off", pooler.url(&database.name)));
+    assert_eq!(node.take("a", PLENTY), Ok(1));
+    let cut = "select count(pg_terminate_backend(pid)) from pg_stat_activity \
+               where datname = current_database() and pid <> pg_backend_pid()";
+    assert_ne!(database.sql(cut), "0");
+    assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", 1)]));
+}
+
+/// PgBouncer has one code for all errors. A wrong password must not look like an outage, for which nodes wait.
+#[test]
+fn a_password_that_a_pooler_refuses_is_a_wrong_password() {
+    let server = Postgres::start_with(&["fsync=off"]);
+    let pooler = PgBouncer::start_for(&server, "ada", "hunter1");
+    let url = |password: &str| {
+        pooler.url("postgres").replace("postgres@", &format!("ada:{password}@")) + "?broadcast=off"
+    };
+    node(&url("hunter1"));
+    let failure = Node::open(store(&url("hunter2"))).expect_err("a wrong password");
+    assert_eq!((failure.kind, failure.effect), (FailureKind::Denied, Effect::None), "{failure}");
+    assert!(!failure.message.contains("hunter"), "{failure}");
+}
+
+#[test]
+fn other_isolation_is_refused_behind_a_pooler() {
+    let server = Postgres::start_with(&["fsync=off", "default_transaction_isolation=serializable"]);
+    // A pooler takes no settings of a connection.
+    let pooler = PgBouncer::start(&server);
+    let url = format!("{}?broadcast=off", pooler.url("postgres"));
+    let failure = Node::open(store(&url)).expect_err("serializable");
+    assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure}");
+    assert!(failure.message.contains("default_transaction_isolation"), "{failure}");
+    assert_eq!(
+        server.sql("postgres", "alter role postgres set default_transaction_isolation = 'read committed'"),
+        ""
+    );
+    pooler.process().kill();
+    let pooler = PgBouncer::start(&server);
+    assert_eq!(node(&format!("{}?broadcast=off", pooler.url("postgres"))).take("b", PLENTY), Ok(1));
+}
