@@ -1,7 +1,8 @@
 //! A password is changed while a node leads, and the node reads the new URL.
 
+use crate::machine::brisk;
 use crate::support::{led, millis, secs, soon};
-use simba::{Event, Simba, StoreOptions, Timing, open_store};
+use simba::{Event, Simba, StoreOptions, open_store};
 use simba_proxy::Proxy;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -32,15 +33,17 @@ fn a_leader_leads_on(port: u16, change: &dyn Fn(&str, &str), url: &dyn Fn(u16, &
         read.lock().map(|url| format!("{url}\n")).map_err(|_| io::ErrorKind::Other.into())
     });
     let store = open_store(&url("one"), &options).unwrap();
-    let timing = Timing::builder().lease(secs(60)).renew(millis(500)).build().unwrap();
     let whole = Arc::clone(&store);
-    let client = Simba::builder_on(store).timing(timing).build().unwrap();
+    let client = Simba::builder_on(store).timing(brisk()).build().unwrap();
     Runtime::new().unwrap().block_on(async {
         let [job, another] = ["job", "another"].map(|name| client.election(name).unwrap());
         let job = job.start().unwrap();
         let term = led(&job).await;
         // A store that reads its URL again can do all that the one inside it can.
-        assert_eq!(client.inspect().raise_token("job", term.token()).await.unwrap(), term.token());
+        assert_eq!(
+            client.inspect().limit(secs(30)).raise_token("job", term.token()).await.unwrap(),
+            term.token()
+        );
         assert!(!whole.identify(None, secs(30)).await.unwrap().place.is_empty());
 
         change("one", "two");

@@ -1,114 +1,96 @@
-//! The reply of an acquire is lost.
+//! The reply of an acquire is lost. The node is alone, so that its next call is the acquire, and its session cannot expire.
 
-use crate::crowd::{AGAIN, LEASE, leads};
-use crate::faults::{Scene, on_a_scene};
-use crate::machine::{wait, within};
+use crate::crowd::leads;
+use crate::faults::Scene;
+use crate::machine::{brisk, found, now, until, wait};
 use crate::stage::Server;
-use crate::support::secs;
+use crate::support::led;
 use simba::backend::Effect;
-use simba::{Completion, Election};
+use simba::{Election, Event, Inspector, StoreOptions};
 use simba_proxy::Reply;
 use std::sync::Arc;
-use std::thread;
+
+const LOSSES: [(&str, Reply); 3] = [("dropped", Reply::Drop), ("reset", Reply::Reset), ("held", Reply::Hold)];
 
 /// A new election and its name, with the reply of its acquire lost in this way.
-fn lose_an_acquire<S: Server>(
-    scene: &Scene<S>,
-    prefix: &str,
-    how: Reply,
-) -> Result<(String, Election), String> {
-    for name in (0..10).map(|number: u8| format!("{prefix}-{number}")) {
-        if let Some(election) = lose_the_next_reply(scene, &name, how)? {
-            return Ok((name, election));
-        }
-    }
-    Err("no reply of an acquire was lost in ten tries".to_owned())
+fn lose_an_acquire<S: Server>(scene: &Scene<S>, prefix: &str, how: Reply) -> (String, Election) {
+    let mut names = (0..u32::MAX).map(|number| format!("{prefix}-{number}"));
+    found("an acquire whose reply is lost", || {
+        let name = names.next()?;
+        lose_the_next_reply(scene, &name, how).map(|election| (name, election))
+    })
 }
 
 /// Returns `None` if another call lost its reply instead: a keep-alive, a login, or the ping of a quiet connection.
-fn lose_the_next_reply<S: Server>(
-    scene: &Scene<S>,
-    name: &str,
-    how: Reply,
-) -> Result<Option<Election>, String> {
-    // Its connection for acquires is open, and nobody else calls through the proxy of its own.
+fn lose_the_next_reply<S: Server>(scene: &Scene<S>, name: &str, how: Reply) -> Option<Election> {
     let node = &scene.crowd.nodes[0];
-    let (proxy, calls) = (Arc::clone(&scene.proxy), Arc::clone(&node.calls));
+    let start = || node.simba.election(name).unwrap().start().unwrap();
     if S::LOOKS_FIRST {
         // Then it is one call, too, and its reply is the one that is lost.
-        lead_and_stop(&node.simba.election(name).unwrap().start().unwrap())?;
+        lead_and_stop(&start());
     }
-    let before = calls.failed_acquires().len();
-    let lose = Arc::clone(&proxy);
-    calls.before_acquire(move || lose.lose_reply(how));
-    let election = node.simba.election(name).unwrap().start().unwrap();
-    within(AGAIN, "the call whose reply is lost", || !proxy.is_waiting_for_a_call())?;
-    let failure = || calls.failed_acquires().get(before).copied();
-    within(AGAIN, "the end of the acquire", || failure().is_some() || leads(&election))?;
-    if failure() == Some(Effect::Unknown) {
-        return Ok(Some(election));
+    let (from, proxy) = (now(), Arc::clone(&scene.proxy));
+    node.hooks.before_acquire(move || proxy.lose_reply(how));
+    let election = start();
+    let is_lost = || node.count(from, |event| failure_of(name, event) == Some(Effect::Unknown)) > 0;
+    until("the outcome of the acquire", || is_lost() || leads(&election));
+    until("the call whose reply is lost", || !scene.proxy.is_waiting_for_a_call());
+    if is_lost() {
+        return Some(election);
     }
     scene.proxy.release_replies();
-    lead_and_stop(&election)?;
-    Ok(None)
+    lead_and_stop(&election);
+    None
+}
+
+/// The effect of a failed attempt for this name.
+fn failure_of(name: &str, event: &Event) -> Option<Effect> {
+    let Event::AttemptFailed { names, failure } = event else { return None };
+    names.iter().any(|one| one.as_str() == name).then_some(failure.effect)
 }
 
 /// Leaves the connection open and just used, so that the next acquire needs neither a login nor a ping.
-fn lead_and_stop(election: &Election) -> Result<(), String> {
-    within(AGAIN, "a term before", || leads(election))?;
-    let stop: Completion = election.stop();
-    within(AGAIN, "its end", || stop.is_complete())
+fn lead_and_stop(election: &Election) {
+    wait(led(election));
+    wait(election.stop());
 }
 
-/// One node alone, so that the next call is its acquire. It gets the very lease that it has without knowing; or a
-/// keep-alive lists that first, which is given back then and taken anew.
+/// The node gets the very lease that it has without knowing; or a keep-alive lists that first, and the node releases it and
+/// acquires it again.
 pub(crate) fn the_lost_reply_of_an_acquire<S: Server>() {
-    on_a_scene::<S>(|scene| {
-        only_the_first_node(scene)?;
-        let mut elections = Vec::new();
-        for (name, how) in [("dropped", Reply::Drop), ("reset", Reply::Reset), ("held", Reply::Hold)] {
-            let (_, election) = lose_an_acquire(scene, name, how)?;
-            within(AGAIN, "it leads in the end", || leads(&election))?;
-            scene.proxy.release_replies();
-            let term = election.leadership().term().cloned();
-            let token = term.map(|term| term.token().get());
-            let direct = simba::open_store(&scene.server.url(), &simba::StoreOptions::default()).unwrap();
-            let first = if direct.capabilities().consecutive_tokens {
-                matches!(token, Some(1 | 2))
-            } else {
-                token.is_some()
-            };
-            assert!(first, "nobody else had it: {token:?}");
-            elections.push(election);
-        }
-        thread::sleep(LEASE);
-        assert!(elections.iter().all(leads), "a late reply changes nothing");
-        scene.crowd.check_calls()
+    let from = now();
+    let scene = Scene::<S>::of(1, brisk());
+    let direct = simba::open_store(&scene.server.url(), &StoreOptions::default()).unwrap();
+    let won = LOSSES.map(|(prefix, how)| {
+        let (name, election) = lose_an_acquire(&scene, prefix, how);
+        let term = wait(led(&election));
+        scene.proxy.release_replies();
+        (name, election, term)
     });
+    scene.crowd.renews(2);
+    for (name, _, term) in &won {
+        assert!(term.is_valid(), "{name}: a late reply changes nothing");
+        if direct.capabilities().consecutive_tokens {
+            let failures = scene.crowd.nodes[0].count(from, |event| failure_of(name, event).is_some());
+            let token = term.token().get();
+            assert!(token <= failures as u64 + 1, "{name}: token {token} after {failures} failed attempts");
+        }
+    }
 }
 
-/// Who no longer wants a lease must not keep it, even if it never learned that it had it.
+/// A node that no longer wants a lease must not keep it, even if it never learned that it had it.
 pub(crate) fn the_lost_reply_of_an_acquire_that_nobody_wants_any_more<S: Server>() {
-    on_a_scene::<S>(|scene| {
-        only_the_first_node(scene)?;
-        for (name, how) in [("dropped", Reply::Drop), ("reset", Reply::Reset), ("held", Reply::Hold)] {
-            let (name, election) = lose_an_acquire(scene, name, how)?;
-            let stop = election.stop();
-            within(AGAIN, "the stop", || stop.is_complete())?;
-            scene.proxy.release_replies();
-            let direct = simba::Inspector::from_url(&scene.server.url()).unwrap();
-            within(LEASE + secs(1), "the lease is free while its session lives", || {
-                wait(direct.who(&name)).is_ok_and(|record| record.is_none_or(|record| record.held.is_none()))
-            })?;
-        }
-        scene.crowd.check_calls()
-    });
-}
-
-/// Ends all nodes but one.
-fn only_the_first_node<S: Server>(scene: &mut Scene<S>) -> Result<(), String> {
-    let others: Vec<_> = scene.crowd.nodes.drain(1..).map(|node| node.simba.close()).collect();
-    within(AGAIN, "the others end", || others.iter().all(Completion::is_complete))?;
-    let node = &scene.crowd.nodes[0];
-    within(AGAIN, "the first one leads", || leads(&node.job) && leads(&node.own))
+    let scene = Scene::<S>::of(1, brisk());
+    let direct = Inspector::from_url(&scene.server.url()).unwrap();
+    let session = || scene.crowd.nodes[0].simba.snapshot().session.id;
+    let first = session();
+    for (prefix, how) in LOSSES {
+        let (name, election) = lose_an_acquire(&scene, prefix, how);
+        wait(election.stop());
+        scene.proxy.release_replies();
+        until("the lease is free", || {
+            wait(direct.who(&name)).is_ok_and(|record| record.is_none_or(|record| record.held.is_none()))
+        });
+    }
+    assert_eq!(session(), first, "no expiry has freed them");
 }

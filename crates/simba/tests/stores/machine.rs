@@ -1,11 +1,41 @@
-//! Scenarios in real time, on a machine that has other things to do.
+//! Waits and timings for tests in real time, on a machine that may stall at any moment.
+//!
+//! No test bounds how long something takes. It picks a timing under which only the mechanism that it tests can produce the
+//! outcome before [`LONG`] has passed.
 
-use crate::support::secs;
-use simba::Instant;
+use crate::support::{LONG, millis, secs};
 use simba::clock::{BootClock, Clock};
+use simba::{Instant, Timing};
 use std::future::Future;
 use std::thread;
 use std::time::Duration;
+
+/// A lease duration that outlasts every test.
+const ENDLESS: Duration = Duration::from_secs(600);
+
+/// The session survives any stall, and calls have time. The renew interval is also the time limit of a call.
+pub(crate) fn steady() -> Timing {
+    surviving(secs(10))
+}
+
+/// The session survives any stall, and sends keep-alives often enough to wait for them.
+pub(crate) fn brisk() -> Timing {
+    surviving(millis(700))
+}
+
+/// Neither a keep-alive, nor a retry, nor an expiry happens while a test waits.
+pub(crate) fn dormant() -> Timing {
+    surviving(ENDLESS / 3)
+}
+
+fn surviving(renew: Duration) -> Timing {
+    Timing::builder().lease(ENDLESS).renew(renew).build().unwrap()
+}
+
+/// For a session that must expire. A stall can expire it at any time, so a test must not rely on its survival.
+pub(crate) fn expiring() -> Timing {
+    Timing::builder().lease(secs(2)).build().unwrap()
+}
 
 pub(crate) fn now() -> Instant {
     BootClock.now()
@@ -14,23 +44,24 @@ pub(crate) fn now() -> Instant {
 /// Waits for a future on this thread, whatever it needs of a runtime.
 pub(crate) fn wait<T>(future: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async { tokio::time::timeout(secs(60), future).await.expect("within a minute") })
+    runtime.block_on(async { tokio::time::timeout(LONG, future).await.expect("within a minute") })
 }
 
-/// Looks until `met` is, or until the time has passed: then `Err` says what was late.
-pub(crate) fn within(limit: Duration, what: &str, mut met: impl FnMut() -> bool) -> Result<(), String> {
+/// Polls until there is a value.
+#[track_caller]
+pub(crate) fn found<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let from = now();
-    while !met() {
-        let waited = now().saturating_since(from);
-        if waited > limit {
-            return Err(format!("not within {limit:?}: {what}"));
+    loop {
+        if let Some(value) = look() {
+            return value;
         }
-        thread::sleep(Duration::from_millis(5));
+        assert!(now().saturating_since(from) < LONG, "not within {LONG:?}: {what}");
+        thread::sleep(millis(10));
     }
-    Ok(())
 }
 
-/// Whatever stands still for longer than this is not a machine on which a term can be kept.
-pub(crate) fn on_an_idle_machine(scenario: impl FnMut() -> Result<(), String>) {
-    simba_services::on_an_idle_machine(Duration::from_millis(100), scenario);
+/// Polls until the condition holds.
+#[track_caller]
+pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    found(what, || holds().then_some(()));
 }

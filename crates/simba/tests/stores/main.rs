@@ -3,6 +3,8 @@
 //!
 //! A store joins with a stage in `stage.rs` and a line below. The quick run has one plain server of each store, and the faults that
 //! the client bears alike everywhere on Redis alone. All else stands in the module `thorough`.
+//!
+//! The path of a test names each server that it needs, so that the runner can skip it if that server is not installed.
 
 #[expect(dead_code, reason = "each test program uses its part")]
 #[path = "../support/mod.rs"]
@@ -38,14 +40,14 @@ mod login;
 ))]
 mod lost;
 mod machine;
+#[cfg(feature = "mysql")]
+mod mariadb;
 mod observed;
 #[cfg(feature = "redis")]
 mod redis;
 mod schedule;
 mod stage;
 mod suite;
-#[cfg(feature = "mysql")]
-mod turnstile;
 mod witness;
 
 #[cfg(feature = "sqlite")]
@@ -115,7 +117,7 @@ mod thorough {
     #[cfg(feature = "etcd")]
     suite::on!(on_an_etcd_cluster, EtcdCluster);
     #[cfg(feature = "postgres")]
-    suite::on!(on_postgres_behind_a_pooler, Pooled);
+    suite::on!(on_postgres_behind_pgbouncer, Pooled);
     #[cfg(feature = "mysql")]
     suite::on!(on_mysql, MySql);
     #[cfg(feature = "zookeeper")]

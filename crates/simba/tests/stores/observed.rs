@@ -1,93 +1,54 @@
-//! A store whose calls are timed, and before whose next acquire something can be done.
+//! A store that runs the hooks of a test before acquires and keep-alives.
 
-use crate::machine::now;
-use simba::Instant;
 use simba::backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, DynBackend, Effect, Examination, Failure, Forced, Grant,
+    Acquired, Backend, Capabilities, Claim, Claimed, DynBackend, Examination, Failure, Forced, Grant,
     HintSink, Identity, InspectQuery, Inspection, KeepAlive, Opened, Owner, PlannedInstant, Released, Repeat,
     Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba::{FencingToken, LeaseName};
 use std::fmt;
-use std::future::Future;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// What a busy machine may add to a call's limit.
-const DELAY: Duration = Duration::from_millis(500);
+type KeepAliveHook = Box<dyn Fn(u64) + Send>;
 
-/// What was seen of the calls of one node.
 #[derive(Default)]
-pub(crate) struct Calls {
-    late: Mutex<Vec<String>>,
+pub(crate) struct Hooks {
     before_acquire: Mutex<Option<Box<dyn FnOnce() + Send>>>,
-    /// What failed acquires prove.
-    failed_acquires: Mutex<Vec<Effect>>,
+    before_keep_alive: Mutex<Option<KeepAliveHook>>,
 }
 
-impl Calls {
-    /// That no call has outlived its limit.
-    pub(crate) fn check(&self) -> Result<(), String> {
-        let late = self.late.lock().unwrap();
-        if late.is_empty() { Ok(()) } else { Err(late.join("; ")) }
-    }
-
-    #[cfg(any(
-        feature = "redis",
-        feature = "etcd",
-        feature = "postgres",
-        feature = "mysql",
-        feature = "zookeeper"
-    ))]
+#[cfg(any(
+    feature = "redis",
+    feature = "etcd",
+    feature = "postgres",
+    feature = "mysql",
+    feature = "zookeeper"
+))]
+impl Hooks {
+    /// Runs once.
     pub(crate) fn before_acquire(&self, act: impl FnOnce() + Send + 'static) {
         *self.before_acquire.lock().unwrap() = Some(Box::new(act));
     }
 
-    #[cfg(any(
-        feature = "redis",
-        feature = "etcd",
-        feature = "postgres",
-        feature = "mysql",
-        feature = "zookeeper"
-    ))]
-    pub(crate) fn failed_acquires(&self) -> Vec<Effect> {
-        self.failed_acquires.lock().unwrap().clone()
-    }
-}
-
-/// The time of one call, written down however it ends.
-struct Timed<'a> {
-    calls: &'a Calls,
-    what: &'static str,
-    from: Instant,
-    limit: Duration,
-}
-
-impl Drop for Timed<'_> {
-    fn drop(&mut self) {
-        let took = now().saturating_since(self.from);
-        if took > self.limit + DELAY {
-            let Self { what, limit, .. } = self;
-            self.calls.late.lock().unwrap().push(format!("{what} took {took:?}, and its limit is {limit:?}"));
-        }
+    /// Runs each time, with the number of keep-alives that have succeeded so far.
+    pub(crate) fn before_keep_alive(&self, act: impl Fn(u64) + Send + 'static) {
+        *self.before_keep_alive.lock().unwrap() = Some(Box::new(act));
     }
 }
 
 pub(crate) struct Observed {
     store: Arc<dyn DynBackend>,
-    calls: Arc<Calls>,
+    hooks: Arc<Hooks>,
+    keep_alives: AtomicU64,
 }
 
 impl Observed {
-    pub(crate) fn new(url: &str) -> (Self, Arc<Calls>) {
+    pub(crate) fn new(url: &str) -> (Self, Arc<Hooks>) {
         let store = simba::open_store(url, &simba::StoreOptions::default()).unwrap();
-        let calls = Arc::new(Calls::default());
-        (Self { store, calls: Arc::clone(&calls) }, calls)
-    }
-
-    async fn timed<T>(&self, what: &'static str, limit: Duration, call: impl Future<Output = T>) -> T {
-        let _timed = Timed { calls: &self.calls, what, from: now(), limit };
-        call.await
+        let hooks = Arc::new(Hooks::default());
+        (Self { store, hooks: Arc::clone(&hooks), keep_alives: AtomicU64::new(0) }, hooks)
     }
 }
 
@@ -102,7 +63,7 @@ impl Backend for Observed {
         self.store.capabilities()
     }
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
-        self.timed("open", limit, self.store.open(lease, owner, limit)).await
+        self.store.open(lease, owner, limit).await
     }
     async fn keep_alive(
         &self,
@@ -110,7 +71,12 @@ impl Backend for Observed {
         known: Option<Version>,
         limit: Duration,
     ) -> Result<KeepAlive, Failure> {
-        self.timed("keep_alive", limit, self.store.keep_alive(session, known, limit)).await
+        if let Some(act) = &*self.hooks.before_keep_alive.lock().unwrap() {
+            act(self.keep_alives.load(Ordering::Relaxed));
+        }
+        let reply = self.store.keep_alive(session, known, limit).await?;
+        self.keep_alives.fetch_add(1, Ordering::Relaxed);
+        Ok(reply)
     }
     async fn acquire(
         &self,
@@ -118,15 +84,11 @@ impl Backend for Observed {
         names: &[LeaseName],
         limit: Duration,
     ) -> Result<Acquired, Failure> {
-        let act = self.calls.before_acquire.lock().unwrap().take();
+        let act = self.hooks.before_acquire.lock().unwrap().take();
         if let Some(act) = act {
             act();
         }
-        let result = self.timed("acquire", limit, self.store.acquire(session, names, limit)).await;
-        if let Err(failure) = &result {
-            self.calls.failed_acquires.lock().unwrap().push(failure.effect);
-        }
-        result
+        self.store.acquire(session, names, limit).await
     }
     async fn release(
         &self,
@@ -134,13 +96,13 @@ impl Backend for Observed {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<Released, Failure> {
-        self.timed("release", limit, self.store.release(session, grants, limit)).await
+        self.store.release(session, grants, limit).await
     }
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
-        self.timed("close", limit, self.store.close(session, limit)).await
+        self.store.close(session, limit).await
     }
     async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
-        self.timed("inspect", limit, self.store.inspect(query, limit)).await
+        self.store.inspect(query, limit).await
     }
     async fn force_release(
         &self,
@@ -148,10 +110,10 @@ impl Backend for Observed {
         token: FencingToken,
         limit: Duration,
     ) -> Result<Forced, Failure> {
-        self.timed("force_release", limit, self.store.force_release(name, token, limit)).await
+        self.store.force_release(name, token, limit).await
     }
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
-        self.timed("evict", limit, self.store.evict(session, limit)).await
+        self.store.evict(session, limit).await
     }
     async fn claim(
         &self,
@@ -161,28 +123,28 @@ impl Backend for Observed {
         repeat: Repeat,
         limit: Duration,
     ) -> Result<Claimed, Failure> {
-        self.timed("claim", limit, self.store.claim(session, grant, planned, repeat, limit)).await
+        self.store.claim(session, grant, planned, repeat, limit).await
     }
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
-        self.timed("finish", limit, self.store.finish(grant, planned, limit)).await
+        self.store.finish(grant, planned, limit).await
     }
     async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
-        self.timed("last_claim", limit, self.store.last_claim(name, limit)).await
+        self.store.last_claim(name, limit).await
     }
     async fn examine(&self, limit: Duration) -> Examination {
-        self.timed("examine", limit, self.store.examine(limit)).await
+        self.store.examine(limit).await
     }
     fn schema(&self) -> Option<Schema> {
         self.store.schema()
     }
     async fn check_schema(&self, limit: Duration) -> Result<SchemaState, Failure> {
-        self.timed("check_schema", limit, self.store.check_schema(limit)).await
+        self.store.check_schema(limit).await
     }
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
-        self.timed("apply_schema", limit, self.store.apply_schema(limit)).await
+        self.store.apply_schema(limit).await
     }
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
-        self.timed("identify", limit, self.store.identify(new, limit)).await
+        self.store.identify(new, limit).await
     }
     async fn watch(&self, sink: HintSink) -> Failure {
         self.store.watch(sink).await

@@ -1,8 +1,8 @@
 //! Schedules on a real store: leaders die, and each planned instant runs as often as was said.
 
-use crate::machine::{now, wait, within};
+use crate::machine::{expiring, found, until, wait};
 use crate::suite::Place;
-use crate::support::{Process, millis, secs};
+use crate::support::{Process, millis};
 use simba::schedule::{Tick, When, up_to};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -15,13 +15,19 @@ const RUNS: usize = 15;
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<BTreeMap<u64, Runs>>>);
 
-/// The tokens that have begun it, and how many have ended it.
-type Runs = (Vec<u64>, u32);
+/// The tokens that have begun it, each with whether its term was still valid then, and how many runs have finished.
+type Runs = (Vec<(u64, bool)>, u32);
 
 impl Log {
     async fn run(self, tick: Tick) {
         let planned = tick.planned_millis();
-        self.0.lock().unwrap().entry(planned).or_default().0.push(tick.token().get());
+        self.0
+            .lock()
+            .unwrap()
+            .entry(planned)
+            .or_default()
+            .0
+            .push((tick.token().get(), tick.term().is_valid()));
         tokio::time::sleep(millis(40)).await;
         self.0.lock().unwrap().entry(planned).or_default().1 += 1;
     }
@@ -32,7 +38,7 @@ impl Log {
 }
 
 fn begin(place: &Place, label: &str, logs: &[Log; 2]) -> Process {
-    let node = Process::begin(place.builder(label));
+    let node = Process::begin(place.builder(label).timing(expiring()));
     for (name, log) in ["once", "again"].into_iter().zip(logs) {
         node.inside(|simba| {
             let schedule = simba.schedule(name, When::every(PERIOD).unwrap()).unwrap().missed(up_to(1_000));
@@ -49,28 +55,29 @@ pub(crate) fn each_instant_of_a_schedule_runs_as_often_as_was_said(place: &Place
     let logs = [Log::default(), Log::default()];
     let [once, again] = &logs;
     let mut nodes: Vec<_> = (0..3).map(|n| begin(place, &format!("n{n}"), &logs)).collect();
-    within(secs(60), "some runs", || once.ended() >= RUNS / 3 && again.ended() >= RUNS / 3).unwrap();
+    until("some runs", || once.ended() >= RUNS / 3 && again.ended() >= RUNS / 3);
     // In the middle of some run, or between two.
-    let from = now();
-    while now().saturating_since(from) < millis(55) {
-        std::thread::sleep(millis(1));
-    }
+    std::thread::sleep(millis(55));
     for name in ["again", "once"] {
-        let holder = place.holder(name).expect("somebody leads");
+        let holder = found("a leader", || place.holder(name));
         // One node may lead both.
         if let Some(dies) = nodes.iter().position(|node| node.label() == holder) {
             nodes.swap_remove(dies).kill();
             nodes.push(begin(place, &format!("{name}-2"), &logs));
         }
     }
-    within(secs(90), "all of them", || once.ended() >= RUNS && again.ended() >= RUNS).unwrap();
+    until("all of them", || once.ended() >= RUNS && again.ended() >= RUNS);
     for node in nodes {
         wait(node.close());
     }
     for (log, at_least_once) in [(once, false), (again, true)] {
         let log = log.0.lock().unwrap();
         for (planned, (tokens, _)) in &*log {
-            assert!(tokens.is_sorted_by(|one, next| one < next), "{planned}: {tokens:?}");
+            // After a stall, a run may begin in a term that has expired since its claim.
+            let follows = |(one, _): &(u64, bool), (next, is_valid): &(u64, bool)| {
+                one < next || one > next && !is_valid
+            };
+            assert!(tokens.is_sorted_by(follows), "{planned}: {tokens:?}");
             assert!(at_least_once || tokens.len() == 1, "{planned} was begun by {tokens:?}");
         }
         if at_least_once {

@@ -229,7 +229,7 @@ mod with_etcd {
     }
 
     /// Three members.
-    pub(crate) struct EtcdCluster(pub(crate) simba_services::EtcdCluster);
+    pub(crate) struct EtcdCluster(simba_services::EtcdCluster);
 
     impl Stage for EtcdCluster {
         fn start() -> Self {

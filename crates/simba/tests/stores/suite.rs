@@ -1,12 +1,12 @@
 //! What users of a client meet on every store.
 
 use crate::crowd::leads;
-use crate::machine::{now, on_an_idle_machine, wait, within};
+use crate::machine::{brisk, dormant, expiring, found, now, steady, until, wait};
 use crate::stage::Stage;
-use crate::support::{led, millis, secs, soon};
+use crate::support::{LONG, led, millis, secs, soon};
 use simba::{
-    Builder, Flow, Inspector, LeadError, Leadership, Listener, RevokeReason, SessionStatus, Simba,
-    StoreOptions, Term, Timing,
+    Builder, Election, Event, Flow, Inspector, LeadError, Listener, RevokeReason, Simba, StoreOptions, Term,
+    Timing,
 };
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -77,19 +77,16 @@ impl Place {
     }
 
     pub(crate) fn builder(&self, node: &str) -> Builder {
-        let timing = Timing::builder().lease(secs(3)).build().unwrap();
-        Simba::builder_on(self.store(&self.namespace)).node(node).timing(timing)
+        Simba::builder_on(self.store(&self.namespace)).node(node).timing(steady())
     }
 
-    fn node(&self, node: &str) -> Simba {
-        let simba = self.builder(node).build().unwrap();
-        wait(simba.ready(secs(30))).unwrap();
-        simba
+    fn node(&self, node: &str, timing: Timing) -> Simba {
+        self.builder(node).timing(timing).build().unwrap()
     }
 
     /// Looks from outside, without a session.
     fn inspector(&self) -> Inspector {
-        Inspector::new(self.store(&self.namespace))
+        Inspector::new(self.store(&self.namespace)).limit(LONG)
     }
 
     pub(crate) fn holder(&self, name: &str) -> Option<String> {
@@ -98,30 +95,49 @@ impl Place {
     }
 }
 
-pub(crate) fn a_lease_is_handed_over_with_a_higher_token(place: &Place) {
-    // A candidate's regular retry comes after half a renew interval, which is twice the time that a handover gets.
-    let slow: Timing = Timing::builder().lease(secs(60)).renew(secs(20)).build().unwrap();
-    on_an_idle_machine(|| {
-        let [a, b]: [Simba; 2] = ["a", "b"].map(|node| place.builder(node).timing(slow).build().unwrap());
-        let mut last: u64 = 0;
-        for _ in 0..5 {
-            let holder = a.election("job").unwrap().start().unwrap();
-            let first = wait(led(&holder)).token().get();
-            let waiter = b.election("job").unwrap().start().unwrap();
-            within(secs(10), "refused", || {
-                b.snapshot().election("job").is_some_and(|view| view.next_at.is_some())
-            })?;
-            assert_eq!(place.holder("job").as_deref(), Some("a"));
-            let stop = holder.stop();
-            within(secs(5), "the other leads long before its regular retry", || leads(&waiter))?;
-            let second = wait(led(&waiter)).token().get();
-            assert!(last < first && first < second, "{last} {first} {second}");
-            last = second;
-            wait(stop);
-            wait(waiter.stop());
+/// Starts a candidate, and waits until the store has refused it.
+fn refused(simba: &Simba) -> Election {
+    let mut events = simba.events();
+    let election = simba.election("job").unwrap().start().unwrap();
+    wait(async { while !matches!(events.next().await, Some(Event::Refused { .. })) {} });
+    election
+}
+
+/// Waits for the revocation of a term. Returns its reason, and how many keep-alives were confirmed from now until then.
+fn revocation(simba: &Simba, term: &Term) -> (RevokeReason, usize) {
+    let mut events = simba.events();
+    if let Some(reason) = term.end_reason() {
+        return (reason, 0);
+    }
+    let mut renewals = 0;
+    wait(async {
+        loop {
+            match events.next().await.unwrap() {
+                Event::Revoked { reason, .. } => return (reason, renewals),
+                Event::Renewed { .. } => renewals += 1,
+                _ => {}
+            }
         }
-        Ok(())
-    });
+    })
+}
+
+/// If the store announces releases, only that can explain a handover: the candidate's regular retry comes too late.
+pub(crate) fn a_lease_is_handed_over_with_a_higher_token(place: &Place) {
+    let timing = if place.store(&place.namespace).capabilities().broadcast { dormant() } else { steady() };
+    let [a, b]: [Simba; 2] = ["a", "b"].map(|node| place.node(node, timing));
+    let mut last: u64 = 0;
+    for _ in 0..5 {
+        let holder = a.election("job").unwrap().start().unwrap();
+        let first = wait(led(&holder)).token().get();
+        let waiter = refused(&b);
+        assert_eq!(place.holder("job").as_deref(), Some("a"));
+        let stop = holder.stop();
+        let second = wait(led(&waiter)).token().get();
+        assert!(last < first && first < second, "{last} {first} {second}");
+        last = second;
+        wait(stop);
+        wait(waiter.stop());
+    }
 }
 
 pub(crate) fn work_runs_on_one_node_at_a_time(place: &Place) {
@@ -206,7 +222,7 @@ pub(crate) fn a_lock_is_had_by_one_task_of_all_nodes_at_a_time(place: &Place) {
 }
 
 pub(crate) fn lead_gives_its_value_and_the_lease_back(place: &Place) {
-    let simba = place.node("a");
+    let simba = place.node("a", steady());
     let leading = simba.election("job").unwrap().lead(|term| async move {
         term.ensure_valid(Duration::ZERO).map_err(|error| error.to_string())?;
         Ok(Flow::Stop(term.token()))
@@ -248,32 +264,23 @@ pub(crate) fn a_listener_is_told_in_pairs(place: &Place) {
 }
 
 pub(crate) fn many_names_are_taken_and_given_back_in_few_calls(place: &Place) {
-    on_an_idle_machine(|| {
-        // On a busy machine a renewal may wait seconds for the acquires.
-        let simba = place.builder("a").timing(Timing::default()).build().unwrap();
-        wait(simba.ready(secs(30))).unwrap();
-        // More than fit into one call on any store.
-        const NAMES: usize = 300;
-        let from = now();
-        let elections: Vec<_> =
-            (0..NAMES).map(|n| simba.election(&format!("many-{n}")).unwrap().start().unwrap()).collect();
-        within(secs(20), "all are led", || elections.iter().all(leads))?;
-        let took = now().saturating_since(from);
-        let held = wait(place.inspector().leases("many-")).unwrap();
-        assert_eq!(held.iter().filter(|record| record.held.is_some()).count(), NAMES);
-        let from = now();
-        wait(simba.close());
-        eprintln!("{NAMES} names taken in {took:?}, given back in {:?}", now().saturating_since(from));
-        let held = wait(place.inspector().leases("many-")).unwrap();
-        assert!(held.len() == NAMES && held.iter().all(|record| record.held.is_none()));
-        Ok(())
-    });
+    let simba = place.node("a", steady());
+    // More than fit into one call on any store.
+    const NAMES: usize = 300;
+    let elections: Vec<_> =
+        (0..NAMES).map(|n| simba.election(&format!("many-{n}")).unwrap().start().unwrap()).collect();
+    until("all are led", || elections.iter().all(leads));
+    let held = wait(place.inspector().leases("many-")).unwrap();
+    assert_eq!(held.iter().filter(|record| record.held.is_some()).count(), NAMES);
+    wait(simba.close());
+    let held = wait(place.inspector().leases("many-")).unwrap();
+    assert!(held.len() == NAMES && held.iter().all(|record| record.held.is_none()));
 }
 
 /// F11: a collation that folds cases would make one lease of two.
 pub(crate) fn names_are_told_apart_byte_by_byte(place: &Place) {
     let names = ["report", "Report", "REPORT", "report-", "report.", "report_"];
-    let nodes = names.map(|_| place.node("a"));
+    let nodes = names.map(|_| place.node("a", steady()));
     let elections: Vec<_> = names
         .iter()
         .zip(&nodes)
@@ -288,13 +295,13 @@ pub(crate) fn names_are_told_apart_byte_by_byte(place: &Place) {
 }
 
 pub(crate) fn namespaces_are_apart(place: &Place) {
-    let nodes =
-        ["one", "other"].map(|space| Simba::builder_on(place.store(space)).node(space).build().unwrap());
+    let nodes = ["one", "other"]
+        .map(|space| Simba::builder_on(place.store(space)).node(space).timing(steady()).build().unwrap());
     // Each goes on while the other takes its own.
     let elections = nodes.each_ref().map(|simba| simba.election("job").unwrap().start().unwrap());
     for (simba, election) in nodes.iter().zip(&elections) {
         place.is_first(&wait(led(election)));
-        let who = wait(simba.inspect().leases("")).unwrap();
+        let who = wait(simba.inspect().limit(LONG).leases("")).unwrap();
         let owners: Vec<_> =
             who.iter().map(|record| record.held.as_ref().unwrap().owner.node.as_str()).collect();
         assert_eq!(owners, [simba.node().as_str()]);
@@ -305,88 +312,73 @@ pub(crate) fn namespaces_are_apart(place: &Place) {
 }
 
 pub(crate) fn a_close_frees_everything_at_once(place: &Place) {
-    on_an_idle_machine(|| {
-        let long = Timing::builder().lease(secs(60)).build().unwrap();
-        let a = place.builder("a").timing(long).build().unwrap();
-        let holder = a.election("job").unwrap().start().unwrap();
-        let first = wait(led(&holder)).token();
-        let b = place.node("b");
-        let waiter = b.election("job").unwrap().start().unwrap();
-        within(secs(10), "refused", || {
-            b.snapshot().election("job").is_some_and(|view| view.next_at.is_some())
-        })?;
-        wait(a.close());
-        within(secs(5), "the other leads long before the lease is over", || leads(&waiter))?;
-        assert!(wait(led(&waiter)).token() > first);
-        wait(b.close());
-        Ok(())
-    });
+    let (a, b) = (place.node("a", dormant()), place.node("b", brisk()));
+    let holder = a.election("job").unwrap().start().unwrap();
+    let first = wait(led(&holder)).token();
+    let waiter = refused(&b);
+    wait(a.close());
+    assert_ne!(place.holder("job").as_deref(), Some("a"));
+    assert!(wait(led(&waiter)).token() > first);
+    wait(b.close());
 }
 
-/// The process of the holder is gone without a word: its runtime is torn down under it.
+/// The holder's process is gone without a release: its runtime is torn down under it.
 pub(crate) fn a_crash_frees_everything_after_the_lease(place: &Place) {
-    on_an_idle_machine(|| {
-        let doomed = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let (simba, election, term) = doomed.block_on(async {
-            let simba = place.builder("doomed").ambient_runtime().build().unwrap();
-            let election = simba.election("job").unwrap().start().unwrap();
-            let term = led(&election).await;
-            (simba, election, term)
+    let b = place.node("b", brisk());
+    wait(b.ready(LONG)).unwrap();
+    let doomed = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let inside = doomed.enter();
+    let simba = place.builder("doomed").timing(expiring()).ambient_runtime().build().unwrap();
+    let election = simba.election("job").unwrap().start().unwrap();
+    drop(inside);
+    // The engine runs only within `block_on`, so this deadline is the last one.
+    let (term, deadline) = found("a term that no stall has expired", || {
+        let term = doomed.block_on(async {
+            tokio::time::sleep(millis(1)).await;
+            led(&election).await
         });
-        let b = place.node("b");
-        let waiter = b.election("job").unwrap().start().unwrap();
-        within(secs(2), "refused", || {
-            b.snapshot().election("job").is_some_and(|view| view.next_at.is_some())
-        })?;
-        assert!(term.is_valid() && !leads(&waiter));
-        let deadline = term.deadline().unwrap();
-        drop(doomed);
-        assert!(!term.is_valid());
-        within(secs(3) + secs(3), "the other leads", || leads(&waiter))?;
-        let early = deadline.saturating_since(now());
-        assert!(early.is_zero(), "{early:?} before the end of a term that nobody gave back");
-        drop((simba, election));
-        wait(b.close());
-        Ok(())
+        term.deadline().map(|deadline| (term, deadline))
     });
+    drop(doomed);
+    assert!(!term.is_valid());
+    let waiter = b.election("job").unwrap().start().unwrap();
+    assert!(wait(led(&waiter)).token() > term.token());
+    let early = deadline.saturating_since(now());
+    assert!(early.is_zero(), "{early:?} before the deadline of a term that nobody released");
+    drop((simba, election));
+    wait(b.close());
 }
 
 pub(crate) fn a_forced_release_ends_the_term_of_its_owner(place: &Place) {
-    on_an_idle_machine(|| {
-        let simba = place.node("a");
-        let election = simba.election("job").unwrap().start().unwrap();
-        let term = wait(led(&election));
-        let forced = wait(place.inspector().force_release("job", term.token())).unwrap();
-        let simba::Forced::Freed { token: raised } = forced else { panic!("{forced:?}") };
-        assert!(raised > term.token());
-        let renew = simba.timing().renew();
-        within(renew * 2 + millis(500), "the owner notices", || term.end_reason().is_some())?;
-        assert_eq!(term.end_reason(), Some(RevokeReason::TakenOver));
-        within(secs(10), "it leads again", || leads(&election))?;
-        assert!(wait(led(&election)).token() > raised);
-        let again = wait(place.inspector().force_release("job", term.token())).unwrap();
-        assert!(matches!(again, simba::Forced::Other { .. }), "an old token frees nothing: {again:?}");
-        wait(simba.close());
-        Ok(())
-    });
+    let simba = place.node("a", brisk());
+    let election = simba.election("job").unwrap().start().unwrap();
+    let term = wait(led(&election));
+    let forced = wait(place.inspector().force_release("job", term.token())).unwrap();
+    let (reason, renewals) = revocation(&simba, &term);
+    let simba::Forced::Freed { token: raised } = forced else { panic!("{forced:?}") };
+    assert!(raised > term.token());
+    assert_eq!(reason, RevokeReason::TakenOver);
+    assert!(renewals <= 3, "one keep-alive may be in flight, and two more find out: {renewals}");
+    until("it leads again", || leads(&election));
+    assert!(wait(led(&election)).token() > raised);
+    let again = wait(place.inspector().force_release("job", term.token())).unwrap();
+    assert!(matches!(again, simba::Forced::Other { .. }), "an old token frees nothing: {again:?}");
+    wait(simba.close());
 }
 
 pub(crate) fn an_evicted_node_comes_back_with_a_new_session(place: &Place) {
-    on_an_idle_machine(|| {
-        let simba = place.node("a");
-        let election = simba.election("job").unwrap().start().unwrap();
-        let term = wait(led(&election));
-        let held = wait(place.inspector().who("job")).unwrap().unwrap().held.unwrap();
-        assert!(wait(place.inspector().evict(held.session)).unwrap());
-        within(simba.timing().renew() + secs(1), "the owner notices", || term.end_reason().is_some())?;
-        assert_eq!(term.end_reason(), Some(RevokeReason::SessionExpired));
-        within(secs(10), "it leads again", || leads(&election))?;
-        assert!(matches!(election.leadership(), Leadership::Leader(next) if next.token() > term.token()));
-        assert_eq!(simba.status(), SessionStatus::Live);
-        let next = wait(place.inspector().who("job")).unwrap().unwrap().held.unwrap();
-        assert_ne!(next.session, held.session);
-        assert!(!wait(place.inspector().evict(held.session)).unwrap(), "it is gone");
-        wait(simba.close());
-        Ok(())
-    });
+    let simba = place.node("a", brisk());
+    let election = simba.election("job").unwrap().start().unwrap();
+    let term = wait(led(&election));
+    let held = wait(place.inspector().who("job")).unwrap().unwrap().held.unwrap();
+    assert!(wait(place.inspector().evict(held.session)).unwrap());
+    let (reason, renewals) = revocation(&simba, &term);
+    assert_eq!(reason, RevokeReason::SessionExpired);
+    assert!(renewals <= 1, "only a keep-alive in flight can succeed: {renewals}");
+    until("it leads again", || leads(&election));
+    assert!(wait(led(&election)).token() > term.token());
+    let next = wait(place.inspector().who("job")).unwrap().unwrap().held.unwrap();
+    assert_ne!(next.session, held.session);
+    assert!(!wait(place.inspector().evict(held.session)).unwrap(), "it is gone");
+    wait(simba.close());
 }

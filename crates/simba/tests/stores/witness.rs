@@ -1,4 +1,4 @@
-//! Somebody who looks at the terms of every node all the time.
+//! Reads the terms of every node all the time, and fails the test when it is dropped if it has seen a safety violation.
 //!
 //! # What is judged
 //! A look at several terms takes time, so two that read valid one after the other prove nothing. Whoever reads valid
@@ -7,10 +7,9 @@
 //! instant must be over a lease later, whatever that node thinks. None of this depends on how fast the machine is.
 
 use crate::machine::now;
-use simba::Instant;
-use simba::{Election, Leadership, Simba, Term};
+use simba::{Election, Instant, Leadership, Term};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -27,11 +26,10 @@ struct Allowed {
 
 #[derive(Default)]
 struct State {
-    watched: Vec<(usize, Simba, Election)>,
+    watched: Vec<(usize, Election)>,
     allowed: Allowed,
     faults: Vec<String>,
     over: bool,
-    looks: u64,
 }
 
 /// A term that was seen, and what was last seen of it.
@@ -47,7 +45,7 @@ pub(crate) struct Witness {
 
 impl Witness {
     /// Begins to look at the elections, each with the number of its node.
-    pub(crate) fn start(lease: Duration, watched: Vec<(usize, Simba, Election)>) -> Self {
+    pub(crate) fn start(lease: Duration, watched: Vec<(usize, Election)>) -> Self {
         let state = Arc::new(Mutex::new(State { watched, ..State::default() }));
         let shared = Arc::clone(&state);
         let thread = thread::spawn(move || {
@@ -56,10 +54,10 @@ impl Witness {
             loop {
                 {
                     let mut state = shared.lock().unwrap();
+                    look(&mut state, &mut seen, &mut highest, lease);
                     if state.over {
                         return;
                     }
-                    look(&mut state, &mut seen, &mut highest, lease);
                 }
                 thread::sleep(Duration::from_millis(1));
             }
@@ -91,39 +89,39 @@ impl Witness {
     pub(crate) fn overlap(&self, may: bool) {
         self.allow(|allowed| allowed.overlap = may);
     }
-
-    /// Fails if it has seen anything that must never be.
-    pub(crate) fn judge(&self) {
-        let state = self.state.lock().unwrap();
-        assert!(state.faults.is_empty(), "{:#?}", state.faults);
-        assert!(state.looks > 0);
-    }
 }
 
 impl Drop for Witness {
+    /// Takes a last look, and reports the violations.
     fn drop(&mut self) {
-        if let Ok(mut state) = self.state.lock() {
-            state.over = true;
+        let state = || self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state().over = true;
+        if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
+            state().faults.push("the witness has panicked".to_owned());
         }
-        if let Some(thread) = self.thread.take() {
-            // Its panic has been printed, and fails the next look of whoever judges.
-            drop(thread.join());
+        let mut faults = std::mem::take(&mut state().faults);
+        faults.dedup();
+        if faults.is_empty() {
+            return;
         }
+        // A second panic would abort the whole test program.
+        assert!(thread::panicking(), "safety violations: {faults:#?}");
+        eprintln!("safety violations: {faults:#?}");
     }
 }
 
 type Terms = BTreeMap<(String, usize, u64), Seen>;
 
 fn look(state: &mut State, seen: &mut Terms, highest: &mut BTreeMap<String, u64>, lease: Duration) {
-    state.looks += 1;
     let allowed = state.allowed;
-    for (node, _, election) in &state.watched {
+    for (node, election) in &state.watched {
         let Leadership::Leader(term) = election.leadership() else { continue };
         let name = term.name().as_str().to_owned();
         let token = term.token().get();
         seen.entry((name.clone(), *node, token)).or_insert_with(|| {
             let before = highest.entry(name.clone()).or_default();
-            if token <= *before && !allowed.lost {
+            // After a stall an older term may be seen for the first time when it is over.
+            if token <= *before && !allowed.lost && term.is_valid() {
                 state.faults.push(format!("{name}: token {token} on node {node} after {before}"));
             }
             *before = token.max(*before);
@@ -166,40 +164,72 @@ fn look(state: &mut State, seen: &mut Terms, highest: &mut BTreeMap<String, u64>
     }
 }
 
-/// The witness sees what it is there for: planted terms of two clients that know nothing of each other.
-#[test]
-fn a_witness_sees_each_fault() {
-    use crate::support::{led, real_store, secs};
-    let client = |node: &str| Simba::builder(real_store()).node(node).build().unwrap();
-    let (a, b) = (client("a"), client("b"));
-    let elections = [&a, &b].map(|simba| simba.election("job").unwrap().start().unwrap());
-    elections.iter().for_each(|election| drop(crate::machine::wait(led(election))));
-    let [one, other] = elections;
-    let witness = Witness::start(secs(1), vec![(0, a.clone(), one), (1, b, other)]);
-    let sees = |what: &str| {
-        crate::machine::within(secs(20), what, || {
-            witness.state.lock().unwrap().faults.iter().any(|fault| fault.contains(what))
-        })
-        .unwrap();
-        witness.state.lock().unwrap().faults.clear();
-    };
-    sees("both hold it");
-    // Both have token 1: the second one does not rise above the first.
-    witness.overlap(true);
-    let mut state = State { watched: Vec::new(), ..State::default() };
-    state.watched.clone_from(&witness.state.lock().unwrap().watched);
-    look(&mut state, &mut BTreeMap::new(), &mut BTreeMap::new(), secs(1));
-    assert!(
-        state.faults.iter().any(|fault| fault.contains("token 1 on node 1 after 1")),
-        "{:?}",
-        state.faults
-    );
-    witness.silence();
-    sees("after the store can have ended it");
-    witness.sound();
-    // A term that was seen to end and is valid.
-    let Leadership::Leader(term) = state.watched[0].2.leadership() else { panic!("it leads") };
-    let mut seen = BTreeMap::from([(("job".to_owned(), 0, 1), Seen { term, ended: true })]);
-    look(&mut state, &mut seen, &mut BTreeMap::new(), secs(1));
-    assert!(state.faults.iter().any(|fault| fault.contains("valid again")), "{:?}", state.faults);
+mod tests {
+    use super::*;
+    use crate::machine::{steady, until, wait};
+    use crate::support::{led, real_store};
+    use simba::Simba;
+    use std::panic::{AssertUnwindSafe, catch_unwind};
+
+    /// Two owners of one name with token 1: each client has a store of its own.
+    fn two_owners() -> (Vec<Simba>, Vec<(usize, Election)>) {
+        let owner = |number: usize| {
+            let simba = Simba::builder(real_store()).timing(steady()).build().unwrap();
+            let election = simba.election("job").unwrap().start().unwrap();
+            wait(led(&election));
+            (simba, (number, election))
+        };
+        (0..2).map(owner).unzip()
+    }
+
+    fn panic_of(test: impl FnOnce()) -> String {
+        *catch_unwind(AssertUnwindSafe(test)).expect_err("it fails").downcast::<String>().unwrap()
+    }
+
+    #[test]
+    fn a_witness_sees_each_fault() {
+        let (_clients, watched) = two_owners();
+        let term = wait(led(&watched[0].1));
+        // A term that was seen to end and is valid.
+        let mut seen = BTreeMap::from([(("job".to_owned(), 0, 1), Seen { term, ended: true })]);
+        let mut highest = BTreeMap::from([("job".to_owned(), 1)]);
+        let allowed = Allowed { silent_since: Some(now()), ..Allowed::default() };
+        let mut state = State { watched, allowed, ..State::default() };
+        thread::sleep(Duration::from_millis(2));
+        look(&mut state, &mut seen, &mut highest, Duration::from_millis(1));
+        for what in
+            ["both hold it", "token 1 on node 1 after 1", "the store can have ended it", "valid again"]
+        {
+            assert!(state.faults.iter().any(|fault| fault.contains(what)), "{what}: {:?}", state.faults);
+        }
+    }
+
+    #[test]
+    fn a_violation_at_the_last_moment_fails_the_test() {
+        let (_clients, watched) = two_owners();
+        let witness = Witness::start(steady().lease(), Vec::new());
+        // In one step, so that only the last look can see it.
+        *witness.state.lock().unwrap() = State { watched, over: true, ..State::default() };
+        let message = panic_of(|| drop(witness));
+        assert!(message.contains("both hold it"), "{message}");
+    }
+
+    #[test]
+    fn a_test_that_fails_beside_a_violation_keeps_its_own_panic() {
+        let (_clients, watched) = two_owners();
+        let message = panic_of(|| {
+            let _witness = Witness::start(steady().lease(), watched);
+            std::panic::panic_any("its own".to_owned());
+        });
+        assert_eq!(message, "its own");
+    }
+
+    #[test]
+    fn a_panic_of_the_witness_fails_the_test() {
+        let witness = Witness::start(steady().lease(), Vec::new());
+        panic_of(|| witness.allow(|_| std::panic::panic_any("poison".to_owned())));
+        until("its panic", || witness.thread.as_ref().is_some_and(JoinHandle::is_finished));
+        let message = panic_of(|| drop(witness));
+        assert!(message.contains("the witness has panicked"), "{message}");
+    }
 }

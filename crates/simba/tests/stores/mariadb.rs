@@ -1,6 +1,6 @@
 //! Crowded locks on MariaDB, which announces no releases.
 
-use crate::machine::wait;
+use crate::machine::{steady, wait};
 use crate::support::secs;
 use simba::Simba;
 use simba::mysql::mysql_async::{Conn, prelude::Queryable};
@@ -38,7 +38,7 @@ async fn compete(url: &str, crowd: Crowd, has_enough: fn(usize, &[usize]) -> boo
     let (owners, is_held) = (Arc::<Mutex<Vec<usize>>>::default(), Arc::<AtomicBool>::default());
     let mut clients: JoinSet<()> = JoinSet::new();
     for number in 0..crowd.clients {
-        let simba = Simba::connect(url).await.unwrap();
+        let simba = Simba::builder_from_url(url).unwrap().timing(steady()).build().unwrap();
         simba.ready(secs(30)).await.unwrap();
         let (owners, is_held) = (Arc::clone(&owners), Arc::clone(&is_held));
         clients.spawn(async move {
