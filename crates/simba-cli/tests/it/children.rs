@@ -41,6 +41,7 @@ fn what_ran_before_is_not_ended() {
     let loggers = ["child", "orphan"].map(|file| pid(&stage, file));
     for logger in loggers {
         until("it is the keeper's", || is_child_of(logger, keeper.pid()).then_some(()));
+        until("it sleeps", || stat(logger).contains("(sleep) S").then_some(()));
     }
     send(stage.guard_of("late"), Signal::KILL);
     assert_eq!(keeper.wait().code, Some(79));

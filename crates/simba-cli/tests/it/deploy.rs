@@ -10,7 +10,7 @@ use std::{
 
 use simba::{Interrupt, Simba, StoreOptions, group::Partition, schedule::When};
 
-use crate::stage::{Running, Stage, until};
+use crate::stage::{OFTEN, Running, SHORT_LEASE, Stage, now_ns, until};
 
 /// Another user than root.
 const NOBODY: u32 = 65_534;
@@ -27,7 +27,7 @@ fn service(stage: &Stage, name: &str) -> Command {
     let like = stage.simba(&[]);
     let mut service = Command::new(program);
     service
-        .args(["--exact", "deploy::a_part_of_another_test", "--nocapture"])
+        .args(["--exact", "deploy::a_service_is_found_by_its_session", "--nocapture"])
         .env_clear()
         .envs(like.get_envs().filter_map(|(name, value)| Some((name, value?))))
         .env("SIMBA_TEST_SERVICE", name)
@@ -37,9 +37,7 @@ fn service(stage: &Stage, name: &str) -> Command {
 }
 
 /// The service: it leads without an end, holds a lock and does a scheduled run until there is a file, and is a member of a group.
-#[test]
-fn a_part_of_another_test() {
-    let Ok(name) = std::env::var("SIMBA_TEST_SERVICE") else { return };
+fn serve(name: &str) {
     let url = std::env::var("SIMBA_URL").expect("a store");
     let done = || async {
         while !Path::new("done").exists() {
@@ -58,13 +56,13 @@ fn a_part_of_another_test() {
         });
         let when = When::every(Duration::from_millis(100)).expect("a period");
         let schedule = simba.schedule(&format!("{name}-tick"), when).expect("a name");
-        let schedule = schedule.interrupt(Interrupt::Drop).run(name.clone(), move |_, name| async move {
+        let schedule = schedule.interrupt(Interrupt::Drop).run(name.to_owned(), move |_, name| async move {
             let write = |mark| fs::write(format!("{name}-tick{mark}"), "").expect("a file");
             write("+");
             done().await;
             write("-");
         });
-        let election = simba.election(&name).expect("a name");
+        let election = simba.election(name).expect("a name");
         let election = election.run_while_leader((), |_, ()| std::future::pending::<()>());
         let _all = (group.expect("it begins"), schedule.expect("it begins"), election.expect("it begins"));
         done().await;
@@ -97,13 +95,13 @@ fn one_drain_hands_all_of_a_host_over_or_names_them() {
     stage.until_held("foreign");
     let asked = Running::of(service(&stage, "asked").env("SIMBA_DRAINABLE", "true"));
     let wait = "touch $SIMBA_LEASE+; until test -e done; do sleep 0.02; done; touch $SIMBA_LEASE-";
-    let short = ["--lease", "3s", "-c", wait];
+    let short = [SHORT_LEASE, OFTEN, "-c", wait];
     let services = [
         stage.spawn(&["lead", "leader", "--", "sleep", "600"]),
         stage.spawn(&[&["every", "tick", "--every", "100ms"][..], &short].concat()),
         stage.spawn(&["join", "group", "--partitions", "2", "--", "sleep", "600"]),
     ];
-    let once = stage.spawn(&[&["run", "once"][..], &short].concat());
+    let once = stage.spawn(&[&["run", "once", "--wait=80s"][..], &short].concat());
     for lease in ["leader", "group.0", "group.1", "asked", "asked-lock", "asked-group.0", "asked-group.1"] {
         stage.until_held(lease);
     }
@@ -111,6 +109,7 @@ fn one_drain_hands_all_of_a_host_over_or_names_them() {
         stage.until_there(begun);
     }
 
+    let drained = now_ns();
     let first = stage.run(&["drain", "--for", "1h", "--timeout", "4s"]);
     assert_eq!(first.code, Some(75), "{first:?}");
     let of_foreign = format!("process {} (node ", foreign.pid());
@@ -124,11 +123,10 @@ fn one_drain_hands_all_of_a_host_over_or_names_them() {
     }
     let mine =
         |held: Vec<String>| held.into_iter().filter(|name| !name.starts_with("foreign")).collect::<Vec<_>>();
-    assert_eq!(
-        mine(held(&stage)),
-        ["asked-lock", "asked-tick", "once", "tick"],
-        "renewed for longer than a lease lasts"
-    );
+    let at_work = ["asked-lock", "asked-tick", "once", "tick"];
+    until("the others to hand over", || (mine(held(&stage)) == at_work).then_some(()));
+    until("a lease duration to pass", || (now_ns() > drained + 6_500_000_000).then_some(()));
+    assert_eq!(mine(held(&stage)), at_work, "renewed for longer than a lease lasts");
 
     let second = stage.spawn(&["drain", "--for", "1h", "--json"]);
     fs::write(stage.path("done"), "").expect("a file");
@@ -171,6 +169,10 @@ fn a_socket_that_was_swept_is_made_anew() {
 /// Root may name the folder of another user's service. The service knows no URL, so its session says which store it uses.
 #[test]
 fn a_service_is_found_by_its_session() {
+    // The process that `service` starts enters here.
+    if let Ok(name) = std::env::var("SIMBA_TEST_SERVICE") {
+        return serve(&name);
+    }
     let stage = Stage::new();
     fs::set_permissions(stage.folder(), std::os::unix::fs::PermissionsExt::from_mode(0o777)).expect("ours");
     let mut service = service(&stage, "web");

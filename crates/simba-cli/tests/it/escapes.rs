@@ -1,11 +1,13 @@
 //! Ways out of the guard: what a command leaves running, in all the shapes in which `/proc` shows it badly or not at all.
-//! One checker: when `simba run` has ended, and the lease is free, nothing writes any more.
+//! One checker: when `simba run` has ended, and the lease is free, no process of the command is left.
 
-use std::{fs, thread, time::Duration};
+use std::fs::{self, File};
+
+use rustix::fs::{FlockOperation, flock};
 
 use crate::{
     guard::last_stamp,
-    stage::{Stage, now_ns},
+    stage::{LONG_LEASE, Stage},
 };
 
 /// Writes the time into a file for ever, after it has tried to get away. In C, since a shell has no threads and forks slowly.
@@ -53,26 +55,31 @@ int main(int count, char **given) {
 }
 "#;
 
-/// How long the command wrote on after `simba run` had ended, if it did.
-fn outlived(stage: &Stage, line: &str) -> Option<Duration> {
-    let ran = stage.run(&["run", "out", "--lease", "10s", "--kill-after", "300ms", "-q", "-c", line]);
-    let returned = now_ns();
+/// Whether a process of the command outlives `simba run`. Each one inherits a file lock, which is free only when all have exited.
+fn is_outlived(stage: &Stage, line: &str) -> bool {
+    let line = format!("exec 9> lock; flock 9 || exit; {line}");
+    let ran = stage.run(&["run", "out", LONG_LEASE, "--kill-after", "300ms", "-q", "-c", &line]);
     assert_eq!(ran.code, Some(0), "{line}: {ran:?}");
-    thread::sleep(Duration::from_millis(100));
-    last_stamp(stage).checked_sub(returned).map(Duration::from_nanos)
+    let is_locked =
+        flock(File::open(stage.path("lock")).expect("a file"), FlockOperation::NonBlockingLockExclusive)
+            .is_err();
+    // A test that forks just now would hold our lock for a moment.
+    fs::remove_file(stage.path("lock")).expect("a file");
+    is_locked
 }
 
 /// The kernel cuts a name after 15 bytes, here in the midst of the last letter.
-const CUT: &str = "cp escape lohnabrechnungä; setsid ./lohnabrechnungä plain log & sleep 0.2";
+const CUT: &str = "cp escape lohnabrechnungä; setsid ./lohnabrechnungä plain log & BEGUN";
 
-/// Runs each line so many times.
+/// Runs each line so many times. `BEGUN` in a line waits for the first write.
 fn nothing_escapes(lines: &[(&str, u32)]) {
     let stage = Stage::new();
     stage.compile("escape", PROGRAM);
     for (line, times) in lines {
+        let line = line.replace("BEGUN", "until test -s log; do sleep 0.02; done");
         drop(fs::remove_file(stage.path("log")));
         for time in 0..*times {
-            assert_eq!(outlived(&stage, line), None, "{line}, run {time}");
+            assert!(!is_outlived(&stage, &line), "{line}, run {time}");
         }
         assert!(last_stamp(&stage) > 0 || *times > 1, "{line}: it ran");
     }
@@ -83,14 +90,14 @@ const DAEMON: &str = "exec ./escape daemon log";
 
 #[test]
 fn nothing_gets_away_from_the_guard() {
-    nothing_escapes(&[(CUT, 1), ("setsid ./escape headless log & sleep 0.1", 1), (CHAIN, 1), (DAEMON, 5)]);
+    nothing_escapes(&[(CUT, 1), ("setsid ./escape headless log & BEGUN", 1), (CHAIN, 1), (DAEMON, 5)]);
 }
 
 mod thorough {
     /// Together they make zombies faster than the guard reads `/proc`.
     #[test]
     fn many_chains_do_not_keep_the_guard_from_its_deadline() {
-        super::nothing_escapes(&[("for _ in $(seq 12); do ./escape chain log & done; sleep 0.1", 1)]);
+        super::nothing_escapes(&[("for _ in $(seq 12); do ./escape chain log & done; BEGUN", 1)]);
     }
 
     /// These two depend on the instant at which the guard looks.

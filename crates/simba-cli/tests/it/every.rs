@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt};
 
 use rustix::process::Signal;
 
-use crate::stage::{Running, Stage, like, send, until};
+use crate::stage::{LONG_LEASE, OFTEN, Running, SHORT_LEASE, Stage, like, send, until};
 
 /// What was run: the planned instant, the token.
 fn runs(stage: &Stage) -> Vec<(u64, u64)> {
@@ -23,18 +23,22 @@ fn each_instant_runs_once_whoever_leads() {
     let line = format!("echo $SIMBA_RUN_ID $SIMBA_TOKEN >> {}", stage.path("log").display());
     let args = ["every", "job", "--every", "200ms", "--missed", "last=1000", "--lease", "2s", "-c", &line];
     let mut hosts: Vec<_> = (0..3).map(|_| stage.spawn(&args)).collect();
-    for kill in 1..=3 {
-        until("some runs", || (runs(&stage).len() >= kill * 8).then_some(()));
-        let who = stage.run(&["who", "job", "-o", "json"]);
-        let json = who.json();
-        let pid = u32::try_from(json["owner"]["pid"].as_u64().expect("a pid")).expect("a pid");
-        let leader = hosts.iter().position(|host| host.pid() == pid).expect("one of these");
+    let more_runs = || {
+        let before = runs(&stage).len();
+        until("more runs", || (runs(&stage).len() >= before + 6).then_some(()));
+    };
+    for _ in 0..3 {
+        more_runs();
+        let leader = until("a live leader", || {
+            let who = stage.run(&["who", "job", "-o", "json"]).json();
+            hosts.iter().position(|host| who["owner"]["pid"] == host.pid())
+        });
         let leader = hosts.swap_remove(leader);
         leader.signal(Signal::KILL);
         leader.wait();
         hosts.push(stage.spawn(&args));
     }
-    until("all of them", || (runs(&stage).len() >= 32).then_some(()));
+    more_runs();
     for host in &hosts {
         host.signal(Signal::TERM);
     }
@@ -47,7 +51,6 @@ fn each_instant_runs_once_whoever_leads() {
     }
     let tokens: Vec<_> = seen.values().copied().collect();
     assert!(tokens.is_sorted() && tokens.first() < tokens.last(), "leaders follow each other: {tokens:?}");
-    assert_eq!(stage.run(&["who", "job"]).code, Some(1), "released");
 }
 
 /// A command that is ended with its host was interrupted: at least once runs it again, at most once does not.
@@ -69,6 +72,7 @@ fn an_interrupted_run_is_run_again_if_that_was_asked_for() {
             ends.push(host.wait().code);
         }
         assert_eq!(ends, [Some(143), Some(143)], "the command's own end by the signal");
+        assert_eq!(stage.run(&["who", "job"]).code, Some(1), "released");
         let [(first, 1), (second, 2)] = runs(&stage)[..] else { panic!("{:?}", runs(&stage)) };
         assert_eq!(first == second, again, "{first} {second}");
     }
@@ -116,7 +120,7 @@ fn a_run_that_stops_itself_for_ever_is_given_up() {
     let stage = Stage::new();
     let line = format!("echo $SIMBA_RUN_ID $SIMBA_TOKEN >> {}; exit 79", stage.path("log").display());
     let host =
-        stage.spawn(&["every", "job", "--every", "1s", "--lease", "2s", "--at-least-once", "-c", &line]);
+        stage.spawn(&["every", "job", "--every", "1s", LONG_LEASE, OFTEN, "--at-least-once", "-c", &line]);
     until("a later instant", || (runs(&stage).len() >= 4).then_some(()));
     host.end();
     let instants: Vec<_> = runs(&stage).iter().map(|(instant, _)| *instant).collect();
@@ -131,7 +135,7 @@ fn a_run_that_stops_itself_for_ever_is_given_up() {
 fn a_run_that_was_cut_off_and_does_not_run_again_is_told() {
     let stage = Stage::new();
     let line = format!("echo $SIMBA_RUN_ID $SIMBA_TOKEN >> {}; exec sleep 60", stage.path("log").display());
-    let every = ["every", "job", "--every", "1s", "--lease", "6s", "-c", &line];
+    let every = ["every", "job", "--every", "1s", SHORT_LEASE, OFTEN, "-c", &line];
     let host = stage.spawn(&every);
     until("a run", || (runs(&stage).len() == 1).then_some(()));
     host.signal(Signal::KILL);
@@ -264,8 +268,7 @@ fn a_host_without_the_command_leaves_each_run_to_another() {
             "well",
             &format!("#!/bin/sh\necho $SIMBA_RUN_ID $SIMBA_TOKEN >> {}\n", log.display()),
         );
-        let args =
-            ["every", "job", "--every", "1s", "--missed", "last=1000", "--lease", "3s", "--", "backup"];
+        let args = ["every", "job", "--every", "1s", "--missed", "last=1000", "--", "backup"];
         let sick = host(&stage, "sick", &args);
         sick.until_it_says("stepping down so that another node can run it");
         let well = host(&stage, "well", &args);
@@ -285,14 +288,13 @@ fn a_command_that_did_not_start_hands_the_lead_over_at_once() {
     with_a_program(&stage, "inner", "#!/no/such/interpreter\n");
     with_a_program(&stage, "sick", &format!("#!{}\n", stage.path("inner/backup").display()));
     with_a_program(&stage, "well", &format!("#!/bin/sh\ntouch {}\n", stage.path("done").display()));
-    let args = ["every", "job", "--every", "1s", "--lease", "3s", "--", "backup"];
+    let args = ["every", "job", "--every", "1s", "--", "backup"];
     let sick = host(&stage, "sick", &args);
-    stage.until_held("job");
+    sick.until_it_says("could not be started");
     let well = host(&stage, "well", &args);
     stage.until_there("done");
     well.end();
     let sick = sick.end();
-    assert!(sick.err.contains("could not be started"), "{}", sick.err);
     assert!(
         sick.err.matches("could not be started").count() < 3,
         "it does not use up every run: {}",

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::stage::{Running, Stage, like, now_ns, until};
+use crate::stage::{LONG_LEASE, OFTEN, Running, SHORT_LEASE, Stage, like, now_ns, until};
 
 /// A command that writes when it begins and when it has ended: `+a 1`, `-a 1` with the node and the token.
 fn line(node: &str) -> String {
@@ -20,7 +20,7 @@ fn line(node: &str) -> String {
 }
 
 fn lead(stage: &Stage, node: &str) -> Running {
-    stage.spawn(&["lead", "job", "--node", node, "--lease", "10s", "-c", &line(node)])
+    stage.spawn(&["lead", "job", "--node", node, LONG_LEASE, "--renew=3s", "-c", &line(node)])
 }
 
 fn log(stage: &Stage) -> Vec<String> {
@@ -32,16 +32,27 @@ fn log(stage: &Stage) -> Vec<String> {
 fn a_drain_reaches_a_service_that_is_just_starting() {
     let stage = Stage::new();
     let starting = [
-        &["lead", "a", "--jitter", "5s", "-c", "touch ran"][..],
-        &["every", "b", "--every", "1s", "--jitter", "5s", "-c", "touch ran"],
-        &["join", "c", "--partitions", "1", "--jitter", "5s", "-c", "touch ran"],
+        &["lead", "a", "--jitter", "3s", "-c", "touch ran"][..],
+        &["every", "b", "--every", "1s", "--jitter", "3s", "-c", "touch ran"],
+        &["join", "c", "--partitions", "1", "--jitter", "3s", "-c", "touch ran"],
     ]
     .map(|args| {
-        let host = stage.spawn(args);
-        until("it hears signals", || host.catches(Signal::TERM).then_some(()));
-        // On a busy machine a drain may take longer than the jitter.
-        host.signal(Signal::STOP);
-        host
+        until("a service that is paused during its jitter", || {
+            let host = stage.spawn(args);
+            until("it hears signals", || host.catches(Signal::TERM).then_some(()));
+            host.freeze();
+            let mut sockets = fs::read_dir(stage.path("keepers")).into_iter().flatten().flatten();
+            if !sockets
+                .any(|socket| socket.file_name().to_string_lossy().starts_with(&format!("{}.", host.pid())))
+            {
+                return Some(host);
+            }
+            // The jitter is random, and was too short.
+            host.signal(Signal::CONT);
+            host.end();
+            drop(fs::remove_file(stage.path("ran")));
+            None
+        })
     });
     assert_eq!(stage.run(&["drain", "--for", "1h"]).code, Some(0));
     starting.iter().for_each(|host| host.signal(Signal::CONT));
@@ -66,7 +77,7 @@ fn a_step_down_hands_over_when_the_command_is_out() {
         let keepers = fs::read_dir(stage.path("keepers")).ok()?.count();
         (keepers == 2).then_some(())
     });
-    let ran = stage.run(&["step-down", "job", "--cooldown", "4s"]);
+    let ran = stage.run(&["step-down", "job", "--cooldown", "1h"]);
     assert_eq!(
         (ran.code, ran.err.contains("handed over \"job\", which had token 1")),
         (Some(0), true),
@@ -74,11 +85,13 @@ fn a_step_down_hands_over_when_the_command_is_out() {
     );
     assert_eq!(log(&stage)[..2], ["+a 1", "-a 1"], "it ends when the command is out");
     until("b leads", || (log(&stage).get(2)? == "+b 2").then_some(()));
-    // Back: a is still out when b is asked, and nobody leads until a's cooldown is over.
-    let ran = stage.run(&["step-down", "job", "--cooldown", "60s", "-o", "json"]);
+    // a is still out, so nobody leads until b's cooldown is over.
+    let asked = now_ns();
+    let ran = stage.run(&["step-down", "job", "--cooldown", "1s", "-o", "json"]);
     assert_eq!(ran.code, Some(0), "{ran:?}");
     assert!(ran.out.contains("\"answer\":\"handed_over\",\"name\":\"job\",\"token\":\"2\""), "{ran:?}");
-    until("a leads again", || (log(&stage).get(4)? == "+a 3").then_some(()));
+    until("b leads again", || (log(&stage).get(4)? == "+b 3").then_some(()));
+    assert!(now_ns() - asked >= 1_000_000_000, "not before its cooldown is over");
     let ran = stage.run(&["step-down", "other"]);
     assert_eq!((ran.code, ran.err.contains("on this host leads \"other\"")), (Some(1), true), "{ran:?}");
     // A lease of the same name on another store is another lease.
@@ -86,7 +99,7 @@ fn a_step_down_hands_over_when_the_command_is_out() {
     assert_eq!(elsewhere.code, Some(1), "{elsewhere:?}");
     one.end();
     other.end();
-    assert_eq!(log(&stage), ["+a 1", "-a 1", "+b 2", "-b 2", "+a 3", "-a 3"]);
+    assert_eq!(log(&stage), ["+a 1", "-a 1", "+b 2", "-b 2", "+b 3", "-b 3"]);
     assert_eq!(fs::read_dir(stage.path("keepers")).expect("the folder").count(), 0, "nothing is left");
 }
 
@@ -95,7 +108,7 @@ fn a_step_down_hands_over_when_the_command_is_out() {
 fn a_command_is_asked_once_to_hand_over() {
     let stage = Stage::new();
     let line = "trap 'echo asked >> asked' TERM; touch begun; while :; do sleep 0.05; done";
-    let keeper = stage.spawn(&["lead", "job", "--lease", "6s", "-c", line]);
+    let keeper = stage.spawn(&["lead", "job", SHORT_LEASE, OFTEN, "-c", line]);
     stage.until_there("begun");
     let ran = stage.run(&["step-down", "job", "--cooldown", "60s"]);
     assert_eq!(ran.code, Some(0), "{ran:?}");
@@ -107,11 +120,13 @@ fn a_command_is_asked_once_to_hand_over() {
 #[test]
 fn a_step_down_that_takes_long_is_not_called_off() {
     let stage = Stage::new();
-    let keeper = lead(&stage, "a");
-    until("a leads", || (log(&stage) == ["+a 1"]).then_some(()));
-    let ran = stage.run(&["step-down", "job", "--timeout", "50ms"]);
+    let line = "trap 'until test -e go; do sleep 0.02; done; touch out; exit' TERM; touch begun; while :; do sleep 0.05; done";
+    let keeper = stage.spawn(&["lead", "job", LONG_LEASE, "-c", line]);
+    stage.until_there("begun");
+    let ran = stage.run(&["step-down", "job", "--timeout", "50ms", "--cooldown", "1h"]);
     assert_eq!((ran.code, ran.err.contains("no handover within 50ms")), (Some(75), true), "{ran:?}");
-    until("it is out all the same", || (log(&stage) == ["+a 1", "-a 1"]).then_some(()));
+    fs::write(stage.path("go"), "").expect("a file");
+    stage.until_there("out");
     until("released", || (stage.run(&["who", "job"]).code == Some(1)).then_some(()));
     keeper.end();
 }
@@ -126,18 +141,17 @@ fn a_drain_empties_the_host_and_keeps_it_empty() {
             "tick",
             "--every",
             "1s",
-            "--lease",
-            "10s",
+            LONG_LEASE,
+            "--renew=3s",
             "-c",
             "echo +every $SIMBA_TOKEN >> log",
         ]),
-        stage.spawn(&["join", "g", "--partitions", "2", "--lease", "10s", "-c", &line("g")]),
+        stage.spawn(&["join", "g", "--partitions", "2", LONG_LEASE, "--renew=3s", "-c", &line("g")]),
     ];
     let has = |what: &str, count| log(&stage).iter().filter(|line| line.starts_with(what)).count() >= count;
     until("all work", || (has("+a", 1) && has("+every", 1) && has("+g", 2)).then_some(()));
-    let ran = stage.run(&["drain", "--for", "6s"]);
-    let drained_at = now_ns();
-    assert_eq!((ran.code, ran.err.contains("3 processes drained for 6s")), (Some(0), true), "{ran:?}");
+    let ran = stage.run(&["drain", "--for", "1h"]);
+    assert_eq!((ran.code, ran.err.contains("3 processes drained for 1h")), (Some(0), true), "{ran:?}");
     assert!(has("-a", 1) && has("-g", 2), "{:?}", log(&stage));
     let status = stage.run(&["status", "-o", "json"]);
     let json = status.json();
@@ -147,11 +161,18 @@ fn a_drain_empties_the_host_and_keeps_it_empty() {
     let run = stage.run(&["run", "other", "--result-file", "result", "--", "true"]);
     assert_eq!((run.code, run.err.contains("this host is drained for")), (Some(75), true), "{run:?}");
     assert!(stage.read("result").contains("\"busy\""));
-    let before = log(&stage).len();
+    assert_eq!(stage.run(&["drain", "--end"]).code, Some(0));
+    until("they are back", || (has("+a", 2) && has("+g", 4)).then_some(()));
+
+    // A drain also expires by itself. It fails if that happens before the last handover.
+    let asked = now_ns();
+    let has_emptied = stage.run(&["drain", "--for", "2s"]).code == Some(0);
     let late = stage.spawn(&["lead", "late", "-c", "echo +late >> log; sleep 60"]);
-    until("they are back", || (has("+a", 2) && has("+g", 4) && has("+late", 1)).then_some(()));
-    assert!(now_ns() - drained_at > 4_000_000_000, "not before the drain is over");
-    assert!(log(&stage).len() > before);
+    until("the first command", || (has("+a", 3) || has("+g", 5) || has("+late", 1)).then_some(()));
+    assert!(now_ns() - asked >= 2_000_000_000, "not before the drain is over");
+    until("they are back", || {
+        (has("+late", 1) && (!has_emptied || has("+a", 3) && has("+g", 6))).then_some(())
+    });
     for keeper in keepers {
         keeper.end();
     }
@@ -183,18 +204,18 @@ fn a_drain_can_be_ended_early() {
     let stage = Stage::new();
     let keepers = [
         lead(&stage, "a"),
-        stage.spawn(&["join", "g", "--partitions", "2", "--lease", "10s", "-c", &line("g")]),
+        stage.spawn(&["join", "g", "--partitions", "2", LONG_LEASE, "--renew=3s", "-c", &line("g")]),
     ];
     let has = |what: &str, count| log(&stage).iter().filter(|line| line.starts_with(what)).count() >= count;
     until("all work", || (has("+a", 1) && has("+g", 2)).then_some(()));
     for _ in 0..2 {
-        let ran = stage.run(&["drain", "--for", "1h", "--timeout", "20s"]);
+        let ran = stage.run(&["drain", "--for", "1h", "--timeout", "80s"]);
         assert_eq!((ran.code, ran.err.contains("2 processes drained for 1h")), (Some(0), true), "{ran:?}");
     }
     // The longer of two drains counts.
     assert_eq!(stage.run(&["drain", "--for", "20s"]).code, Some(0));
     let late = stage.spawn(&["lead", "late", "-c", &line("late")]);
-    until("it waits", || late.catches(Signal::TERM).then_some(()));
+    late.until_it_says("this host is drained");
     let refused = stage.run(&["run", "other", "--", "true"]);
     let of_the_hour = ["59m", "58m"].iter().any(|left| refused.err.contains(&format!("drained for {left}")));
     assert_eq!((refused.code, of_the_hour), (Some(75), true), "{refused:?}");
@@ -238,7 +259,7 @@ fn a_keeper_leaves_the_socket_of_another_one_of_its_number() {
 #[test]
 fn what_cannot_be_handed_over_is_named() {
     let stage = Stage::new();
-    let mut once = stage.spawn(&["run", "job", "-c", &line("a")]);
+    let mut once = stage.spawn(&["run", "job", LONG_LEASE, "-c", &line("a")]);
     until("it runs", || (log(&stage) == ["+a 1"]).then_some(()));
     for verb in [&["step-down", "job"][..], &["drain", "--for", "1ms", "--timeout", "10ms"]] {
         let ran = stage.run(verb);
@@ -270,9 +291,9 @@ fn what_cannot_be_handed_over_is_named() {
 fn a_command_that_goes_on_without_its_lease_is_named() {
     let stage = Stage::new();
     let line = "trap 'touch told' USR1; touch begun; while :; do sleep 0.05; done";
-    let keeper = stage.spawn(&["lead", "job", "--on-loss", "notify", "-c", line]);
+    let keeper = stage.spawn(&["lead", "job", "--on-loss", "notify", LONG_LEASE, OFTEN, "-c", line]);
     stage.until_there("begun");
-    assert_eq!(stage.run(&["force-release", "job", "--token", "1", "--yes"]).code, Some(0));
+    stage.force_release("job");
     stage.until_there("told");
     keeper
         .until_it_says("lost a lease: the store lists the lease under another owner or token; find out who");
@@ -287,7 +308,7 @@ fn a_service_on_a_drained_host_is_ready() {
     let stage = Stage::new();
     assert_eq!(stage.run(&["drain", "--for", "1h"]).code, Some(0));
     let socket = UnixDatagram::bind(stage.path("notify")).expect("a socket");
-    socket.set_read_timeout(Some(Duration::from_secs(20))).expect("a timeout");
+    socket.set_read_timeout(Some(Duration::from_secs(60))).expect("a timeout");
     for verb in [&["lead", "a"][..], &["every", "b", "--every", "1s"], &["join", "c", "--partitions", "1"]] {
         let mut service = stage.simba(&[verb, &["--", "true"]].concat());
         let service = Running::of(service.env("NOTIFY_SOCKET", stage.path("notify")));
@@ -304,13 +325,12 @@ fn a_service_on_a_drained_host_is_ready() {
 fn a_host_on_which_the_command_fails_lets_another_lead() {
     for command in ["./no-such-command", "false"] {
         let stage = Stage::new();
-        let lead = ["lead", "job", "--on-exit", "restart", "--lease", "3s", "--"];
+        let lead = ["lead", "job", "--on-exit", "restart", LONG_LEASE, OFTEN, "--"];
         let sick = stage.spawn(&[&lead[..], &[command]].concat());
-        stage.until_held("job");
+        sick.until_it_says("another host can lead, and this one tries again in 2s");
         let well = stage.spawn(&[&lead[..], &["sh", "-c", "touch done; exec sleep 60"]].concat());
         stage.until_there("done");
         well.end();
-        let sick = sick.end();
-        assert!(sick.err.contains("another host can lead, and this one tries again in 2s"), "{}", sick.err);
+        sick.end();
     }
 }

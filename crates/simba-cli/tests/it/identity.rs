@@ -4,7 +4,7 @@ use std::process::Command;
 
 use simba_services::Redis;
 
-use crate::stage::{Running, Stage};
+use crate::stage::{LONG_LEASE, OFTEN, Running, Stage};
 
 const BIRTH: &str = "created a new store at ";
 
@@ -58,26 +58,31 @@ fn a_store_id_refuses_every_other_store() {
     assert_eq!((wrong.code, wrong.err.contains("32 hexadecimal digits")), (Some(64), true), "{wrong:?}");
 }
 
-/// A node goes on without a `store_id`, and says so. With one it is told what to set.
-#[test]
-fn an_emptied_store_is_another_one() {
-    let (server, stage) = (Redis::start(), Stage::new());
-    let on_server = |args: &[&str]| {
-        let mut simba = stage.simba(args);
-        simba.env("SIMBA_URL", server.url());
-        simba
-    };
-    let leader = Running::of(&mut on_server(&["lead", "job", "--lease", "2s", "--", "sleep", "600"]));
-    leader.until_it_says(BIRTH);
-    leader.until_it_says("leading");
-    let before = id_of(on_server);
-    assert_eq!(server.cli(&["flushall"]), "OK");
-    leader.until_it_says("is another store than before");
-    let now = id_of(on_server);
-    assert_ne!(before, now);
-    let run =
-        |id: &str| Running::of(on_server(&["run", "other", "--", "true"]).env("SIMBA_STORE_ID", id)).wait();
-    let refused = run(&before);
-    assert!(refused.code == Some(69) && refused.err.contains(&now), "{refused:?}");
-    assert_eq!(run(&now).code, Some(0));
+mod on_redis {
+    use super::*;
+
+    /// A node goes on without a `store_id`, and says so. With one it is told what to set.
+    #[test]
+    fn an_emptied_store_is_another_one() {
+        let (server, stage) = (Redis::start(), Stage::new());
+        let on_server = |args: &[&str]| {
+            let mut simba = stage.simba(args);
+            simba.env("SIMBA_URL", server.url());
+            simba
+        };
+        let leader = Running::of(&mut on_server(&["lead", "job", LONG_LEASE, OFTEN, "--", "sleep", "600"]));
+        leader.until_it_says(BIRTH);
+        leader.until_it_says("leading");
+        let before = id_of(on_server);
+        assert_eq!(server.cli(&["flushall"]), "OK");
+        leader.until_it_says("is another store than before");
+        let now = id_of(on_server);
+        assert_ne!(before, now);
+        let run = |id: &str| {
+            Running::of(on_server(&["run", "other", "--", "true"]).env("SIMBA_STORE_ID", id)).wait()
+        };
+        let refused = run(&before);
+        assert!(refused.code == Some(69) && refused.err.contains(&now), "{refused:?}");
+        assert_eq!(run(&now).code, Some(0));
+    }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::stage::{Stage, until};
+use crate::stage::{LONG_LEASE, OFTEN, Stage, until};
 
 /// The only job of the stage.
 fn job(stage: &Stage) -> Value {
@@ -15,7 +15,8 @@ fn a_job_is_started_by_hand_and_everybody_sees_how_it_ended() {
     assert_eq!(stage.run(&["health"]).code, Some(1), "nothing runs here");
 
     let line = format!("echo by hand: $SIMBA_BY_HAND >> {}; exit 3", stage.path("log").display());
-    let args = ["every", "job", "--cron", "0 3 1 1 *", "--lease", "3s", "--log-format", "json", "-c", &line];
+    let args =
+        ["every", "job", "--cron", "0 3 1 1 *", LONG_LEASE, OFTEN, "--log-format", "json", "-c", &line];
     let host = stage.spawn(&args);
     stage.until_held("job");
     assert_eq!(
@@ -45,7 +46,9 @@ fn a_job_is_started_by_hand_and_everybody_sees_how_it_ended() {
 
     let log = host.end().err;
     let messages = log.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
-    let failed = messages.filter(|message| message["level"] == "warning").collect::<Vec<_>>();
+    let failed = messages
+        .filter(|message| message["level"] == "warning" && message["job"].is_string())
+        .collect::<Vec<_>>();
     let [failed] = failed.as_slice() else { panic!("{log}") };
     assert_eq!((&failed["job"], &failed["exit_code"]), (&"job".into(), &3.into()), "{failed}");
     assert!(failed["duration_ms"].is_u64() && failed["time"].is_string(), "{failed}");
@@ -55,7 +58,7 @@ fn a_job_is_started_by_hand_and_everybody_sees_how_it_ended() {
 fn hosts_with_different_patterns_are_named() {
     let stage = Stage::new();
     let every = |node, period| {
-        stage.spawn(&["every", "job", "--every", period, "--node", node, "--lease", "3s", "--", "true"])
+        stage.spawn(&["every", "job", "--every", period, "--node", node, LONG_LEASE, OFTEN, "--", "true"])
     };
     let old = every("old", "30d");
     stage.until_held("job");

@@ -1,10 +1,10 @@
 //! `simba join`: one command for each partition.
 
-use std::{collections::BTreeMap, process::Command, time::Duration};
+use std::{collections::BTreeMap, process::Command};
 
 use rustix::process::Signal;
 
-use crate::stage::{Running, Stage, now_ns, send, until};
+use crate::stage::{LONG_LEASE, OFTEN, Running, SHORT_LEASE, Stage, send, until};
 
 /// What has happened to each partition, in order: `+a` it was begun by a, `-a` a's command was asked to end.
 fn log(stage: &Stage) -> BTreeMap<u32, Vec<String>> {
@@ -18,10 +18,10 @@ fn log(stage: &Stage) -> BTreeMap<u32, Vec<String>> {
 }
 
 fn member(stage: &Stage, node: &str) -> Running {
-    Running::of(&mut member_of(stage, node, 4))
+    Running::of(&mut member_of(stage, node, 4, LONG_LEASE))
 }
 
-fn member_of(stage: &Stage, node: &str, partitions: u32) -> Command {
+fn member_of(stage: &Stage, node: &str, partitions: u32, lease: &str) -> Command {
     let log = stage.path("log");
     let line = format!(
         "trap 'echo $SIMBA_PARTITION -{node} >> {0}; exit 0' TERM; echo $SIMBA_PARTITION +{node} >> {0}; \
@@ -29,7 +29,7 @@ fn member_of(stage: &Stage, node: &str, partitions: u32) -> Command {
         log.display()
     );
     let partitions = partitions.to_string();
-    stage.simba(&["join", "g", "--partitions", &partitions, "--node", node, "--lease", "3s", "-c", &line])
+    stage.simba(&["join", "g", "--partitions", &partitions, "--node", node, lease, OFTEN, "-c", &line])
 }
 
 /// How many partitions end with this.
@@ -42,7 +42,7 @@ fn partitions_follow_the_members_and_no_command_is_joined_by_another() {
     let stage = Stage::new();
     let a = member(&stage, "a");
     until("a alone", || (last(&stage, "+a") == 4).then_some(()));
-    let b = member(&stage, "b");
+    let b = Running::of(&mut member_of(&stage, "b", 4, SHORT_LEASE));
     until("shared", || (last(&stage, "+a") == 2 && last(&stage, "+b") == 2).then_some(()));
     let groups = stage.run(&["groups"]);
     assert!(
@@ -117,21 +117,19 @@ fn a_member_that_ends_keeps_nothing_for_its_lease_time() {
     let begun = || stage.read("begun").lines().count();
     let join = |trap: &str| {
         let line = format!("{trap} echo x >> begun; while :; do sleep 0.05; done");
-        stage.spawn(&["join", "g", "--partitions", "4", "--lease", "20s", "-c", &line])
+        stage.spawn(&["join", "g", "--partitions", "4", LONG_LEASE, OFTEN, "-c", &line])
     };
     let slow = join("trap 'sleep 3; exit' TERM;");
     until("all four", || (begun() == 4).then_some(()));
     let quick = join("");
     until("two of them moved", || (begun() == 6).then_some(()));
-    let asked = now_ns();
     for member in [&slow, &quick] {
         member.signal(Signal::TERM);
     }
     for member in [slow, quick] {
         member.wait();
     }
-    let took = Duration::from_nanos(now_ns() - asked);
-    assert!(took < Duration::from_secs(12), "less than what is left of their leases: {took:?}");
+    assert_eq!(stage.run(&["status", "-o", "json"]).out.matches("\"token\"").count(), 0, "nothing is held");
 }
 
 /// Another number is refused with both, also when nobody else is alive; `resize` ends the old commands before the new ones
@@ -139,10 +137,10 @@ fn a_member_that_ends_keeps_nothing_for_its_lease_time() {
 #[test]
 fn another_number_of_partitions_is_refused_until_a_resize() {
     let stage = Stage::new();
-    let mut command = member_of(&stage, "old", 2);
+    let mut command = member_of(&stage, "old", 2, LONG_LEASE);
     let old = Running::of(&mut command);
     until("it has both", || (last(&stage, "+old") == 2).then_some(()));
-    let wrong = Running::of(&mut member_of(&stage, "wrong", 3));
+    let wrong = Running::of(&mut member_of(&stage, "wrong", 3, LONG_LEASE));
     wrong.until_it_says("resize the group");
     let text = wrong.err();
     assert!(text.contains("has 2 partitions") && text.contains("given 3"), "{text}");
@@ -172,22 +170,13 @@ fn a_command_that_ends_is_run_again_and_bad_groups_are_refused() {
         "echo $SIMBA_PARTITION $SIMBA_TOKEN of $SIMBA_PARTITIONS >> {}; exit 3",
         stage.path("log").display()
     );
-    let member = stage.spawn(&[
-        "join",
-        "g",
-        "--partitions",
-        "1",
-        "--lease",
-        "1500ms",
-        "--kill-after",
-        "300ms",
-        "-c",
-        &line,
-    ]);
+    let member = stage.spawn(&["join", "g", "--partitions", "1", LONG_LEASE, OFTEN, "-c", &line]);
     until("three runs", || log(&stage).get(&0).is_some_and(|events| events.len() >= 3).then_some(()));
     let ended = member.end();
     assert!(ended.err.contains("ended with code 3"), "{}", ended.err);
-    assert_eq!(log(&stage)[&0][..3], ["1 of 1", "2 of 1", "3 of 1"], "each in a term of its own");
+    let token = |run: &String| run.strip_suffix(" of 1").expect("the count").parse::<u64>().expect("a token");
+    let tokens: Vec<u64> = log(&stage)[&0].iter().map(token).collect();
+    assert!(tokens.is_sorted_by(|one, next| one < next), "each in a term of its own: {tokens:?}");
     let (stage, long) = (Stage::new(), "x".repeat(125));
     for (args, says) in [
         (&["g", "--partitions", "0"][..], "1..=10000"),
@@ -210,7 +199,7 @@ fn a_command_that_ends_is_run_again_and_bad_groups_are_refused() {
 #[test]
 fn a_member_without_the_command_keeps_no_partition() {
     let stage = Stage::new();
-    let args = ["join", "g", "--partitions", "4", "--node", "sick", "--lease", "3s", "--", "./backup"];
+    let args = ["join", "g", "--partitions", "4", "--node", "sick", LONG_LEASE, OFTEN, "--", "./backup"];
     let sick = stage.spawn(&args);
     sick.until_it_says("this host joins the group when the command can be started");
     let well = member(&stage, "well");
@@ -223,7 +212,7 @@ fn a_member_without_the_command_keeps_no_partition() {
 #[test]
 fn a_member_on_which_every_command_fails_leaves_its_partitions_to_the_others() {
     let stage = Stage::new();
-    let fails = ["join", "g", "--partitions", "4", "--node", "sick", "--lease", "2s", "--", "false"];
+    let fails = ["join", "g", "--partitions", "4", "--node", "sick", LONG_LEASE, OFTEN, "--", "false"];
     let sick = stage.spawn(&fails);
     sick.until_it_says("running partition");
     let well = member(&stage, "well");

@@ -1,4 +1,6 @@
 //! The command as its users meet it: real processes on a real file, and on real servers.
+//!
+//! The path of a test names each server that it needs, so that the runner can skip it if that server is not installed.
 
 mod bad_input;
 mod children;

@@ -6,9 +6,13 @@ use std::{
     process::Command,
 };
 
-use rustix::process::Signal;
+use rustix::{
+    fs::{Mode, OFlags, open},
+    process::Signal,
+};
+use simba_services::free_port;
 
-use crate::stage::{Stage, until};
+use crate::stage::{LONG_LEASE, OFTEN, Stage};
 
 /// What became of a run stands in a file, whatever the exit code means.
 #[test]
@@ -37,12 +41,19 @@ fn the_result_of_a_run_is_written_to_a_file() {
         stage.run(&["run", "other", "--result-file", &file, "--max-run", "100ms", "--", "sleep", "60"]);
     assert_eq!(long.code, Some(124), "{long:?}");
     assert_eq!(read()["outcome"], "too_long");
-    let lost = stage.spawn(&["run", "lost", "--lease", "3s", "--result-file", &file, "--", "sleep", "60"]);
-    let token = until("held", || {
-        let who = stage.run(&["who", "lost", "--field", "token"]);
-        (who.code == Some(0)).then(|| who.out.trim().to_owned())
-    });
-    assert_eq!(stage.run(&["force-release", "lost", "--token", &token, "--yes"]).code, Some(0));
+    let lost = stage.spawn(&[
+        "run",
+        "lost",
+        LONG_LEASE,
+        OFTEN,
+        "--wait=80s",
+        "--result-file",
+        &file,
+        "-c",
+        "touch begun; sleep 600",
+    ]);
+    stage.until_there("begun");
+    stage.force_release("lost");
     assert_eq!(lost.wait().code, Some(79));
     assert_eq!((&read()["outcome"], &read()["reason"]), (&"lost".into(), &"taken_over".into()));
     let touched = stage.path("touched").display().to_string();
@@ -61,7 +72,7 @@ fn the_result_of_a_run_is_written_to_a_file() {
 fn a_run_that_a_raised_token_ends_is_lost() {
     let stage = Stage::new();
     let polite = "trap 'exit 0' TERM; touch begun; while :; do sleep 0.1; done";
-    let args = ["run", "pay", "--lease", "3s", "--result-file", "result", "-c", polite];
+    let args = ["run", "pay", LONG_LEASE, OFTEN, "--wait=80s", "--result-file", "result", "-c", polite];
     let pay = stage.spawn(&args);
     stage.until_there("begun");
     assert_eq!(stage.run(&["tokens", "raise", "pay", "--above", "100"]).code, Some(0));
@@ -86,19 +97,17 @@ fn the_file_of_a_result_keeps_its_kind_its_place_and_its_mode() {
     assert_eq!(fs::metadata(&real).expect("a file").permissions().mode() & 0o777, 0o600);
     assert!(fs::read_to_string(&real).expect("a result").contains("\"ran\""));
 
-    let away = ["run", "a", "--result-file", &real, "--url", "redis://127.0.0.1:1", "--", "true"];
-    assert_eq!(stage.run(&away).code, Some(69));
+    let nobody = format!("redis://127.0.0.1:{}", free_port());
+    let away = ["--url", &nobody, "--connect-timeout", "200ms", "--", "true"];
+    assert_eq!(stage.run(&[&["run", "a", "--result-file", &real][..], &away].concat()).code, Some(69));
     assert!(fs::read_to_string(&real).expect("a result").contains("\"not_run\""), "nothing of the last run");
 
     assert!(Command::new("mkfifo").arg(&pipe).status().expect("it runs").success());
-    let away = ["--url", "redis://127.0.0.1:1", "--connect-timeout", "1s", "--", "true"];
-    for (what, word) in [(&["--", "sleep", "0.2"][..], "\"ran\""), (&away, "\"not_run\"")] {
-        let reader = std::thread::spawn({
-            let pipe = pipe.clone();
-            move || fs::read_to_string(pipe).expect("a result")
-        });
+    for (what, word) in [(&["--", "true"][..], "\"ran\""), (&away, "\"not_run\"")] {
+        let reader =
+            open(&pipe, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()).expect("a pipe");
         stage.run(&[&["run", "a", "--result-file", &pipe], what].concat());
-        assert!(reader.join().expect("it reads").contains(word), "{word}");
+        assert!(std::io::read_to_string(fs::File::from(reader)).expect("a result").contains(word), "{word}");
     }
     let unread = stage.run(&["run", "a", "--result-file", &pipe, "--", "true"]);
     assert_eq!(unread.code, Some(0), "nobody is waited for: {unread:?}");

@@ -20,6 +20,15 @@ use rustix::{
 /// How long a test waits for anything, in seconds: a busy machine takes its time.
 const PATIENCE: u64 = 90;
 
+/// A lease that outlasts every wait: it survives any stall, and its expiry explains no outcome.
+pub(crate) const LONG_LEASE: &str = "--lease=10m";
+
+/// A lease that has to survive the setup of a test, and that the test then waits out.
+pub(crate) const SHORT_LEASE: &str = "--lease=6s";
+
+/// Frequent keep-alives and retries. This is also the time limit of a call, so `simba run` needs `--wait` with it.
+pub(crate) const OFTEN: &str = "--renew=1s";
+
 /// The boot-time clock in nanoseconds, which also measures deadlines.
 pub(crate) fn now_ns() -> u64 {
     let time = clock_gettime(ClockId::Boottime);
@@ -112,6 +121,13 @@ impl Stage {
         until("the lease to be held", || (self.run(&wait).code == Some(0)).then_some(()));
     }
 
+    /// Takes a lease from its owner, as an operator does.
+    pub(crate) fn force_release(&self, lease: &str) {
+        let token = self.run(&["who", lease, "--field", "token"]).out;
+        let freed = self.run(&["force-release", lease, "--token", token.trim(), "--yes"]);
+        assert_eq!(freed.code, Some(0), "{freed:?}");
+    }
+
     /// The processes of this stage that carry this lease in their environment: the guard, the command and its children.
     pub(crate) fn processes_of(&self, lease: &str) -> Vec<u32> {
         self.processes_with(&[format!("SIMBA_LEASE={lease}")])
@@ -133,11 +149,15 @@ impl Stage {
 
     /// The pid of the guard of a lease, once there is one.
     pub(crate) fn guard_of(&self, lease: &str) -> u32 {
+        until("the guard", || self.find_guard(lease))
+    }
+
+    pub(crate) fn find_guard(&self, lease: &str) -> Option<u32> {
         let is_guard = |pid: &u32| {
             let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
             line.split(|byte| *byte == 0).any(|word| word == b"__guard")
         };
-        until("the guard", || self.processes_of(lease).into_iter().find(is_guard))
+        self.processes_of(lease).into_iter().find(is_guard)
     }
 }
 
@@ -268,6 +288,17 @@ impl Running {
         self.has_in("SigCgt:", signal)
     }
 
+    /// Whether the kernel discards this signal.
+    pub(crate) fn ignores(&self, signal: Signal) -> bool {
+        self.has_in("SigIgn:", signal)
+    }
+
+    /// Pauses it, and waits until it is paused.
+    pub(crate) fn freeze(&self) {
+        self.signal(Signal::STOP);
+        until("the pause", || self.status("State:").trim_start().starts_with('T').then_some(()));
+    }
+
     /// Whether a signal that was sent was handled: it is not pending any more, and the process sleeps again.
     pub(crate) fn has_dealt_with(&self, signal: Signal) -> bool {
         !["SigPnd:", "ShdPnd:"].iter().any(|mask| self.has_in(mask, signal))
@@ -325,7 +356,11 @@ pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// A guard cannot be in time on a machine that stands still for longer than this.
-pub(crate) fn on_an_idle_machine(scenario: impl FnMut() -> Result<(), String>) {
-    simba_services::on_an_idle_machine(Duration::from_millis(60), scenario);
+/// Runs the cases at the same time. For cases that mostly wait.
+pub(crate) fn side_by_side<T: Send>(cases: impl IntoIterator<Item = T>, run: impl Fn(T) + Sync) {
+    thread::scope(|threads| {
+        for case in cases {
+            threads.spawn(|| run(case));
+        }
+    });
 }

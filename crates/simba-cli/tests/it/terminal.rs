@@ -36,14 +36,15 @@ fn a_command_can_ask_at_the_terminal() {
 #[test]
 fn a_command_gets_an_interrupt_from_the_terminal_once() {
     let stage = Stage::new();
-    let line = run("trap \"echo once >> heard\" INT; touch ready; until test -e go; do sleep 0.05; done");
-    let (interrupted, mut keyboard) = at_a_terminal(&stage, &format!("exec {line}"));
+    let line = run(
+        "trap \"echo once >> heard\" INT; trap \"exit 0\" USR1; touch ready; while :; do sleep 0.05; done",
+    );
+    let (interrupted, mut keyboard) = at_a_terminal(&stage, &format!("echo $$ > keeper; exec {line}"));
     stage.until_there("ready");
     keyboard.write_all(&[3]).expect("a keyboard");
     stage.until_there("heard");
-    // Time enough for a keeper that passes it on.
-    std::thread::sleep(std::time::Duration::from_millis(200));
-    fs::write(stage.path("go"), "").expect("a file");
+    // The keeper passes signals on in order, so a second interrupt would arrive before this one.
+    send(stage.read("keeper").trim().parse().expect("a pid"), Signal::USR1);
     assert_eq!(interrupted.wait().code, Some(0));
     assert_eq!(stage.read("heard"), "once\n");
 }

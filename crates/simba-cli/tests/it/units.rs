@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::net::UnixDatagram, time::Duration};
 
-use crate::stage::{Running, Stage, like, until};
+use crate::stage::{Running, Stage, like, side_by_side, until};
 
 /// What follows a name in a unit.
 fn setting<'a>(unit: &'a str, name: &str) -> &'a str {
@@ -51,9 +51,6 @@ fn starts_and_ends(verb: &str, options: &str) {
 
 #[test]
 fn each_template_of_a_service_starts_its_command_and_ends_cleanly() {
-    std::thread::scope(|threads| {
-        for (verb, options) in [("lead", ""), ("every", "--every '1s'"), ("join", "--partitions 1")] {
-            threads.spawn(move || starts_and_ends(verb, options));
-        }
-    });
+    let services = [("lead", ""), ("every", "--every '1s'"), ("join", "--partitions 1")];
+    side_by_side(services, |(verb, options)| starts_and_ends(verb, options));
 }

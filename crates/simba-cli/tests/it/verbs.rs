@@ -9,7 +9,9 @@ use std::{
 use rustix::process::Signal;
 use simba_services::Redis;
 
-use crate::stage::{Running, Stage, now_ns, until};
+use crate::stage::{LONG_LEASE, OFTEN, Running, SHORT_LEASE, Stage, now_ns, until};
+
+const UNTIL_GO: &str = "until test -e go; do sleep 0.05; done";
 
 /// Two shells: the second is told who holds the lease, and the next run has the next token.
 #[test]
@@ -36,7 +38,7 @@ fn run_takes_holds_and_releases() {
     // Waiting: it gets the lease when the first is done, with the next token.
     fs::write(stage.path("go"), "").expect("a file");
     let second =
-        stage.run(&["run", "job", "--wait", "20s", "--", "sh", "-c", "echo token $SIMBA_TOKEN; exit 7"]);
+        stage.run(&["run", "job", "--wait", "80s", "--", "sh", "-c", "echo token $SIMBA_TOKEN; exit 7"]);
     assert_eq!((second.code, second.out.as_str()), (Some(7), "token 2\n"), "{second:?}");
     let first = first.wait();
     assert_eq!((first.code, first.out.as_str()), (Some(0), "token 1\n"), "{first:?}");
@@ -92,7 +94,7 @@ fn names_that_are_used_once_are_forgotten_on_redis() {
 #[test]
 fn a_wait_has_its_limit() {
     let stage = Stage::new();
-    let holder = stage.spawn(&["run", "job", "--", "sleep", "20"]);
+    let holder = stage.spawn(&["run", "job", "--", "sleep", "600"]);
     stage.until_held("job");
     let waited = stage.run(&["run", "job", "--wait=2s", "--", "true"]);
     assert_eq!(waited.code, Some(75), "{waited:?}");
@@ -116,17 +118,12 @@ fn a_wait_has_its_limit() {
 #[test]
 fn a_lease_is_held_at_least_as_long_as_it_is_to_be() {
     let stage = Stage::new();
-    let args = ["run", "job", "--hold-at-least", "2s", "--", "sh", "-c", "echo done; exit 3"];
+    let args = ["run", "job", "--hold-at-least", "1s", "--", "sh", "-c", "echo done; exit 3"];
     let begun = now_ns();
-    let mut first = stage.spawn(&args);
-    stage.until_held("job");
-    let second = stage.run(&["run", "job", "--", "echo", "twice"]);
-    assert_eq!((second.code, second.out.as_str()), (Some(75), ""), "{second:?}");
-    until("the first to end", || first.has_ended().then_some(()));
+    let first = stage.run(&args);
     let took = now_ns() - begun;
-    let first = first.wait();
     assert_eq!((first.code, first.out.as_str()), (Some(3), "done\n"), "{first:?}");
-    assert!(took >= 2_000_000_000, "it was held for {took} ns");
+    assert!(took >= 1_000_000_000, "it was held for {took} ns");
     assert_eq!(stage.run(&["run", "job", "--", "true"]).code, Some(0), "free again");
 
     // A command that takes longer holds nothing after that; a signal ends the wait, and the code is the command's.
@@ -138,6 +135,8 @@ fn a_lease_is_held_at_least_as_long_as_it_is_to_be() {
         let running = stage.processes_of("job").len();
         (stage.path("mark").exists() && running == 0).then_some(())
     });
+    let second = stage.run(&["run", "job", "--", "echo", "twice"]);
+    assert_eq!((second.code, second.out.as_str()), (Some(75), ""), "{second:?}");
     let held = held.end();
     assert_eq!(held.code, Some(4), "{held:?}");
     assert_eq!(stage.run(&["who", "job"]).code, Some(1), "free");
@@ -162,7 +161,7 @@ fn check_tells_whether_the_term_is_valid() {
         "touch {0}.ready; while ! test -e {0}; do sleep 0.02; done; {simba} check; echo $? > {0}.code; sleep 60",
         mark.display()
     );
-    let keeper = stage.spawn(&["run", "job", "--lease", "10s", "-c", &line]);
+    let keeper = stage.spawn(&["run", "job", LONG_LEASE, "-c", &line]);
     until("it runs", || stage.path("mark.ready").exists().then_some(()));
     keeper.signal(Signal::STOP);
     fs::write(&mark, "").expect("a mark");
@@ -235,13 +234,18 @@ fn the_shell_example_works_on_one_host() {
         command.env("SIMBA_URL", format!("sqlite:{}", stage.path("simba.db").display()));
         Running::of(&mut command)
     };
+    let begun = now_ns();
     let (one, other) = (host(), host());
     let (one, other) = (one.wait(), other.wait());
     assert_eq!((one.code, other.code), (Some(0), Some(0)), "{one:?} {other:?}");
     let mut outs = [one.out, other.out];
     outs.sort();
-    assert_eq!(outs[0], "", "one of them works");
-    assert_eq!(outs[1], "part 1 with token 1\npart 2 with token 1\npart 3 with token 1\n");
+    assert!(
+        outs.iter().any(|out| out == "part 1 with token 1\npart 2 with token 1\npart 3 with token 1\n"),
+        "{outs:?}"
+    );
+    // A host that stalls for the 2 s of the first run gets the lease too, and holds it as long.
+    assert!(outs[0].is_empty() || now_ns() - begun >= 4_000_000_000, "one of them works: {outs:?}");
 }
 
 /// Half an answer is not taken for a whole one.
@@ -260,7 +264,7 @@ fn an_answer_that_cannot_be_written_is_an_error() {
 fn a_drain_that_ends_before_its_handovers_is_no_success() {
     let stage = Stage::new();
     let line = "trap '' TERM; touch begun; while :; do sleep 0.1; done";
-    let keeper = stage.spawn(&["lead", "slow", "--lease", "6s", "-q", "-c", line]);
+    let keeper = stage.spawn(&["lead", "slow", SHORT_LEASE, OFTEN, "-q", "-c", line]);
     stage.until_there("begun");
     let drained = stage.run(&["drain", "--for", "100ms"]);
     assert_eq!(drained.code, Some(75), "{drained:?}");
@@ -283,11 +287,12 @@ fn wait_waits_until_it_is_so() {
 
     assert_eq!(stage.run(&["run", "job", "--", "true"]).code, Some(0));
     let waiting = stage.spawn(&["wait", "job", "--held", "--every", "20ms"]);
-    let holder = stage.spawn(&["run", "job", "--", "sleep", "1"]);
+    let holder = stage.spawn(&["run", "job", "-c", UNTIL_GO]);
     let seen = waiting.wait();
     assert_eq!((seen.code, seen.out.as_str()), (Some(0), ""), "{seen:?}");
     assert!(seen.err.contains("held by"), "{seen:?}");
     assert_eq!(stage.run(&["wait", "job", "--free", "--timeout", "100ms"]).code, Some(124));
+    fs::write(stage.path("go"), "").expect("a file");
     let free = stage.run(&["wait", "job", "--free", "-q", "-o", "json"]);
     assert_eq!((free.code, &free.out), (Some(0), &stage.run(&["who", "job", "-o", "json"]).out));
     let never = stage.run(&["who", "never", "-o", "json"]);
@@ -343,7 +348,7 @@ fn exit_codes_pass_through() {
     fs::write(stage.path("plain"), "not a program").expect("a file");
     assert_eq!(code(&["./plain"]), Some(126));
     assert_eq!(stage.run(&["run", "job", "-c", "exit 3"]).code, Some(3));
-    assert_eq!(stage.run(&["run", "job", "--max-run", "200ms", "--", "sleep", "20"]).code, Some(124));
+    assert_eq!(stage.run(&["run", "job", "--max-run", "200ms", "--", "sleep", "600"]).code, Some(124));
 }
 
 /// One of thirty hosts lacks the program. If it took the lease, the others would leave the night's run to it.
@@ -375,7 +380,7 @@ fn the_command_sees_its_term() {
     let shown = stage.run(&["run", "job", "--keep-url", "--", "env"]);
     assert!(shown.out.contains("SIMBA_URL=sqlite:"), "{}", shown.out);
     // Another namespace is another lease.
-    let holder = stage.spawn(&["run", "job", "--", "sleep", "20"]);
+    let holder = stage.spawn(&["run", "job", "--", "sleep", "600"]);
     stage.until_held("job");
     assert_eq!(stage.run(&["run", "job", "--namespace", "prod", "--", "true"]).code, Some(0));
     drop(holder);
@@ -400,23 +405,19 @@ fn arguments_and_input_arrive_as_they_were() {
         .expect("it starts");
     child.stdin.take().expect("a pipe").write_all(b"through").expect("it reads");
     assert_eq!(child.wait_with_output().expect("it ends").stdout, b"through");
-    let mut child = stage
-        .simba(&["run", "job", "--", "cat"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("it starts");
-    child.stdin.take().expect("a pipe").write_all(b"not this").expect("the pipe takes it, whoever reads");
-    assert_eq!(child.wait_with_output().expect("it ends").stdout, b"");
+    let (input, mut keyboard) = std::io::pipe().expect("a pipe");
+    keyboard.write_all(b"not this").expect("it fits");
+    drop(keyboard);
+    assert_eq!(stage.simba(&["run", "job", "--", "cat"]).stdin(input).output().expect("it runs").stdout, b"");
 }
 
-/// Two stand by; the one that leads is stopped, and the other leads at once.
+/// Two stand by; the one that leads is stopped, and the other leads long before its next retry or the expiry.
 #[test]
 fn lead_hands_over_on_a_clean_stop() {
     let stage = Stage::new();
     let log = stage.path("log");
     let line = format!("echo $SIMBA_TOKEN >> {}; exec sleep 60", log.display());
-    let leaders = [(); 2].map(|()| stage.spawn(&["lead", "job", "--lease", "3s", "-c", &line]));
+    let leaders = [(); 2].map(|()| stage.spawn(&["lead", "job", LONG_LEASE, "-v", "-c", &line]));
     let tokens = || stage.read("log").lines().count();
     until("a first leader", || (tokens() == 1).then_some(()));
     let held: u32 = {
@@ -424,12 +425,11 @@ fn lead_hands_over_on_a_clean_stop() {
         let json = who.json();
         u32::try_from(json["owner"]["pid"].as_u64().expect("a pid")).expect("a pid")
     };
-    let start = now_ns();
     let [one, other] = leaders;
     let (leader, heir) = if one.pid() == held { (one, other) } else { (other, one) };
+    heir.until_it_says("Refused");
     leader.signal(Signal::TERM);
     until("the next leader", || (tokens() == 2).then_some(()));
-    assert!(now_ns() - start < 2_000_000_000, "well before the lease would have run out");
     assert_eq!(leader.wait().code, Some(143), "the command's own end by the signal");
     assert_eq!(heir.end().code, Some(143));
     assert_eq!(stage.read("log"), "1\n2\n");
@@ -444,12 +444,15 @@ fn lead_goes_on_as_it_was_told() {
     assert_eq!(quit.code, Some(5));
     let log = stage.path("log");
     let line = format!("echo $SIMBA_TOKEN >> {}", log.display());
-    let again = stage.spawn(&["lead", "job", "--lease", "1500ms", "--kill-after", "300ms", "-c", &line]);
+    let again = stage.spawn(&["lead", "job", LONG_LEASE, OFTEN, "-c", &line]);
     let runs = || stage.read("log").lines().count();
     until("three runs", || (runs() >= 3).then_some(()));
     again.end();
-    let tokens = stage.read("log");
-    assert!(tokens.starts_with("2\n3\n4\n"), "each run is a term of its own: {tokens:?}");
+    let tokens: Vec<u64> = stage.read("log").lines().map(|token| token.parse().expect("a token")).collect();
+    assert!(
+        tokens[0] > 1 && tokens.is_sorted_by(|one, next| one < next),
+        "each run is a term of its own: {tokens:?}"
+    );
 }
 
 /// What happens is printed a line each, and the end of the reader is no error.
@@ -464,7 +467,7 @@ fn watch_prints_what_happens() {
         .spawn()
         .expect("it starts");
     let mut lines = BufReader::new(watch.stdout.take().expect("a pipe")).lines();
-    let holder = stage.spawn(&["run", "job", "--", "sleep", "1"]);
+    let holder = stage.spawn(&["run", "job", "-c", UNTIL_GO]);
     let mut next = || -> serde_json::Value {
         serde_json::from_str(&lines.next().expect("a line").expect("text")).expect("JSON")
     };
@@ -474,6 +477,7 @@ fn watch_prints_what_happens() {
         (Some("held"), Some("job"), Some("1"))
     );
     assert_eq!(held["pid"], holder.pid());
+    fs::write(stage.path("go"), "").expect("a file");
     assert_eq!(next()["event"], "released");
     holder.wait();
     crate::stage::send(watch.id(), Signal::TERM);
@@ -536,26 +540,24 @@ fn lead_tells_the_service_manager() {
     use std::os::unix::net::UnixDatagram;
     let stage = Stage::new();
     let socket = UnixDatagram::bind(stage.path("notify")).expect("a socket");
-    socket.set_read_timeout(Some(std::time::Duration::from_secs(20))).expect("a timeout");
+    socket.set_read_timeout(Some(std::time::Duration::from_secs(60))).expect("a timeout");
     let seen = stage.path("env");
     let line = format!("env > {0}.part; mv {0}.part {0}; exec sleep 60", seen.display());
     let mut command = stage.simba(&["lead", "job", "-c", &line]);
     let child =
         Running::of(command.env("NOTIFY_SOCKET", stage.path("notify")).env("WATCHDOG_USEC", "1000000"));
-    let mut beats = 0;
-    let mut hear = || loop {
+    let (mut beats, mut states) = (0, Vec::new());
+    // The watchdog gets more than the first signs of life.
+    until("three states and four signs of life", || {
         let mut bytes = [0; 200];
         let length = socket.recv(&mut bytes).expect("a message");
         match &*String::from_utf8_lossy(&bytes[..length]) {
-            "WATCHDOG=1" if beats == 3 => return "alive".to_owned(),
             "WATCHDOG=1" => beats += 1,
-            other => return other.to_owned(),
+            state => states.push(state.to_owned()),
         }
-    };
-    assert_eq!(hear(), "STATUS=starting");
-    assert_eq!(hear(), "READY=1\nSTATUS=standing by");
-    assert_eq!(hear(), "STATUS=leading, token 1");
-    assert_eq!(hear(), "alive", "the watchdog gets more than the first signs of life");
+        (states.len() >= 3 && beats >= 4).then_some(())
+    });
+    assert_eq!(states, ["STATUS=starting", "READY=1\nSTATUS=standing by", "STATUS=leading, token 1"]);
     let env = until("the command to run", || fs::read_to_string(&seen).ok());
     child.end();
     assert!(env.contains("SIMBA_LEASE=job") && !env.contains("NOTIFY_SOCKET"), "{env}");

@@ -4,7 +4,7 @@ use std::{fs, process::Command};
 
 use simba_services::Redis;
 
-use crate::stage::{Ran, Running, Stage, until};
+use crate::stage::{LONG_LEASE, OFTEN, Ran, Running, Stage, until};
 
 /// A verb on this server.
 fn on(stage: &Stage, server: &Redis, args: &[&str]) -> Command {
@@ -28,7 +28,7 @@ fn looks(server: &Redis) -> u32 {
 fn whoever_looks_again_and_again_outlives_a_silence() {
     let (server, stage) = (Redis::start(), Stage::new());
     let patience = ["--connect-timeout", "2s"];
-    let holder = ["run", "job", "--lease", "60s", "-c", "while ! test -e go; do sleep 0.02; done"];
+    let holder = ["run", "job", LONG_LEASE, "-c", "while ! test -e go; do sleep 0.02; done"];
     let holder = Running::of(&mut on(&stage, &server, &holder));
     until("the lease to be held", || (ran(&stage, &server, &["who", "job"]).code == Some(0)).then_some(()));
     let looking = [&["wait", "job", "--free"][..], &["watch"]].map(|verb| {
@@ -59,15 +59,15 @@ fn whoever_looks_again_and_again_outlives_a_silence() {
 fn a_lease_that_nobody_has_seen_given_back_is_not_told_to_be() {
     let (server, stage) = (Redis::start(), Stage::new());
     let silence = format!("kill -STOP {}", server.process().pid());
-    let once = ran(&stage, &server, &["run", "once", "--lease", "3s", "-c", &silence]);
+    let once = ran(&stage, &server, &["run", "once", LONG_LEASE, OFTEN, "--wait=80s", "-c", &silence]);
     assert_eq!(once.code, Some(0), "the command's own: {once:?}");
     assert!(once.err.contains("did not confirm the release"), "{once:?}");
     server.process().thaw();
 
-    for verb in [&["step-down", "job"][..], &["drain", "--for", "30s"]] {
+    for (name, verb) in [("job", &["step-down", "job"][..]), ("other", &["drain", "--for", "1h"])] {
         // The command stops the server when it ends, so that the release gets no answer.
         let line = format!("trap '{silence}; exit' TERM; touch begun; while :; do sleep 0.02; done");
-        let leader = Running::of(&mut on(&stage, &server, &["lead", "job", "--lease", "3s", "-c", &line]));
+        let leader = Running::of(&mut on(&stage, &server, &["lead", name, LONG_LEASE, OFTEN, "-c", &line]));
         stage.until_there("begun");
         fs::remove_file(stage.path("begun")).expect("a file");
         let asked = ran(&stage, &server, verb);
