@@ -11,8 +11,8 @@
 //! A test that needs a server whose program is not installed fails, with the package's name: `cargo xtask test` installs
 //! what is missing first, where it may.
 
+mod beside;
 mod etcd;
-mod idle;
 mod kept;
 mod mysql;
 mod mysqld;
@@ -24,8 +24,8 @@ mod redis;
 mod tls;
 mod zookeeper;
 
+pub use beside::beside;
 pub use etcd::{Etcd, EtcdCluster, GrpcProxy};
-pub use idle::{beside, on_an_idle_machine};
 pub use mysql::install_mysql;
 pub use mysqld::{Brand, MariaDb, MySql, Mysqld, brand};
 pub use ports::free_port;
