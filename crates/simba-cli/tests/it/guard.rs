@@ -269,9 +269,10 @@ fn a_command_that_was_asked_to_end_is_told_that_its_term_is_over() {
 fn a_command_that_is_only_told_of_a_loss_hears_of_each_and_ends_in_its_own_way() {
     let stage = Stage::new();
     let simba = env!("CARGO_BIN_EXE_simba");
+    // The shell itself counts, since the signal kills its children.
     let line = format!(
-        "trap '{simba} check; echo $? >> told' USR1; touch begun; \
-         while test $(cat told | wc -l) -lt 2; do sleep 0.05; {simba} check && touch valid; done 2>/dev/null; exit 5"
+        "n=0; trap '{simba} check; echo $? >> told; n=$((n + 1))' USR1; touch begun; \
+         while test $n -lt 2; do sleep 0.05; {simba} check && touch valid; done 2>/dev/null; exit 5"
     );
     let keeper = stage.spawn(&[
         "run",
