@@ -7,12 +7,12 @@ use simba_backend::{
     FencingToken, Forced, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened,
     Owner, PlannedInstant, Released, Repeat, Schema, SessionId, StoreId, Turn, Version,
 };
-use simba_store::{Deadline, Line, PAUSES, again_if_cut};
+use simba_store::{Deadline, PAUSES, Slot, Stays, again_if_cut};
 
 use crate::{
     admin,
     config::EtcdConfig,
-    connection::{Connection, Members},
+    connection::{Connection, EtcdConnector, Members, call},
     context::{Context, SessionMemory},
     doctor,
     failure::Fault,
@@ -31,7 +31,6 @@ pub struct EtcdBackend(Arc<Inner>);
 
 struct Inner {
     context: Context,
-    line: Arc<Line>,
     members: Arc<Members>,
     /// For opening, renewing and closing sessions: never behind a batch of acquires.
     sessions: Connection,
@@ -69,11 +68,12 @@ impl EtcdBackend {
     }
 
     fn on(config: EtcdConfig, members: Arc<Members>, places: Arc<QueueKeys>) -> Result<Self, Failure> {
-        let (config, line) = (Arc::new(config), Arc::default());
-        let connection = || Connection::new(&config, &members, &line);
-        let (sessions, leases, admin) = (connection(), connection(), connection());
+        let config = Arc::new(config);
+        let connector =
+            Arc::new(EtcdConnector { config: Arc::clone(&config), members: Arc::clone(&members) });
+        let [sessions, leases, admin] = [(); 3].map(|()| Slot::new(&connector, Stays::Long));
         let context = Context::new(config, places);
-        Ok(Self(Arc::new(Inner { context, members, line, sessions, leases, admin })))
+        Ok(Self(Arc::new(Inner { context, members, sessions, leases, admin })))
     }
 
     /// The configuration.
@@ -92,7 +92,7 @@ impl EtcdBackend {
         let Inner { context, leases, .. } = &*self.0;
         let deadline = Deadline::after(limit);
         let first = |client| lease::acquire(context, client, lease, names, &manner, limit);
-        let Some(mut judged) = leases.call(limit, first).await? else {
+        let Some(mut judged) = call(leases, limit, first).await? else {
             context.places.forget(lease);
             return Ok(Acquired::Expired);
         };
@@ -107,7 +107,7 @@ impl EtcdBackend {
             let manner = if n + 1 < PAUSES.len() { Manner::Tries } else { Manner::TriesAgain(kept.clone()) };
             let again = |client| lease::acquire(context, client, lease, &names, &manner, limit);
             // What it may have won without an answer is in the next list of the session's leases.
-            let Ok(Some(later)) = leases.call(limit, again).await else { break };
+            let Ok(Some(later)) = call(leases, limit, again).await else { break };
             kept.retain(|name, _| later.kept.contains_key(name));
             judged.add(later);
         }
@@ -124,7 +124,7 @@ impl EtcdBackend {
         F: Future<Output = Result<T, Fault>> + Send,
         T: Send,
     {
-        self.0.admin.call(limit, act).await
+        call(&self.0.admin, limit, act).await
     }
 }
 
@@ -148,7 +148,7 @@ impl Backend for EtcdBackend {
             return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
         }
         let Inner { context, sessions, .. } = &*self.0;
-        sessions.call(limit, |client| session::open(context, client, lease, owner)).await
+        call(sessions, limit, |client| session::open(context, client, lease, owner)).await
     }
 
     async fn keep_alive(
@@ -158,10 +158,10 @@ impl Backend for EtcdBackend {
         limit: Duration,
     ) -> Result<KeepAlive, Failure> {
         let Some(lease) = lease_of(session) else { return Ok(KeepAlive::Expired) };
-        let Inner { context, line, sessions, .. } = &*self.0;
+        let Inner { context, sessions, .. } = &*self.0;
         let renewal = |client| keep_alive::keep_alive(context, client, lease, known);
-        let again = async |limit| sessions.another().call(limit, renewal).await;
-        let kept = line.renew(limit, |limit| sessions.call(limit, renewal), again).await;
+        let kept =
+            sessions.hedged(limit, |slot, limit| async move { call(&slot, limit, renewal).await }).await;
         if kept == Ok(KeepAlive::Expired) {
             context.places.forget(lease);
         }
@@ -201,7 +201,7 @@ impl Backend for EtcdBackend {
     ) -> Result<(), Failure> {
         let Some(lease) = lease_of(session) else { return Ok(()) };
         let Inner { context, leases, .. } = &*self.0;
-        let call = |limit| leases.call(limit, |client| lease::leave_queues(context, client, lease, names));
+        let call = |limit| call(leases, limit, |client| lease::leave_queues(context, client, lease, names));
         again_if_cut(limit, call).await
     }
 
@@ -213,7 +213,7 @@ impl Backend for EtcdBackend {
     ) -> Result<Released, Failure> {
         let Some(lease) = lease_of(session) else { return Ok(Released { step: None }) };
         let Inner { context, leases, .. } = &*self.0;
-        let call = |limit| leases.call(limit, |client| lease::release(context, client, lease, grants));
+        let call = |limit| call(leases, limit, |client| lease::release(context, client, lease, grants));
         again_if_cut(limit, call).await
     }
 
@@ -222,14 +222,14 @@ impl Backend for EtcdBackend {
         let Inner { context, sessions, .. } = &*self.0;
         context.session(lease, |own| *own = SessionMemory::default());
         context.places.forget(lease);
-        let call = |limit| sessions.call(limit, |client| session::end(context, client, lease));
+        let call = |limit| call(sessions, limit, |client| session::end(context, client, lease));
         // A session that was over before is as it should be.
         again_if_cut(limit, call).await.map(drop)
     }
 
     async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
         let Inner { context, admin, .. } = &*self.0;
-        again_if_cut(limit, |limit| admin.call(limit, |client| admin::inspect(context, client, query))).await
+        again_if_cut(limit, |limit| call(admin, limit, |client| admin::inspect(context, client, query))).await
     }
 
     async fn force_release(
@@ -239,13 +239,13 @@ impl Backend for EtcdBackend {
         limit: Duration,
     ) -> Result<Forced, Failure> {
         let Inner { context, admin, .. } = &*self.0;
-        admin.call(limit, |client| admin::force_release(context, client, name, token)).await
+        call(admin, limit, |client| admin::force_release(context, client, name, token)).await
     }
 
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
         let Some(lease) = lease_of(session) else { return Ok(false) };
         let Inner { context, admin, .. } = &*self.0;
-        admin.call(limit, |client| session::end(context, client, lease)).await
+        call(admin, limit, |client| session::end(context, client, lease)).await
     }
 
     fn raises_tokens(&self) -> bool {
@@ -259,7 +259,7 @@ impl Backend for EtcdBackend {
         limit: Duration,
     ) -> Result<FencingToken, Failure> {
         let Inner { context, admin, .. } = &*self.0;
-        admin.call(limit, |client| admin::raise_token(context, client, name, above)).await
+        call(admin, limit, |client| admin::raise_token(context, client, name, above)).await
     }
 
     async fn claim(
@@ -272,18 +272,18 @@ impl Backend for EtcdBackend {
     ) -> Result<Claimed, Failure> {
         let Some(lease) = lease_of(session) else { return Ok(Claimed::NotOwner) };
         let Inner { context, leases, .. } = &*self.0;
-        leases.call(limit, |client| ledger::claim(context, client, lease, grant, planned, repeat)).await
+        call(leases, limit, |client| ledger::claim(context, client, lease, grant, planned, repeat)).await
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
         let Inner { context, leases, .. } = &*self.0;
-        let call = |limit| leases.call(limit, |client| ledger::finish(context, client, grant, planned));
+        let call = |limit| call(leases, limit, |client| ledger::finish(context, client, grant, planned));
         again_if_cut(limit, call).await
     }
 
     async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
         let Inner { context, leases, .. } = &*self.0;
-        again_if_cut(limit, |limit| leases.call(limit, |client| ledger::last_claim(context, client, name)))
+        again_if_cut(limit, |limit| call(leases, limit, |client| ledger::last_claim(context, client, name)))
             .await
     }
 

@@ -1,20 +1,17 @@
-//! One connection to one member, for one call at a time.
-//!
-//! A call takes the connection, and puts it back only when it has finished. A call that is dropped or reaches its limit
-//! takes the connection with it, and the next call goes to the next member.
+//! Connections to a member of the cluster.
 
 use std::{
     future::Future,
     sync::{
-        Arc,
-        atomic::{AtomicU64, AtomicUsize, Ordering},
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Address, Deadline, LastUse, Line, SIGNS_OF_LIFE, TlsFiles};
-use tokio::sync::Mutex;
+use simba_store::{Address, Connector, Deadline, Link, SIGNS_OF_LIFE, Slot, TlsFiles};
+use tokio::time::timeout_at;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 
 use crate::{
@@ -28,8 +25,7 @@ use crate::{
 /// What the connections of a store know of the members together.
 #[derive(Debug, Default)]
 pub(crate) struct Members {
-    /// The member to try first. One that fails a connection is no better for the others.
-    first: AtomicUsize,
+    pub(crate) link: Link,
     /// The cluster of the members; 0 until one has told it.
     ///
     /// A member whose disk was replaced may have begun a cluster of its own, without any lease, and a host name may
@@ -39,12 +35,6 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    /// Goes on to the next member, unless another call has done so.
-    fn pass(&self, from: usize) {
-        let next = from.wrapping_add(1);
-        self.first.compare_exchange(from, next, Ordering::Relaxed, Ordering::Relaxed).ok();
-    }
-
     /// Whether this is the store's cluster. The first one is.
     fn knows(&self, cluster: u64) -> bool {
         let known = self.cluster.compare_exchange(0, cluster, Ordering::Relaxed, Ordering::Relaxed);
@@ -52,114 +42,83 @@ impl Members {
     }
 }
 
-/// A connection that is made when a call needs it.
-#[derive(Debug)]
-pub(crate) struct Connection {
-    config: Arc<EtcdConfig>,
-    members: Arc<Members>,
-    line: Arc<Line>,
-    open: Mutex<Option<OpenConnection>>,
+pub(crate) type Connection = Slot<EtcdConnector>;
+
+pub(crate) struct EtcdConnector {
+    pub(crate) config: Arc<EtcdConfig>,
+    pub(crate) members: Arc<Members>,
 }
 
-#[derive(Debug)]
-struct OpenConnection {
-    /// The number of its member.
-    member: usize,
-    client: Client,
-    last_use: LastUse,
-}
+impl Connector for EtcdConnector {
+    /// With the index of its member.
+    type Connection = (Client, usize);
+    type Error = Fault;
 
-impl Connection {
-    pub(crate) fn new(config: &Arc<EtcdConfig>, members: &Arc<Members>, line: &Arc<Line>) -> Self {
-        let (config, members, line) = (Arc::clone(config), Arc::clone(members), Arc::clone(line));
-        Self { config, members, line, open: Mutex::new(None) }
+    fn link(&self) -> &Link {
+        &self.members.link
     }
 
-    /// A new connection beside this one.
-    pub(crate) fn another(&self) -> Self {
-        Self::new(&self.config, &self.members, &self.line)
+    fn shown(&self) -> String {
+        self.config.shown()
     }
 
-    /// Carries out `act` on the connection, within `limit`.
-    pub(crate) async fn call<T, F>(
-        &self,
-        limit: Duration,
-        act: impl Fn(Client) -> F + Send,
-    ) -> Result<T, Failure>
-    where
-        F: Future<Output = Result<T, Fault>> + Send,
-        T: Send,
-    {
-        let deadline = Deadline::after(limit);
-        let Ok(mut place) = tokio::time::timeout_at(deadline.0, self.open.lock()).await else {
-            return Err(timed_out(&self.config, Effect::None));
+    /// Connects to a member of the store's cluster that has a quorum.
+    async fn connect(&self) -> Result<Self::Connection, Failure> {
+        let addresses = &self.config.addresses;
+        let clusters: &Mutex<Vec<u64>> = &Mutex::default();
+        let attempt = |index: usize| async move {
+            let client = connect(&self.config, &addresses[index]).await?;
+            let cluster = client.cluster();
+            let mut clusters = clusters.lock().unwrap_or_else(PoisonError::into_inner);
+            clusters.push(cluster);
+            if clusters.iter().filter(|other| **other == cluster).count() * 2 > addresses.len() {
+                self.members.cluster.store(cluster, Ordering::Relaxed);
+            }
+            if self.members.knows(cluster) { Ok((client, index)) } else { Err(foreign(&addresses[index])) }
         };
-        let mut has_new_token = false;
-        loop {
-            let (member, client) = match place.take() {
-                Some(open) if self.line.is_fresh(open.last_use) => (open.member, open.client),
-                Some(_) | None => self.connect(deadline).await?,
-            };
-            let good = |client| Some(OpenConnection { member, client, last_use: self.line.used() });
-            let (failure, is_good) = match tokio::time::timeout_at(deadline.0, act(client.clone())).await {
-                Ok(Ok(answer)) => {
-                    *place = good(client);
-                    return Ok(answer);
-                }
-                // The member has judged only our user's token, which is too old. A new connection gets a new one.
-                Ok(Err(Fault::Status(error)))
-                    if has_forgotten_user(&error) && self.config.user.is_some() && !has_new_token =>
-                {
-                    has_new_token = true;
-                    continue;
-                }
-                Ok(Err(Fault::Status(error))) => (during(&self.config, &error), is_answer(&error)),
-                Ok(Err(Fault::Unreadable(what))) => (unreadable(&self.config, what), true),
-                Ok(Err(Fault::Refused(failure))) => (failure, true),
-                Err(_) => (timed_out(&self.config, Effect::Unknown), false),
-            };
-            if is_good {
-                *place = good(client);
-            } else {
-                self.members.pass(member);
-            }
-            return Err(failure);
+        self.link().hosts.dial(addresses.len(), attempt).await
+    }
+
+    fn failed(&self, fault: Fault) -> (Failure, bool) {
+        match fault {
+            Fault::Status(error) => (during(&self.config, &error), is_answer(&error)),
+            Fault::Unreadable(what) => (unreadable(&self.config, what), true),
+            Fault::Refused(failure) => (failure, true),
         }
     }
 
-    /// Connects to a member that has a majority. Each member gets an equal part of the time that is left, so that a
-    /// silent one does not use up all of it.
-    async fn connect(&self, deadline: Deadline) -> Result<(usize, Client), Failure> {
-        let count = self.config.addresses.len();
-        let first = self.members.first.load(Ordering::Relaxed);
-        let mut clusters: Vec<u64> = Vec::new();
-        let mut last = timed_out(&self.config, Effect::None);
-        for tried in 0..count {
-            let at = first.wrapping_add(tried);
-            let address = &self.config.addresses[at % count];
-            let part = deadline.left() / u32::try_from(count - tried).unwrap_or(1);
-            last = match tokio::time::timeout(part, connect(&self.config, address, part)).await {
-                Ok(Ok(client)) => {
-                    let cluster = client.cluster();
-                    clusters.push(cluster);
-                    if clusters.iter().filter(|other| **other == cluster).count() * 2 > count {
-                        self.members.cluster.store(cluster, Ordering::Relaxed);
-                    }
-                    if self.members.knows(cluster) {
-                        return Ok((at, client));
-                    }
-                    foreign(address)
-                }
-                Ok(Err(failure)) => failure,
-                Err(_) => timed_out(&self.config, Effect::None),
-            };
-            self.members.pass(at);
-            // The other members would say the same.
-            if matches!(last.kind, FailureKind::Denied | FailureKind::Unsuitable) {
-                break;
+    fn timed_out(&self, effect: Effect) -> Failure {
+        timed_out(&self.config, effect)
+    }
+}
+
+/// Runs `act` on a connection, within `limit`. If the member fails, the next connection tries another one first.
+pub(crate) async fn call<T, F>(
+    slot: &Connection,
+    limit: Duration,
+    act: impl Fn(Client) -> F,
+) -> Result<T, Failure>
+where
+    F: Future<Output = Result<T, Fault>>,
+{
+    let (connector, deadline) = (slot.connector(), Deadline::after(limit));
+    let mut may_log_in_again = connector.config.user.is_some();
+    loop {
+        let open = slot.checkout(deadline).await?;
+        let outcome = timeout_at(deadline.0, act(open.0.clone())).await;
+        match &outcome {
+            // The member has judged only our user's token, which is too old. A new connection gets a new one.
+            Ok(Err(Fault::Status(error))) if has_forgotten_user(error) && may_log_in_again => {
+                may_log_in_again = false;
+                continue;
             }
+            Ok(Err(Fault::Status(error))) if is_answer(error) => {}
+            Ok(Err(Fault::Status(_))) | Err(_) => {
+                connector.link().hosts.demote(open.1, connector.config.addresses.len());
+            }
+            Ok(_) => {}
         }
-        Err(last)
+        return open.finish(outcome);
     }
 }
 
@@ -173,8 +132,8 @@ fn foreign(at: &Address) -> Failure {
 
 /// Connects to one member, and tests it with a read that needs a majority. So a member that stands still, is cut off
 /// from the others or wants a password fails before a call is sent, and the call certainly was not done.
-async fn connect(config: &EtcdConfig, at: &Address, limit: Duration) -> Result<Client, Failure> {
-    let mut client = reach(config, at, limit, false).await?;
+async fn connect(config: &EtcdConfig, at: &Address) -> Result<Client, Failure> {
+    let mut client = reach(config, at, false).await?;
     let key = format!("{}w", config.prefix()).into();
     let test = RangeRequest { key, count_only: true, ..RangeRequest::default() };
     let tested = client.call(test).await.map_err(|error| before(config, &error))?;
@@ -183,17 +142,12 @@ async fn connect(config: &EtcdConfig, at: &Address, limit: Duration) -> Result<C
 
 /// Connects to one member without a test. A connection that is `lasting` waits for news, and so asks for signs of life:
 /// otherwise a member that is gone without a word would look quiet.
-pub(crate) async fn reach(
-    config: &EtcdConfig,
-    at: &Address,
-    limit: Duration,
-    lasting: bool,
-) -> Result<Client, Failure> {
+pub(crate) async fn reach(config: &EtcdConfig, at: &Address, lasting: bool) -> Result<Client, Failure> {
     let unsuitable = |text: String| Failure::new(FailureKind::Unsuitable, Effect::None, text);
     let scheme = if config.tls.is_some() { "https" } else { "http" };
     let uri = format!("{scheme}://{at}");
     let endpoint = Endpoint::from_shared(uri).map_err(|error| unsuitable(format!("{at}: {error}")))?;
-    let mut endpoint = endpoint.connect_timeout(limit).tcp_nodelay(true).tcp_keepalive(Some(SIGNS_OF_LIFE));
+    let mut endpoint = endpoint.tcp_nodelay(true).tcp_keepalive(Some(SIGNS_OF_LIFE));
     if lasting {
         // A member refuses clients that ask more often than every five seconds.
         endpoint = endpoint

@@ -8,7 +8,7 @@ use tonic::Status;
 
 use crate::{
     config::EtcdConfig,
-    connection::{Connection, reach},
+    connection::{Connection, call, reach},
     context::Context,
     identity::split,
     relay::is_relayed,
@@ -28,7 +28,7 @@ pub(crate) async fn examine(context: &Context, connection: &Connection, limit: D
     let mut times = Vec::new();
     for _ in 0..9 {
         let before = deadline.left();
-        let read = connection.call(deadline.left(), |mut client| {
+        let read = call(connection, deadline.left(), |mut client| {
             let read = RangeRequest { key: key.clone(), count_only: true, ..RangeRequest::default() };
             async move { Ok(client.call(read).await?) }
         });
@@ -44,7 +44,7 @@ pub(crate) async fn examine(context: &Context, connection: &Connection, limit: D
         config.shown(),
         median.as_secs_f64() * 1e3
     ))];
-    let seen = connection.call(deadline.left(), |mut client| {
+    let seen = call(connection, deadline.left(), |mut client| {
         let first =
             RangeRequest { key: key.clone(), revision: 1, count_only: true, ..RangeRequest::default() };
         async move {
@@ -80,7 +80,7 @@ async fn statuses(config: &EtcdConfig, deadline: Deadline) -> Vec<MemberStatus> 
     for (n, at) in config.addresses.iter().enumerate() {
         let part = deadline.left() / u32::try_from(config.addresses.len() - n + 1).unwrap_or(1);
         let ask = async {
-            let mut client = reach(config, at, part, false).await.map_err(|failure| failure.message)?;
+            let mut client = reach(config, at, false).await.map_err(|failure| failure.message)?;
             client.call(StatusRequest {}).await.map_err(|error| error.message().to_owned())
         };
         let status = tokio::time::timeout(part, ask).await;

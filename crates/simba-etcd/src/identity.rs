@@ -9,7 +9,7 @@ use simba_store::{Address, Deadline, Need, identity, other_store};
 
 use crate::{
     config::EtcdConfig,
-    connection::{Connection, reach},
+    connection::{Connection, call, reach},
     context::Context,
     failure::{Fault, before},
     layout::Layout,
@@ -23,7 +23,7 @@ pub(crate) async fn identify(
     limit: Duration,
 ) -> Result<Identity, Failure> {
     let (config, deadline) = (&context.config, Deadline::after(limit));
-    let state = connection.call(limit, |client| find(&context.layout, client, new)).await?;
+    let state = call(connection, limit, |client| find(&context.layout, client, new)).await?;
     let split = split(config, Need::Most { own: state.id() }, deadline.left() / 2).await;
     let hosts: Vec<_> = config.addresses.iter().map(ToString::to_string).collect();
     let place = format!("etcd://{}, keys {}*", hosts.join(","), config.prefix());
@@ -61,21 +61,13 @@ fn parse(kv: &KeyValue) -> Result<StoreId, &'static str> {
 
 /// Compares the members of the URL.
 pub(crate) async fn split(config: &Arc<EtcdConfig>, need: Need, limit: Duration) -> Option<Finding> {
-    if config.addresses.len() < 2 {
-        return None;
-    }
-    let asks =
-        config.addresses.iter().map(|at| (at.to_string(), of_member(Arc::clone(config), at.clone(), limit)));
+    let asks = config.addresses.iter().map(|at| (at.to_string(), of_member(Arc::clone(config), at.clone())));
     other_store(asks, need, limit).await
 }
 
 /// The read needs a majority. So a member of the same cluster returns what was written before.
-async fn of_member(
-    config: Arc<EtcdConfig>,
-    at: Address,
-    limit: Duration,
-) -> Result<Option<StoreId>, Failure> {
-    let mut client = reach(&config, &at, limit, false).await?;
+async fn of_member(config: Arc<EtcdConfig>, at: Address) -> Result<Option<StoreId>, Failure> {
+    let mut client = reach(&config, &at, false).await?;
     let key = Layout::new(config.prefix()).identity().into();
     let read = client.call(RangeRequest { key, ..RangeRequest::default() }).await;
     let read = read.map_err(|error| before(&config, &error))?;

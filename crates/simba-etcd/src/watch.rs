@@ -7,7 +7,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Effect, Failure, FailureKind, Hint, HintSink};
-use simba_store::{Deadline, Followers};
+use simba_store::{Deadline, Followers, Hosts};
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -38,16 +38,23 @@ const LISTED: usize = 64;
 pub(crate) async fn watch(context: &Context, sink: HintSink) -> Failure {
     let config = &context.config;
     let mut last = timed_out(config, Effect::None);
-    for at in &config.addresses {
+    let (hosts, count) = (Hosts::default(), config.addresses.len());
+    let attempt = |index: usize| async move {
+        let mut client = reach(config, &config.addresses[index], true).await?;
+        // A proxy passes no progress requests on. The connection's own pings must do.
+        let is_relayed = is_relayed(&mut client).await.map_err(|error| before(config, &error))?;
+        Ok((index, client, is_relayed))
+    };
+    for _ in 0..count {
         loop {
             let login = Deadline::after(LOGIN);
-            last = match tokio::time::timeout(STEP, reach(config, at, STEP, true)).await {
-                Ok(Ok(client)) => match listen(context, client, &sink).await {
-                    Ok(()) => ended(context),
-                    Err(failure) => failure,
-                },
-                Ok(Err(failure)) => failure,
-                Err(_) => timed_out(config, Effect::None),
+            last = match tokio::time::timeout(STEP, hosts.dial(count, attempt)).await {
+                Ok(Ok((index, client, is_relayed))) => {
+                    hosts.demote(index, count);
+                    listen(context, client, is_relayed, &sink).await.err().unwrap_or_else(|| ended(context))
+                }
+                Ok(Err(failure)) => return failure,
+                Err(_) => return timed_out(config, Effect::None),
             };
             let is_refused = matches!(last.kind, FailureKind::Denied | FailureKind::Busy);
             if !is_refused || config.user.is_none() || !login.left().is_zero() {
@@ -63,12 +70,8 @@ fn ended(context: &Context) -> Failure {
     Failure::new(FailureKind::Unreachable, Effect::None, text)
 }
 
-async fn listen(context: &Context, mut client: Client, sink: &HintSink) -> Result<(), Failure> {
+async fn listen(context: &Context, client: Client, is_relayed: bool, sink: &HintSink) -> Result<(), Failure> {
     let config = &context.config;
-    // It passes no requests for signs of life on. The connection's own must do.
-    let is_relayed = tokio::time::timeout(STEP, is_relayed(&mut client)).await;
-    let is_relayed = is_relayed.map_err(|_| timed_out(config, Effect::None))?;
-    let is_relayed = is_relayed.map_err(|error| before(config, &error))?;
     let (requests, queue) = mpsc::unbounded_channel();
     let watches = Watches::new(requests);
     tokio::select! {

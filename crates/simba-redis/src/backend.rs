@@ -8,12 +8,14 @@ use simba_backend::{
     Forgotten, Grant, HintSink, Identity, IdentityState, InspectQuery, Inspection, KeepAlive, LeaseName,
     Opened, Owner, PlannedInstant, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
-use simba_store::{Deadline, Line, Need, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
+use simba_store::{
+    Deadline, Link, Need, Slot, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
+};
 
 use crate::{
     admin,
     config::{RedisConfig, Tokens, Topology},
-    connection::{ConnectionSlot, MasterEpoch},
+    connection::{self, ConnectionSlot, RedisConnector},
     doctor, forget, identity,
     replies::{self, Parsed},
     script::{Script, Scripts},
@@ -31,8 +33,7 @@ struct Inner {
     config: Arc<RedisConfig>,
     prefix: String,
     scripts: Scripts,
-    epoch: Arc<MasterEpoch>,
-    line: Arc<Line>,
+    link: Arc<Link>,
     /// For opening, renewing and closing sessions, which never wait for a batch of acquires.
     sessions: ConnectionSlot,
     leases: ConnectionSlot,
@@ -54,7 +55,7 @@ impl RedisBackend {
     /// # Errors
     /// None at present.
     pub fn new(config: RedisConfig) -> Result<Self, Failure> {
-        Self::in_epoch(config, Arc::default(), Arc::default())
+        Self::on(config, Arc::default(), Arc::default())
     }
 
     /// The same store with another login, other certificates or more hosts. Running sessions go on, and a master that `self` knows as
@@ -63,25 +64,19 @@ impl RedisBackend {
     /// # Errors
     /// None at present.
     pub fn renewed(&self, config: RedisConfig) -> Result<Self, Failure> {
-        Self::in_epoch(config, Arc::clone(&self.0.epoch), Arc::clone(&self.0.channel))
+        Self::on(config, Arc::clone(&self.0.link), Arc::clone(&self.0.channel))
     }
 
-    fn in_epoch(
-        config: RedisConfig,
-        epoch: Arc<MasterEpoch>,
-        channel: Arc<NotifyChannel>,
-    ) -> Result<Self, Failure> {
+    fn on(config: RedisConfig, link: Arc<Link>, channel: Arc<NotifyChannel>) -> Result<Self, Failure> {
         let config = Arc::new(config);
-        let line = Arc::new(Line::default());
-        let slot = || ConnectionSlot::new(Arc::clone(&config), Arc::clone(&epoch), Arc::clone(&line));
-        let [sessions, leases, more_leases, admin] = [(); 4].map(|()| slot());
+        let connector = Arc::new(RedisConnector { config: Arc::clone(&config), link: Arc::clone(&link) });
+        let [sessions, leases, more_leases, admin] = [(); 4].map(|()| Slot::new(&connector, Stays::Long));
         let (prefix, scripts) = (config.prefix(), Scripts::new());
         Ok(Self(Arc::new(Inner {
             config,
             prefix,
             scripts,
-            epoch,
-            line,
+            link,
             sessions,
             leases,
             more_leases,
@@ -101,7 +96,7 @@ impl RedisBackend {
     }
 
     fn slot_for(&self, leases: usize) -> &ConnectionSlot {
-        if leases >= OVERLAPS_FROM && self.0.leases.is_busy() { &self.0.more_leases } else { &self.0.leases }
+        if leases >= OVERLAPS_FROM && !self.0.leases.is_free() { &self.0.more_leases } else { &self.0.leases }
     }
 
     async fn run<T: FromRedisValue + Send>(
@@ -111,7 +106,7 @@ impl RedisBackend {
         call: &Cmd,
         limit: Duration,
     ) -> Result<T, Failure> {
-        slot.call(limit, |connection| script.run(connection, call)).await
+        connection::call(slot, limit, |connection| script.run(connection, call)).await
     }
 
     /// For scripts that do nothing the second time.
@@ -126,9 +121,9 @@ impl RedisBackend {
     }
 
     /// If a session is over, another server than the one that opened it may have answered.
-    fn ends_epoch_if<T>(&self, over: bool, answer: T) -> T {
+    fn doubts_master_if<T>(&self, over: bool, answer: T) -> T {
         if over && self.0.config.topology != Topology::Alone {
-            self.0.epoch.end();
+            self.0.link.primary.doubt();
         }
         answer
     }
@@ -171,11 +166,11 @@ impl Backend for RedisBackend {
         if let Some(version) = known {
             call.arg(version.0);
         }
-        let first = |limit| self.run(&self.0.sessions, script, &call, limit);
-        let again = async |limit| self.run(&self.0.sessions.another(), script, &call, limit).await;
-        let answer = self.0.line.renew(limit, first, again).await?;
+        let call = &call;
+        let renew = |slot, limit| async move { self.run(&slot, script, call, limit).await };
+        let answer = self.0.sessions.hedged(limit, renew).await?;
         let answer = self.parsed(replies::keep_alive(answer))?;
-        Ok(self.ends_epoch_if(answer == KeepAlive::Expired, answer))
+        Ok(self.doubts_master_if(answer == KeepAlive::Expired, answer))
     }
 
     async fn acquire(
@@ -217,7 +212,7 @@ impl Backend for RedisBackend {
         }
         let answer = self.run(self.slot_for(names.len()), script, &call, limit).await?;
         let answer = self.parsed(replies::acquired(answer))?;
-        Ok(self.ends_epoch_if(answer == Acquired::Expired, answer))
+        Ok(self.doubts_master_if(answer == Acquired::Expired, answer))
     }
 
     async fn leave_queues(
@@ -252,7 +247,7 @@ impl Backend for RedisBackend {
         }
         let answer = self.repeatable(self.slot_for(grants.len()), script, &call, limit).await?;
         let answer = self.parsed(replies::released(&answer, grants.len()))?;
-        Ok(self.ends_epoch_if(answer.step.is_none(), answer))
+        Ok(self.doubts_master_if(answer.step.is_none(), answer))
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
@@ -383,7 +378,7 @@ impl Backend for RedisBackend {
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {
-        watch::watch(&self.0.config, &self.0.channel, sink).await
+        watch::watch(&self.0.config, &self.0.link.hosts, &self.0.channel, sink).await
     }
 }
 
@@ -397,6 +392,6 @@ mod tests {
         let config = |url| RedisConfig::from_url(url).expect("a URL");
         let store = RedisBackend::new(config("redis+sentinel://:one@h/main")).expect("a store");
         let renewed = store.renewed(config("redis+sentinel://:two@h/main")).expect("a store");
-        assert!(Arc::ptr_eq(&store.0.epoch, &renewed.0.epoch));
+        assert!(Arc::ptr_eq(&store.0.link, &renewed.0.link));
     }
 }

@@ -8,7 +8,7 @@ use simba_store::{Deadline, Need, round_trip};
 
 use crate::{
     config::{RedisConfig, Tokens, Topology},
-    connection::ConnectionSlot,
+    connection::{ConnectionSlot, call},
     identity::split,
 };
 
@@ -19,14 +19,18 @@ pub(crate) async fn examine(
 ) -> Examination {
     let deadline = Deadline::after(limit);
     let ping = |limit| {
-        slot.call(limit, |mut connection| async move { redis::cmd("PING").exec_async(&mut connection).await })
+        call(
+            slot,
+            limit,
+            |mut connection| async move { redis::cmd("PING").exec_async(&mut connection).await },
+        )
     };
     let median = match round_trip(deadline, ping).await {
         Ok(median) => median.as_secs_f64() * 1e3,
         Err(failure) => return Examination::failed(failure.message, ""),
     };
     let mut findings = vec![Finding::ok(format!("{} reachable, {median:.2} ms median of 9", config.shown()))];
-    let facts = slot.call(deadline.left(), facts).await.unwrap_or_else(|failure| {
+    let facts = call(slot, deadline.left(), facts).await.unwrap_or_else(|failure| {
         findings.push(Finding::new(
             Level::Note,
             format!("cannot read the server's settings: {}", failure.message),

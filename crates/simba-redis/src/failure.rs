@@ -4,7 +4,7 @@ use redis::{ErrorKind, RedisError, ServerError, ServerErrorKind, Value};
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::no_answer;
 
-use crate::config::RedisConfig;
+use crate::config::{RedisConfig, Topology};
 
 /// An error before the call was sent: nothing has changed.
 pub(crate) fn before(config: &RedisConfig, error: &RedisError) -> Failure {
@@ -29,6 +29,12 @@ pub(crate) fn during(config: &RedisConfig, error: &RedisError) -> Failure {
     let at = config.shown();
     if let Some((kind, advice)) = of_words(&error.to_string()) {
         return Failure::new(kind, Effect::None, format!("{at}: {error}; {advice}"));
+    }
+    if config.topology == Topology::Alone && is_of_a_cluster(error) {
+        let text = format!(
+            "{at}: {error}; this server is part of a Cluster: write redis+cluster:// instead of redis://"
+        );
+        return Failure::new(FailureKind::Unsuitable, proof(error, FailureKind::Unsuitable), text);
     }
     if error.is_timeout() {
         return no_answer(at, Effect::Unknown);
@@ -57,6 +63,13 @@ pub(crate) fn during(config: &RedisConfig, error: &RedisError) -> Failure {
         _ => (FailureKind::Unreachable, Effect::Unknown, "check that it runs and that this host reaches it"),
     };
     Failure::new(kind, effect, format!("{at}: {error}; {advice}"))
+}
+
+/// Whether only a node of a Cluster gives this error.
+fn is_of_a_cluster(error: &RedisError) -> bool {
+    let words = ["non local key", "same slot", "in cluster mode"];
+    matches!(error.code(), Some("MOVED" | "ASK" | "CROSSSLOT"))
+        || error.detail().is_some_and(|text| words.iter().any(|words| text.contains(words)))
 }
 
 /// The error in the form of Redis 7. Before version 7, the error of a command in a script has the code ERR, and its own code

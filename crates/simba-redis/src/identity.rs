@@ -1,9 +1,10 @@
 //! The identity of the store, and whether all servers of the URL lead to the same one.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
+use redis::InfoDict;
 use simba_backend::{Failure, Finding, StoreId};
-use simba_store::{Endpoint, Need, other_store};
+use simba_store::{Endpoint, Need, Sighting, survey};
 
 use crate::{
     config::{RedisConfig, Topology},
@@ -33,23 +34,22 @@ pub(crate) fn place(config: &RedisConfig) -> String {
 }
 
 /// Compares the masters that the Sentinels or the nodes of the Cluster name.
-pub(crate) async fn split(config: &Arc<RedisConfig>, need: Need, limit: Duration) -> Option<Finding> {
-    if config.servers.len() < 2 {
-        return None;
-    }
-    let asks =
-        config.servers.iter().map(|at| (at.to_string(), behind(Arc::clone(config), at.clone(), limit)));
-    other_store(asks, need, limit).await
+pub(crate) async fn split(config: &RedisConfig, need: Need, limit: Duration) -> Option<Finding> {
+    let asks: Vec<_> = config.servers.iter().map(|at| (at.to_string(), behind(config, at))).collect();
+    survey(asks.into_iter(), need, limit).await
 }
 
-/// The identity of the store to which this Sentinel or node leads.
-async fn behind(config: Arc<RedisConfig>, at: Endpoint, limit: Duration) -> Result<Option<StoreId>, Failure> {
-    let config = RedisConfig { servers: vec![at], ..(*config).clone() };
-    let master = locate::master(&config, limit).await?;
-    let mut connection = locate::connect(&config, &master, Login::UserInDatabase, limit).await?;
+/// The master to which this Sentinel or node leads.
+async fn behind(config: &RedisConfig, at: &Endpoint) -> Result<Sighting, Failure> {
+    let master = locate::ask(config, at).await?;
+    let mut connection = locate::connect(config, &master.at, Login::UserInDatabase).await?;
     let mut read = redis::cmd("HGET");
     read.arg(format!("{}terms", config.prefix())).arg("=store");
     let found: Option<String> =
-        read.query_async(&mut connection).await.map_err(|error| before(&config, &error))?;
-    Ok(found.and_then(|text| text.parse().ok()))
+        read.query_async(&mut connection).await.map_err(|error| before(config, &error))?;
+    // A server may have several addresses. Without the privilege for `INFO`, only the stores are compared.
+    let info: Option<InfoDict> = redis::cmd("INFO").query_async(&mut connection).await.ok();
+    let primary =
+        info.filter(|info| info.get("role") == Some("master".to_owned())).and_then(|info| info.get("run_id"));
+    Ok(Sighting { store: found.and_then(|text| text.parse().ok()), primary })
 }

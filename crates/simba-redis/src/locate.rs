@@ -3,7 +3,7 @@
 //! Each new connection asks again, because a failover makes the earlier answer wrong. A Sentinel may be behind, so the caller
 //! checks the role of the server that it names. In a Cluster all keys are in one slot, and every node knows the slot's master.
 
-use std::{path::Path, time::Duration};
+use std::path::Path;
 
 use redis::{
     Client, ClientTlsConfig, Cmd, ConnectionAddr, ConnectionInfo, IntoConnectionInfo, RedisConnectionInfo,
@@ -12,7 +12,7 @@ use redis::{
     io::tcp::{TcpSettings, socket2::TcpKeepalive},
 };
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Address, CertificateCheck, Endpoint, SIGNS_OF_LIFE, no_answer};
+use simba_store::{Address, CertificateCheck, Endpoint, Hosts, SIGNS_OF_LIFE};
 
 use crate::{
     config::{RedisConfig, Tls, Topology},
@@ -143,66 +143,64 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     })
 }
 
-/// A connection to one server, within `limit`.
+/// A connection to one server. The caller limits the time.
 pub(crate) async fn connect(
     config: &RedisConfig,
     at: &Endpoint,
     login: Login,
-    limit: Duration,
 ) -> Result<MultiplexedConnection, Failure> {
     let client = client(config, at, Login::Anonymous)?;
-    // `limit` bounds the whole; the library's own limits would end it earlier.
     let settings =
-        redis::AsyncConnectionConfig::new().set_connection_timeout(Some(limit)).set_response_timeout(None);
-    let connected = tokio::time::timeout(limit, async {
-        let connection = client.get_multiplexed_async_connection_with_config(&settings).await;
-        let mut connection = connection.map_err(|error| before(config, &error))?;
-        log_in(config, &mut connection, login).await?;
-        Ok(connection)
-    });
-    connected.await.unwrap_or_else(|_| Err(no_answer(config.shown(), Effect::None)))
+        redis::AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
+    let connection = client.get_multiplexed_async_connection_with_config(&settings).await;
+    let mut connection = connection.map_err(|error| before(config, &error))?;
+    log_in(config, &mut connection, login).await?;
+    Ok(connection)
 }
 
-/// The address of the present master.
-pub(crate) async fn master(config: &RedisConfig, limit: Duration) -> Result<Endpoint, Failure> {
-    let mut last = no_answer(config.shown(), Effect::None);
-    // Each host gets an equal part, so that one that hangs does not use all the time.
-    let part = limit / u32::try_from(config.servers.len().max(1)).unwrap_or(1);
-    for at in &config.servers {
-        match tokio::time::timeout(part, ask(config, at, part)).await {
-            Ok(Ok(Some(found))) => return Ok(found),
-            Ok(Ok(None)) => {
-                let text = format!("{}: {at} knows no master now; retrying", config.shown());
-                last = Failure::new(FailureKind::Busy, Effect::None, text);
-            }
-            Ok(Err(failure)) => last = failure,
-            Err(_) => last = no_answer(config.shown(), Effect::None),
-        }
+/// The master, as a host of the URL names it.
+pub(crate) struct Master {
+    pub(crate) at: Endpoint,
+    /// Its address. In a Cluster its node id, because each node may name it by another address.
+    pub(crate) id: String,
+}
+
+impl Master {
+    fn at(at: Endpoint) -> Self {
+        Self { id: at.to_string(), at }
     }
-    Err(last)
 }
 
-async fn ask(config: &RedisConfig, at: &Endpoint, limit: Duration) -> Result<Option<Endpoint>, Failure> {
+/// The present master, according to the first host that knows it.
+pub(crate) async fn master(config: &RedisConfig, hosts: &Hosts) -> Result<Master, Failure> {
+    hosts.dial(config.servers.len(), |index| ask(config, &config.servers[index])).await
+}
+
+/// The present master, according to one host.
+pub(crate) async fn ask(config: &RedisConfig, at: &Endpoint) -> Result<Master, Failure> {
     match &config.topology {
-        Topology::Alone => Ok(Some(at.clone())),
-        Topology::Sentinel(master) => ask_sentinel(config, at, master, limit).await.map(Some),
-        Topology::Cluster => ask_cluster(config, at, limit).await,
+        Topology::Alone => Ok(Master::at(at.clone())),
+        Topology::Sentinel(master) => ask_sentinel(config, at, master).await.map(Master::at),
+        Topology::Cluster => ask_cluster(config, at).await,
     }
 }
 
-async fn ask_sentinel(
-    config: &RedisConfig,
-    at: &Endpoint,
-    master: &str,
-    limit: Duration,
-) -> Result<Endpoint, Failure> {
+async fn ask_sentinel(config: &RedisConfig, at: &Endpoint, master: &str) -> Result<Endpoint, Failure> {
     let mut question = redis::cmd("SENTINEL");
     question.arg("get-master-addr-by-name").arg(master);
-    let mut answer: Result<Option<(String, u16)>, RedisError> =
-        question.query_async(&mut connect(config, at, Login::Anonymous, limit).await?).await;
+    let mut connection = connect(config, at, Login::Anonymous).await?;
+    let mut answer: Result<Option<(String, u16)>, RedisError> = question.query_async(&mut connection).await;
     // A Sentinel that wants a password usually has that of the servers. Only a Sentinel that asks for it gets it.
     if config.password.is_some() && answer.as_ref().is_err_and(|error| error.code() == Some("NOAUTH")) {
-        answer = question.query_async(&mut connect(config, at, Login::User, limit).await?).await;
+        match log_in(config, &mut connection, Login::User).await {
+            // One with `requirepass` knows no users.
+            Err(failure) if failure.kind == FailureKind::Denied && config.user.is_some() => {
+                let auth = redis::cmd("AUTH").arg(&config.password).to_owned();
+                send_login(config, &mut connection, Login::User, Some(&auth)).await?;
+            }
+            logged_in => logged_in?,
+        }
+        answer = question.query_async(&mut connection).await;
     }
     let found = answer.map_err(|error| before(config, &error))?;
     found.map(|(host, port)| Endpoint::Tcp(Address { host, port })).ok_or_else(|| {
@@ -214,39 +212,40 @@ async fn ask_sentinel(
     })
 }
 
-async fn ask_cluster(
-    config: &RedisConfig,
-    at: &Endpoint,
-    limit: Duration,
-) -> Result<Option<Endpoint>, Failure> {
-    let mut connection = connect(config, at, Login::User, limit).await?;
-    let failed = |error: RedisError| before(config, &error);
-    let mut question = redis::cmd("CLUSTER");
-    question.arg("KEYSLOT").arg(format!("{}s:", config.prefix()));
-    let slot: i64 = question.query_async(&mut connection).await.map_err(failed)?;
-    let slots: Value =
-        redis::cmd("CLUSTER").arg("SLOTS").query_async(&mut connection).await.map_err(failed)?;
-    Ok(owner_of(&slots, slot, at))
+async fn ask_cluster(config: &RedisConfig, at: &Endpoint) -> Result<Master, Failure> {
+    let mut connection = connect(config, at, Login::User).await?;
+    let mut questions = redis::pipe();
+    questions.cmd("CLUSTER").arg("KEYSLOT").arg(format!("{}s:", config.prefix())).cmd("CLUSTER").arg("SLOTS");
+    let answers = questions.ignore_errors().query_async(&mut connection).await;
+    let answers =
+        answers.and_then(|(slot, slots): (RedisResult<i64>, RedisResult<Value>)| Ok((slot?, slots?)));
+    let (slot, slots) = answers.map_err(|error| before(config, &error))?;
+    owner_of(&slots, slot, at).ok_or_else(|| {
+        let text = format!("{}: {at} knows no master now; retrying", config.shown());
+        Failure::new(FailureKind::Busy, Effect::None, text)
+    })
 }
 
 /// The master of a slot by the reply of `CLUSTER SLOTS`: ranges of slots, each with its master first.
-fn owner_of(slots: &Value, slot: i64, asked: &Endpoint) -> Option<Endpoint> {
+fn owner_of(slots: &Value, slot: i64, asked: &Endpoint) -> Option<Master> {
     let Value::Array(ranges) = slots else { return None };
+    let text = |value: &Value| redis::from_redis_value_ref::<String>(value).ok();
     ranges.iter().find_map(|range| {
         let Value::Array(parts) = range else { return None };
         let [Value::Int(from), Value::Int(to), Value::Array(node), ..] = parts.as_slice() else {
             return None;
         };
-        let [Value::BulkString(host), Value::Int(port), ..] = node.as_slice() else { return None };
+        let [host, Value::Int(port), id @ ..] = node.as_slice() else { return None };
         if !(*from..=*to).contains(&slot) {
             return None;
         }
-        let host = String::from_utf8_lossy(host).into_owned();
-        // An empty host stands for the one that was asked.
-        let host = match asked {
-            Endpoint::Tcp(asked) if host.is_empty() => asked.host.clone(),
-            Endpoint::Tcp(_) | Endpoint::Socket(_) => host,
+        // No host stands for the one that was asked. A node that should announce a host name, and has none, gives "?".
+        let host = match (text(host).filter(|host| !["", "?"].contains(&host.as_str())), asked) {
+            (Some(host), _) => host,
+            (None, Endpoint::Tcp(asked)) => asked.host.clone(),
+            (None, Endpoint::Socket(_)) => return None,
         };
-        Some(Endpoint::Tcp(Address { host, port: u16::try_from(*port).ok()? }))
+        let at = Endpoint::Tcp(Address { host, port: u16::try_from(*port).ok()? });
+        Some(Master { id: id.first().and_then(text).unwrap_or_else(|| at.to_string()), at })
     })
 }

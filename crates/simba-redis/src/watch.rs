@@ -7,7 +7,7 @@ use std::{future::poll_fn, pin::pin, time::Duration};
 
 use futures_core::Stream;
 use simba_backend::{Effect, Failure, FailureKind, Hint, HintSink, LeaseName};
-use simba_store::{CallAddress, new_session_id, no_answer, read_turn};
+use simba_store::{CallAddress, Hosts, new_session_id, no_answer, read_turn};
 
 use crate::{
     config::RedisConfig,
@@ -23,8 +23,13 @@ const QUIET: Duration = Duration::from_secs(3);
 /// The channel on which queues notify this client, without its prefix.
 pub(crate) type NotifyChannel = CallAddress<String>;
 
-pub(crate) async fn watch(config: &RedisConfig, channel: &NotifyChannel, sink: HintSink) -> Failure {
-    match listen(config, channel, &sink).await {
+pub(crate) async fn watch(
+    config: &RedisConfig,
+    hosts: &Hosts,
+    channel: &NotifyChannel,
+    sink: HintSink,
+) -> Failure {
+    match listen(config, hosts, channel, &sink).await {
         Ok(()) => {
             let text = format!("{}: the subscription ended; subscribing again", config.shown());
             Failure::new(FailureKind::Unreachable, Effect::None, text)
@@ -33,9 +38,14 @@ pub(crate) async fn watch(config: &RedisConfig, channel: &NotifyChannel, sink: H
     }
 }
 
-async fn listen(config: &RedisConfig, channel: &NotifyChannel, sink: &HintSink) -> Result<(), Failure> {
+async fn listen(
+    config: &RedisConfig,
+    hosts: &Hosts,
+    channel: &NotifyChannel,
+    sink: &HintSink,
+) -> Result<(), Failure> {
     let late = |_| no_answer(config.shown(), Effect::None);
-    let at = locate::master(config, STEP).await?;
+    let at = tokio::time::timeout(STEP, locate::master(config, hosts)).await.map_err(late)??.at;
     let client = locate::client(config, &at, Login::UserInDatabase)?;
     let subscription = tokio::time::timeout(STEP, client.get_async_pubsub()).await.map_err(late)?;
     let (mut commands, messages) = subscription.map_err(|error| before(config, &error))?.split();

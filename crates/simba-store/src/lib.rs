@@ -1,8 +1,5 @@
-//! Code that several stores share: random ids, raised tokens and when a renewal is late; with the feature `server` also the
-//! URLs of servers, the limits of calls, the failures that every server can cause, and whether several servers are one store,
-//! and how queues notify a client.
-//!
-//! Only the crates of the stores use it. `simba-backend` says what a store promises.
+//! What the stores share. With the feature `server` that is the connection layer: a store supplies a `Connector` and its statements, and
+//! gets host selection, reconnects, hedged keep-alives and the check for two primaries. `simba-backend` says what a store promises.
 
 mod notify;
 mod pace;

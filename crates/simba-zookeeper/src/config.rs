@@ -1,9 +1,13 @@
 //! The URL: the servers, and how to use them.
 
-use std::{fmt, time::Duration};
+use std::{
+    fmt,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use simba_backend::Namespace;
-use simba_store::{Address, Kind, StoreUrl, TlsFiles, UrlError};
+use simba_store::{Address, Deadline, Kind, StoreUrl, TlsFiles, UrlError};
 
 use crate::layout::Layout;
 
@@ -37,7 +41,11 @@ pub struct ZooKeeperConfig {
     pub(crate) tick: Option<Duration>,
     pub(crate) broadcast: bool,
     pub(crate) create: bool,
+    pub(crate) responsive: LastProbe,
 }
+
+/// The servers that were not silent at the last probe, and until when that counts.
+type LastProbe = Arc<Mutex<Option<(Vec<Address>, Deadline)>>>;
 
 impl fmt::Debug for ZooKeeperConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -98,6 +106,7 @@ impl ZooKeeperConfig {
             tick: None,
             broadcast: true,
             create: true,
+            responsive: Arc::default(),
         };
         for (name, value) in url.parameters {
             config.parameter(&name, &value)?;

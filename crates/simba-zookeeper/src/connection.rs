@@ -30,6 +30,7 @@ use crate::{
     layout::Layout,
     permissions::{self, Permissions},
     relay::{LastRefusal, TlsRelay},
+    responsive::responsive,
 };
 
 /// The longest silence of a server before the library tries another one.
@@ -104,8 +105,9 @@ impl Connection {
         // The protocol has a signed number of milliseconds.
         let longest = Duration::from_millis(i32::MAX.unsigned_abs().into());
         let timeout = timeout.min(longest);
+        let addresses = responsive(config, deadline).await;
         let relay = match &config.tls {
-            Some(tls) => Some(TlsRelay::open(&config.addresses, tls).await.map_err(Fault::Failed)?),
+            Some(tls) => Some(TlsRelay::open(&addresses, tls).await.map_err(Fault::Failed)?),
             None => None,
         };
         let refusal = relay.as_ref().map(TlsRelay::last_refusal).unwrap_or_default();
@@ -119,7 +121,8 @@ impl Connection {
         if let Some(digest) = digest(config) {
             connector = connector.with_auth("digest", digest.as_bytes());
         }
-        let hosts = relay.as_ref().map_or_else(|| config.hosts(), TlsRelay::hosts);
+        let direct = || addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+        let hosts = relay.as_ref().map_or_else(direct, TlsRelay::hosts);
         let connected = loop {
             let tried = tokio::time::timeout_at(deadline.0, connector.clone().connect(&hosts)).await;
             // The library gives up before a slow handshake is done. Then no server has refused anything yet.

@@ -9,6 +9,7 @@ use crate::{
     config::ZooKeeperConfig,
     connection::{Connection, Op, Read, SharedConnection},
     failure::{Fault, missing, unreadable},
+    responsive::responsive,
 };
 
 /// How long the session of a connection may be silent that asks only for the identity.
@@ -87,14 +88,14 @@ fn parse(data: &[u8]) -> Option<StoreId> {
 
 /// Compares the servers of the URL.
 pub(crate) async fn split(config: &Arc<ZooKeeperConfig>, need: Need, limit: Duration) -> Option<Finding> {
-    if config.addresses.len() < 2 {
-        return None;
-    }
-    let asks = config.addresses.iter().map(|at| {
+    let deadline = Deadline::after(limit);
+    let addresses =
+        if need == Need::All { config.addresses.clone() } else { responsive(config, deadline).await };
+    let asks = addresses.iter().map(|at| {
         let alone = Arc::new(ZooKeeperConfig { addresses: vec![at.clone()], ..(**config).clone() });
-        (at.to_string(), of_server(alone, Deadline::after(limit)))
+        (at.to_string(), of_server(alone, deadline))
     });
-    other_store(asks, need, limit).await
+    other_store(asks, need, deadline.left()).await
 }
 
 /// The read sees everything that was written before, on any server of the same ensemble.

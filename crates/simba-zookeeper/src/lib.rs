@@ -66,6 +66,7 @@ mod places;
 mod queue;
 mod records;
 mod relay;
+mod responsive;
 mod session;
 mod stall;
 mod tick;

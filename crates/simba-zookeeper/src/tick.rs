@@ -23,6 +23,7 @@ use crate::{
     connection::Connection,
     four_letter_words::{ask, settings, time},
     mutex::lock,
+    responsive::responsive,
 };
 
 /// The servers' default.
@@ -105,6 +106,9 @@ impl Tick {
 
 /// The longest tick of the servers, if all of them report it.
 async fn reported(config: &Arc<ZooKeeperConfig>, deadline: Deadline) -> Option<Duration> {
+    if responsive(config, deadline).await.len() < config.addresses.len() {
+        return None;
+    }
     let limit = Deadline::after(PATIENCE.min(deadline.left() / 4));
     let mut asked = JoinSet::new();
     for at in config.addresses.clone() {

@@ -4,7 +4,8 @@ use mysql_async::Row;
 use simba_backend::{FencingToken, Forced, HeldRecord, InspectQuery, Inspection, LeaseRecord};
 
 use super::{
-    connection::{ResultSets, literal},
+    connection::literal,
+    login::ResultSets,
     replies::{column, only, owner_of, rows},
 };
 use crate::{

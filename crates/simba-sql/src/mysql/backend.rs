@@ -7,15 +7,15 @@ use simba_backend::{
     Forced, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner,
     PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
 };
-use simba_store::{
-    Line, Stays, TlsFiles, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
-};
+use simba_store::{Stays, TlsFiles, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
 
 use super::{
     admin,
     config::MysqlConfig,
-    connection::{ConnectionSlot, MissingTables, ResultSets, literal},
-    doctor, identity, replies, schema,
+    connection::{Access, ConnectionSlot, MysqlConnector, literal, run},
+    doctor, identity,
+    login::ResultSets,
+    replies, schema,
     turnstile::NamedLocks,
 };
 use crate::{names::StoredNames, parts, server::Parsed};
@@ -25,8 +25,7 @@ use crate::{names::StoredNames, parts, server::Parsed};
 pub struct MysqlBackend(Arc<Inner>);
 
 struct Inner {
-    config: Arc<MysqlConfig>,
-    line: Arc<Line>,
+    connector: Arc<MysqlConnector>,
     names: StoredNames,
     /// For opening, renewing and closing sessions, which never wait for a batch of acquires.
     sessions: ConnectionSlot,
@@ -38,7 +37,7 @@ struct Inner {
 
 impl fmt::Debug for MysqlBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "MysqlBackend({})", self.0.config.shown())
+        write!(f, "MysqlBackend({})", self.config().shown())
     }
 }
 
@@ -56,17 +55,17 @@ impl MysqlBackend {
                 return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
             }
         }
-        let (names, config) = (StoredNames(config.namespace.clone()), Arc::new(config));
-        let line = Arc::new(Line::default());
-        let [sessions, leases, admin] = [Stays::Long, Stays::Briefly, Stays::Briefly]
-            .map(|stays| ConnectionSlot::new(&config, &line, stays));
-        let turnstile: Arc<dyn Turnstile> = Arc::new(NamedLocks::new(&config, &line));
-        Ok(Self(Arc::new(Inner { config, line, names, sessions, leases, admin, turnstile })))
+        let names = StoredNames(config.namespace.clone());
+        let connector = Arc::new(MysqlConnector::new(config));
+        let [sessions, leases, admin] =
+            [Stays::Long, Stays::Briefly, Stays::Briefly].map(|stays| ConnectionSlot::new(&connector, stays));
+        let turnstile: Arc<dyn Turnstile> = Arc::new(NamedLocks::new(&connector));
+        Ok(Self(Arc::new(Inner { connector, names, sessions, leases, admin, turnstile })))
     }
 
     /// The configuration.
     pub fn config(&self) -> &MysqlConfig {
-        &self.0.config
+        &self.0.connector.config
     }
 
     async fn call(
@@ -75,7 +74,7 @@ impl MysqlBackend {
         limit: Duration,
         text: String,
     ) -> Result<ResultSets, Failure> {
-        slot.run(text, MissingTables::Refuse, limit).await
+        run(slot, text, Access::Write, limit).await
     }
 
     /// For calls that do nothing the second time.
@@ -94,7 +93,7 @@ impl MysqlBackend {
     }
 
     fn parsed<T>(&self, parsed: Parsed<T>) -> Result<T, Failure> {
-        parsed.map_err(|what| unreadable(self.0.config.shown(), what))
+        parsed.map_err(|what| unreadable(self.config().shown(), what))
     }
 
     fn key(&self, name: &LeaseName) -> String {
@@ -111,12 +110,12 @@ impl Backend for MysqlBackend {
         let micros = lease_micros(lease)?;
         let granted = Duration::from_micros(micros);
         let session = new_session_id()?;
-        let missing = if self.0.config.create { MissingTables::Create } else { MissingTables::Refuse };
+        let access = if self.config().create { Access::Create } else { Access::Write };
         // The column holds 255 characters, and a longer version is no reason to fail.
         let client = literal(&owner.version.chars().take(255).collect::<String>());
         let Owner { node, host, pid, .. } = owner;
         let text = format!("call simba_open(x'{session}', {micros}, '{node}', '{host}', {pid}, {client})");
-        let _none: ResultSets = self.0.sessions.run(text, missing, limit).await?;
+        let _none: ResultSets = run(&self.0.sessions, text, access, limit).await?;
         Ok(Opened { session, granted, remaining: granted })
     }
 
@@ -130,11 +129,9 @@ impl Backend for MysqlBackend {
         let known = known.filter(|version| i64::try_from(version.0).is_ok());
         let known = known.map_or_else(|| "null".to_owned(), |version| version.0.to_string());
         let text = format!("call simba_keep_alive(x'{session}', {known})");
-        let first = |limit| self.call(&self.0.sessions, limit, text.clone());
-        let another = ConnectionSlot::new(&self.0.config, &self.0.line, Stays::Long);
-        let again = |limit| self.call(&another, limit, text.clone());
-        let results = self.0.line.renew(limit, first, again).await?;
-        self.0.sessions.inherit(&another);
+        let text = &text;
+        let renew = |slot, limit| async move { self.call(&slot, limit, text.clone()).await };
+        let results = self.0.sessions.hedged(limit, renew).await?;
         self.parsed(replies::keep_alive(&results, &self.0.names))
     }
 
@@ -158,7 +155,7 @@ impl Backend for MysqlBackend {
         limit: Duration,
     ) -> Result<Released, Failure> {
         let call = |part, limit| self.release_part(session, part, limit);
-        parts::release(&self.0.config.shown(), grants, limit, call).await
+        parts::release(&self.config().shown(), grants, limit, call).await
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
@@ -168,7 +165,7 @@ impl Backend for MysqlBackend {
 
     async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
         let text = admin::inspect_text(query, &self.0.names);
-        let results = self.call(self.spare(), limit, text).await?;
+        let results = run(self.spare(), text, Access::Read, limit).await?;
         self.parsed(admin::inspection(&results, query, &self.0.names))
     }
 
@@ -228,7 +225,8 @@ impl Backend for MysqlBackend {
     async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
         let key = self.key(name);
         let text = format!("select planned_ms, token, finished from simba_fire where name = '{key}'");
-        let results = self.repeatable(&self.0.leases, limit, text).await?;
+        let results =
+            again_if_cut(limit, |limit| run(&self.0.leases, text.clone(), Access::Read, limit)).await?;
         self.parsed(replies::last_claim(&results))
     }
 
@@ -241,11 +239,13 @@ impl Backend for MysqlBackend {
     }
 
     async fn check_schema(&self, limit: Duration) -> Result<SchemaState, Failure> {
-        doctor::find_schema(&ConnectionSlot::new(&self.0.config, &self.0.line, Stays::Briefly), limit).await
+        identity::find_schema(&self.0.admin, limit).await
     }
 
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
-        self.0.admin.apply(limit).await
+        // A connection that has seen the tables does not look again.
+        let new = ConnectionSlot::new(&self.0.connector, Stays::Briefly);
+        run(&new, "do 0".to_owned(), Access::Create, limit).await.map(drop)
     }
 
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
@@ -256,7 +256,7 @@ impl Backend for MysqlBackend {
     async fn watch(&self, _sink: HintSink) -> Failure {
         let text = format!(
             "{}: this store does not announce releases; waiting clients find them by polling",
-            self.0.config.shown()
+            self.config().shown()
         );
         Failure::new(FailureKind::Unsuitable, Effect::None, text)
     }

@@ -1,48 +1,26 @@
 //! `simba doctor`: examines the server.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use simba_backend::{Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
-use simba_store::{CertificateCheck, Deadline, Endpoint, Stays, round_trip};
+use simba_backend::{Examination, Failure, Finding, Level, Survives, TokenPromise};
+use simba_store::{CertificateCheck, Deadline, Endpoint, Need, round_trip};
 
 use super::{
     config::{MysqlConfig, Tls},
-    connection::{ConnectionSlot, MissingTables, VERSION},
-    hosts::split,
+    connection::{Access, ConnectionSlot, run},
+    identity::{find_schema, split},
     schema,
 };
 use crate::server::{Facts, clock_findings, examine_schema, reachable, unread_settings};
 
-pub(crate) async fn find_schema(slot: &ConnectionSlot, limit: Duration) -> Result<SchemaState, Failure> {
-    let deadline = Deadline::after(limit);
-    let there = "select count(*) from information_schema.tables \
-                 where table_schema = database() and table_name = 'simba_meta'";
-    let results = slot.run(there.to_owned(), MissingTables::Ignore, deadline.left()).await?;
-    let count = results.first().and_then(|rows| rows.first()).and_then(|row| row.get::<i64, _>(0));
-    if count != Some(1) {
-        return Ok(SchemaState::Missing);
-    }
-    let results = slot.run(VERSION.to_owned(), MissingTables::Ignore, deadline.left()).await?;
-    let found = results.first().and_then(|rows| rows.first()).and_then(|row| row.get::<String, _>(0));
-    Ok(match found {
-        Some(version) if version == schema::VERSION.to_string() => SchemaState::Present,
-        Some(version) => SchemaState::Other(version),
-        // The last statement of the schema records the version.
-        None => SchemaState::Missing,
-    })
-}
-
 pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examination {
-    let shown = slot.config.shown();
+    let shown = slot.connector().config.shown();
     let deadline = Deadline::after(limit);
-    let found =
-        find_schema(&ConnectionSlot::new(&slot.config, &Arc::default(), Stays::Briefly), deadline.left())
-            .await;
+    let found = find_schema(slot, deadline.left()).await;
     if let Some(failed) = examine_schema(&shown, found, schema::VERSION, "run `simba schema apply`") {
         return failed;
     }
-    let ping =
-        |limit| async move { slot.run("do 1".to_owned(), MissingTables::Refuse, limit).await.map(drop) };
+    let ping = |limit| async move { run(slot, "do 1".to_owned(), Access::Read, limit).await.map(drop) };
     let median = match round_trip(deadline, ping).await {
         Ok(median) => median,
         Err(failure) => return Examination::failed(failure.message, ""),
@@ -52,7 +30,7 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
     findings.push(Finding::ok("transactions are read committed, as each connection sets them"));
     let facts = facts(slot, deadline.left()).await;
     match &facts {
-        Ok(facts) => findings.extend(judge(facts, &slot.config)),
+        Ok(facts) => findings.extend(judge(facts, &slot.connector().config)),
         Err(failure) => findings.push(unread_settings(failure)),
     }
     findings.push(match counts(slot, deadline.left()).await {
@@ -62,7 +40,7 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
             Finding::new(Level::Note, text, "give this user the rights that `simba schema grants` lists")
         }
     });
-    findings.extend(split(&slot.config, deadline.left()).await);
+    findings.extend(split(slot.connector(), Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
 }
 
@@ -88,7 +66,7 @@ async fn counts(slot: &ConnectionSlot, limit: Duration) -> Result<Facts, Failure
 }
 
 async fn pairs(slot: &ConnectionSlot, question: &str, limit: Duration) -> Result<Facts, Failure> {
-    let results = slot.run(question.to_owned(), MissingTables::Refuse, limit).await?;
+    let results = run(slot, question.to_owned(), Access::Read, limit).await?;
     let pairs = results.iter().flatten().filter_map(|row| {
         let (name, value): (Option<String>, Option<String>) = (row.get(0)?, row.get(1)?);
         Some((name?.to_ascii_lowercase(), value?))

@@ -1,15 +1,18 @@
-//! The identity of the tables: the row `store` of `simba_meta`, which older versions ignore.
+//! Which store this is. Its identity is the row `store` of `simba_meta`, which older versions ignore.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use simba_backend::{Failure, FailureKind, Identity, IdentityState, SchemaState, StoreId};
-use simba_store::{Deadline, Endpoint, Stays, unreadable};
+use mysql_async::prelude::Queryable;
+use simba_backend::{Effect, Failure, FailureKind, Finding, Identity, IdentityState, SchemaState, StoreId};
+use simba_store::{Deadline, Endpoint, Need, Sighting, survey, unreadable};
 
 use super::{
-    connection::{ConnectionSlot, MissingTables, ResultSets},
-    doctor::find_schema,
-    hosts::split,
+    config::MysqlConfig,
+    connection::{Access, ConnectionSlot, MysqlConnector, run},
+    login::{ResultSets, log_in, read_only},
     replies::{column, only},
+    schema,
+    tables::VERSION,
 };
 use crate::server::Parsed;
 
@@ -22,31 +25,28 @@ pub(crate) async fn identify(
     new: Option<StoreId>,
     limit: Duration,
 ) -> Result<Identity, Failure> {
-    let (config, deadline) = (&*slot.config, Deadline::after(limit));
+    let (config, deadline) = (&slot.connector().config, Deadline::after(limit));
     let place = match &config.server {
         Endpoint::Tcp(_) => format!("mysql://{}/{}", config.hosts(), config.database),
         Endpoint::Socket(_) => config.plain_url(),
     };
     // Tables must not be made on the wrong one of two.
-    if let Some(found) = split(&slot.config, limit / 2).await {
+    if let Some(found) = split(slot.connector(), Need::Most { own: None }, limit).await {
         return Ok(simba_store::identity(place, IdentityState::Unnamed, Some(found)));
     }
-    if new.is_none()
-        && find_schema(&ConnectionSlot::new(&slot.config, &Arc::default(), Stays::Briefly), limit).await?
-            == SchemaState::Missing
-    {
+    if new.is_none() && find_schema(slot, deadline.left()).await? == SchemaState::Missing {
         return Ok(Identity::new(place, IdentityState::Absent));
     }
-    let missing = if new.is_some() && config.create { MissingTables::Create } else { MissingTables::Refuse };
+    let access = if new.is_some() && config.create { Access::Create } else { Access::Read };
     let find = || async {
-        let results = slot.run(FIND.to_owned(), missing, deadline.left()).await?;
+        let results = run(slot, FIND.to_owned(), access, deadline.left()).await?;
         found(&results, new).map_err(|what| unreadable(config.shown(), what))
     };
     let mut state = find().await?;
     if let (IdentityState::Unnamed, Some(new)) = (&state, new) {
         // Waits for another client that writes an identity at the same time.
         let give = format!("insert ignore into simba_meta (name, value) values ('store', '{new}')");
-        match slot.run(give, missing, deadline.left()).await {
+        match run(slot, give, Access::Write, deadline.left()).await {
             Ok(_none) => state = find().await?,
             // `simba schema apply`, by the owner of the tables, gives one.
             Err(failure) if failure.kind == FailureKind::Denied => {}
@@ -61,4 +61,38 @@ fn found(results: &ResultSets, new: Option<StoreId>) -> Parsed<IdentityState> {
     let id = column::<Option<String>>(row, 0)?.map(|text| text.parse()).transpose();
     let id = id.map_err(|_| "the row `store` of simba_meta is no identity")?;
     Ok(IdentityState::of(id, new, column(row, 1)?))
+}
+
+pub(crate) async fn find_schema(slot: &ConnectionSlot, limit: Duration) -> Result<SchemaState, Failure> {
+    let deadline = Deadline::after(limit);
+    let there = "select count(*) from information_schema.tables \
+                 where table_schema = database() and table_name = 'simba_meta'";
+    let results = run(slot, there.to_owned(), Access::Server, deadline.left()).await?;
+    let count = results.first().and_then(|rows| rows.first()).and_then(|row| row.get::<i64, _>(0));
+    if count != Some(1) {
+        return Ok(SchemaState::Missing);
+    }
+    let results = run(slot, VERSION.to_owned(), Access::Server, deadline.left()).await?;
+    let found = results.first().and_then(|rows| rows.first()).and_then(|row| row.get::<String, _>(0));
+    Ok(match found {
+        Some(version) if version == schema::VERSION.to_string() => SchemaState::Present,
+        Some(version) => SchemaState::Other(version),
+        // The last statement of the schema records the version.
+        None => SchemaState::Missing,
+    })
+}
+
+/// Compares the hosts of the URL that accept writes.
+pub(crate) async fn split(connector: &MysqlConnector, need: Need, limit: Duration) -> Option<Finding> {
+    let asks: Vec<_> = connector.hosts.iter().map(|host| (host.server.to_string(), of_host(host))).collect();
+    survey(asks.into_iter(), need, limit).await
+}
+
+async fn of_host(host: &MysqlConfig) -> Result<Sighting, Failure> {
+    let (mut conn, server) = log_in(host).await?;
+    let primary = server.primary.ok_or_else(|| read_only(host, Effect::None))?;
+    // It may have no tables yet.
+    let store: Option<String> =
+        conn.query_first("select value from simba_meta where name = 'store'").await.unwrap_or_default();
+    Ok(Sighting { store: store.and_then(|text| text.parse().ok()), primary: Some(primary) })
 }

@@ -40,11 +40,12 @@ mod connection;
 mod doctor;
 mod failure;
 pub mod fence;
-mod hosts;
 mod identity;
+mod login;
 mod open;
 mod replies;
 pub mod schema;
+mod tables;
 mod turnstile;
 mod url;
 

@@ -8,7 +8,7 @@ use simba_backend::{
     VersionStep,
 };
 
-use super::connection::ResultSets;
+use super::login::ResultSets;
 use crate::{
     names::StoredNames,
     server::{Parsed, micros, owner, planned, step, token, version},

@@ -14,11 +14,10 @@ use std::{
 };
 
 use simba_backend::{Admission, BoxFuture, Failure, LeaseName, Turnstile};
-use simba_store::{Line, Stays, unreadable};
+use simba_store::{Stays, unreadable};
 
 use super::{
-    config::MysqlConfig,
-    connection::{ConnectionSlot, MissingTables},
+    connection::{Access, ConnectionSlot, MysqlConnector, run},
     replies,
 };
 use crate::names::StoredNames;
@@ -33,16 +32,15 @@ const CALL: Duration = Duration::from_secs(1);
 type LockConnection = Arc<tokio::sync::Mutex<Option<ConnectionSlot>>>;
 
 pub(super) struct NamedLocks {
-    config: Arc<MysqlConfig>,
-    line: Arc<Line>,
+    connector: Arc<MysqlConnector>,
     names: StoredNames,
     connections: Mutex<HashMap<LeaseName, LockConnection>>,
 }
 
 impl NamedLocks {
-    pub(super) fn new(config: &Arc<MysqlConfig>, line: &Arc<Line>) -> Self {
-        let names = StoredNames(config.namespace.clone());
-        Self { config: Arc::clone(config), line: Arc::clone(line), names, connections: Mutex::default() }
+    pub(super) fn new(connector: &Arc<MysqlConnector>) -> Self {
+        let names = StoredNames(connector.config.namespace.clone());
+        Self { connector: Arc::clone(connector), names, connections: Mutex::default() }
     }
 
     /// Returns `None` if other names use all connections.
@@ -68,20 +66,18 @@ impl NamedLocks {
         let Ok(mut connection) = tokio::time::timeout(CALL, connection.lock_owned()).await else {
             return Ok(None);
         };
-        let slot = connection
-            .take()
-            .unwrap_or_else(|| ConnectionSlot::new(&self.config, &self.line, Stays::Briefly));
+        let slot = connection.take().unwrap_or_else(|| ConnectionSlot::new(&self.connector, Stays::Briefly));
         let lock = self.lock_of(name);
         let enter = format!(
             "set wait_timeout = 1; select is_used_lock({lock}) is not null, get_lock({lock}, {seconds}) <=> 1"
         );
-        let results = slot.run(enter, MissingTables::Ignore, wait.saturating_add(CALL)).await?;
+        let results = run(&slot, enter, Access::Server, wait.saturating_add(CALL)).await?;
         let (has_waited, is_admitted) =
-            replies::admission(&results).map_err(|what| unreadable(self.config.shown(), what))?;
+            replies::admission(&results).map_err(|what| unreadable(self.connector.config.shown(), what))?;
         let leave: BoxFuture<'static, ()> = Box::pin(async move {
             let leave = format!("do release_lock({lock}); set wait_timeout = default");
             // A call that fails closes its connection, which frees the lock too.
-            drop(slot.run(leave, MissingTables::Ignore, CALL).await);
+            drop(run(&slot, leave, Access::Server, CALL).await);
             *connection = Some(slot);
         });
         if !is_admitted {
@@ -105,6 +101,6 @@ impl Turnstile for NamedLocks {
 
 impl fmt::Debug for NamedLocks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "NamedLocks({})", self.config.shown())
+        write!(f, "NamedLocks({})", self.connector.config.shown())
     }
 }

@@ -18,10 +18,11 @@ use super::{
     admin,
     calls::{Either, MarkedClient},
     config::PostgresConfig,
-    connection::{ConnectionSlot, Connector, apply, find_schema},
+    connection::{self, ConnectionSlot, PostgresConnector},
     doctor, identity,
     replies::{self, Param},
     schema,
+    tables::{apply, find_schema},
     watch::{self, NotifyChannel},
 };
 use crate::{names::StoredNames, parts, server::Parsed};
@@ -43,7 +44,7 @@ struct QueueRequest {
 pub struct PostgresBackend(Arc<Inner>);
 
 struct Inner {
-    connector: Arc<Connector>,
+    connector: Arc<PostgresConnector>,
     names: StoredNames,
     /// For opening, renewing and closing sessions, which never wait for a batch of acquires. It also listens for releases.
     sessions: ConnectionSlot,
@@ -69,7 +70,7 @@ impl PostgresBackend {
     /// The file of authorities cannot be used.
     pub fn new(config: PostgresConfig) -> Result<Self, Failure> {
         let names = StoredNames(config.namespace.clone());
-        let connector = Arc::new(Connector::new(config)?);
+        let connector = Arc::new(PostgresConnector::new(config)?);
         let [sessions, leases, admin] =
             [Stays::Long, Stays::Briefly, Stays::Briefly].map(|stays| ConnectionSlot::new(&connector, stays));
         let (planned, channel) = (Mutex::default(), NotifyChannel::default());
@@ -78,7 +79,7 @@ impl PostgresBackend {
 
     /// The configuration.
     pub fn config(&self) -> &PostgresConfig {
-        &self.0.connector.config
+        self.0.connector.config()
     }
 
     /// Runs one statement.
@@ -90,7 +91,7 @@ impl PostgresBackend {
         params: &[Param<'_>],
     ) -> Result<Vec<Row>, Failure> {
         let call = |client: Arc<MarkedClient>| async move { client.query_typed(sql, params).await };
-        slot.call(false, limit, call).await
+        connection::call(slot, false, limit, call).await
     }
 
     /// Runs one statement, which depends on whether the tables have queues.
@@ -102,7 +103,7 @@ impl PostgresBackend {
         params: &[Param<'_>],
     ) -> Result<Vec<Row>, Failure> {
         let call = |client: Arc<MarkedClient>| async move { client.query_either(either, params).await };
-        slot.call(false, limit, call).await
+        connection::call(slot, false, limit, call).await
     }
 
     /// The connection for a short call that can do without one of its own.
@@ -157,7 +158,7 @@ impl Backend for PostgresBackend {
             (&lock_wait(limit), Type::INT4),
         ];
         let call = |client: Arc<MarkedClient>| async move { client.query_either(OPEN, params).await };
-        self.0.sessions.call(self.config().create, limit, call).await?;
+        connection::call(&self.0.sessions, self.config().create, limit, call).await?;
         Ok(Opened { session, granted, remaining: granted })
     }
 
@@ -178,11 +179,8 @@ impl Backend for PostgresBackend {
             "select * from simba_keep_alive($1::text::uuid, $2, $3, $4)",
             "select * from simba_queue_keep_alive($1::text::uuid, $2, $4)",
         );
-        let first = |limit| self.query_either(&self.0.sessions, limit, RENEW, params);
-        let another = ConnectionSlot::new(&self.0.connector, Stays::Long);
-        let again = |limit| self.query_either(&another, limit, RENEW, params);
-        let rows = self.0.connector.line.renew(limit, first, again).await?;
-        self.0.sessions.inherit(&another);
+        let renew = |slot, limit| async move { self.query_either(&slot, limit, RENEW, params).await };
+        let rows = self.0.sessions.hedged(limit, renew).await?;
         self.parsed(replies::keep_alive(&rows, &self.0.names))
     }
 
@@ -216,7 +214,7 @@ impl Backend for PostgresBackend {
                 .await?;
         if waits && has_refusal(&acquired) {
             // A candidate retries within a renew interval, which is also the limit of its calls. A crowd must not log in for that.
-            self.0.leases.expect_call(limit);
+            self.0.leases.with_idle(limit, |_| ());
         }
         Ok(acquired)
     }
@@ -238,7 +236,7 @@ impl Backend for PostgresBackend {
             }
             Ok(())
         };
-        self.0.leases.call(false, limit, call).await
+        connection::call(&self.0.leases, false, limit, call).await
     }
 
     async fn release(
@@ -365,11 +363,14 @@ impl Backend for PostgresBackend {
     }
 
     async fn check_schema(&self, limit: Duration) -> Result<SchemaState, Failure> {
-        find_schema(&self.0.connector, limit).await
+        find_schema(&self.0.connector.logins, limit).await
     }
 
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
-        self.0.admin.call(true, limit, |client| async move { apply(&client).await.map(|_version| ()) }).await
+        connection::call(&self.0.admin, true, limit, |client| async move {
+            apply(&client).await.map(|_version| ())
+        })
+        .await
     }
 
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
@@ -429,7 +430,7 @@ impl PostgresBackend {
                 tokio::try_join!(client.run_short("discard plans"), client.query_either(ACQUIRE, params))?;
             Ok(rows)
         };
-        let rows = self.0.leases.call(false, limit, call).await?;
+        let rows = connection::call(&self.0.leases, false, limit, call).await?;
         self.parsed(replies::acquired(&rows, &keys))
     }
 
@@ -439,7 +440,7 @@ impl PostgresBackend {
         let mut planned = self.0.planned.lock().unwrap_or_else(PoisonError::into_inner);
         let has_plan = planned.is_some_and(|planned| planned.elapsed() < PLAN_LASTS);
         if !has_plan {
-            *planned = Some(self.0.connector.line.used());
+            *planned = Some(self.0.connector.logins.link.line.used());
         }
         has_plan
     }

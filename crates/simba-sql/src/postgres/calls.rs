@@ -66,15 +66,29 @@ impl MarkedClient {
         self.client.batch_execute(&self.marked(sql)).await
     }
 
+    /// Cancels the running call of another connection.
+    pub(crate) async fn cancel(&self, call: SessionId) -> Result<(), Error> {
+        self.cancel_where(&format!("starts_with(query, '/* simba {call} ')")).await
+    }
+
+    /// Cancels the calls whose limits have passed for a second, if the user may.
+    pub(crate) async fn cancel_overdue(&self) {
+        let overdue = r"clock_timestamp() - query_start - interval '1 s'
+            > substring(query from '^/\* simba [0-9a-f]+ ([0-9]+) ms \*/')::float8 * interval '1 ms'";
+        self.cancel_where(overdue).await.ok();
+    }
+
+    /// Only the role of the login sees and cancels its calls, not a role that it has taken.
+    async fn cancel_where(&self, condition: &str) -> Result<(), Error> {
+        let sql = format!(
+            "set local role none; select pg_cancel_backend(pid) from pg_stat_activity \
+             where usename = session_user and state = 'active' and {condition}"
+        );
+        self.batch_execute(&sql).await
+    }
+
     /// Runs a statement that waits for nothing, without the comment.
     pub(crate) async fn run_short(&self, sql: &str) -> Result<(), Error> {
         self.client.batch_execute(sql).await
     }
 }
-
-/// Selects the version of the functions, and cancels the calls whose limits have passed for a second.
-pub(crate) const VERSION: &str = r"select simba_version(), (
-    select count(pg_cancel_backend(pid)) from pg_stat_activity
-    where usename = current_user and state = 'active' and clock_timestamp() - query_start - interval '1 s'
-        > substring(query from '^/\* simba [0-9a-f]+ ([0-9]+) ms \*/')::float8 * interval '1 ms'
-)";

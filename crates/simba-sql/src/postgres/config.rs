@@ -92,12 +92,20 @@ impl PostgresConfig {
         format!("PostgreSQL at {}", self.place())
     }
 
+    /// The port of one of the hosts. A single port counts for all of them.
+    pub(crate) fn port(&self, index: usize) -> u16 {
+        let ports = self.server.get_ports();
+        ports.get(index).or(ports.first()).copied().unwrap_or(5432)
+    }
+
+    /// One of the hosts, with its port.
+    pub(crate) fn address(&self, index: usize) -> String {
+        format!("{}:{}", self.host(index), self.port(index))
+    }
+
     /// The servers and the database.
     pub(crate) fn place(&self) -> String {
-        let hosts = (0..self.server.get_hosts().len()).map(|index| {
-            let port = port(&self.server, index);
-            format!("{}:{port}", self.host(index))
-        });
+        let hosts = (0..self.server.get_hosts().len()).map(|index| self.address(index));
         format!("{}/{}", hosts.collect::<Vec<_>>().join(","), self.database())
     }
 
@@ -121,16 +129,10 @@ impl PostgresConfig {
         }
         let login = Login {
             host: &self.host(index),
-            port: port(&self.server, index),
+            port: self.port(index),
             database: self.database(),
             user: self.server.get_user().unwrap_or_default(),
         };
         passfile::find(self.passwords.as_ref()?, &login)
     }
-}
-
-/// The port of one of the hosts. A single port counts for all of them.
-pub(crate) fn port(server: &Config, index: usize) -> u16 {
-    let ports = server.get_ports();
-    ports.get(index).or(ports.first()).copied().unwrap_or(5432)
 }

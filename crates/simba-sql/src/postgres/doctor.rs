@@ -9,11 +9,13 @@ use tokio_postgres::config::Host;
 use super::{
     calls::MarkedClient,
     config::PostgresConfig,
-    connection::{ConnectionSlot, Listening, OpenConnection, find_schema},
+    connection::{ConnectionSlot, call},
     failure::before,
     identity::split,
+    login::{Listening, OpenConnection},
     pooler::{is_direct, notification_arrives},
     schema,
+    tables::find_schema,
     watch::LISTEN,
 };
 use crate::server::{Facts, clock_findings, examine_schema, reachable, unread_settings};
@@ -22,15 +24,15 @@ use crate::server::{Facts, clock_findings, examine_schema, reachable, unread_set
 const NOTIFICATION: Duration = Duration::from_secs(3);
 
 pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examination {
-    let config = &slot.connector.config;
+    let config = slot.connector().config();
     let deadline = Deadline::after(limit);
-    let found = find_schema(&slot.connector, deadline.left()).await;
+    let found = find_schema(&slot.connector().logins, deadline.left()).await;
     let advice = "run `simba schema apply`, or check the user's search_path";
     if let Some(failed) = examine_schema(&config.shown(), found, schema::VERSION, advice) {
         return failed;
     }
     let ping =
-        |limit| slot.call(false, limit, |client| async move { client.batch_execute("select 1").await });
+        |limit| call(slot, false, limit, |client| async move { client.batch_execute("select 1").await });
     let median = match round_trip(deadline, ping).await {
         Ok(median) => median,
         Err(failure) => return Examination::failed(failure.message, ""),
@@ -38,12 +40,12 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
     let mut findings = reachable(&config.shown(), median, schema::VERSION);
     // Before the facts, whose time is compared with this host's clock.
     let releases: Finding = releases(slot, deadline).await;
-    let facts = slot.call(false, deadline.left(), |client| async move { facts(&client).await }).await;
+    let facts = call(slot, false, deadline.left(), |client| async move { facts(&client).await }).await;
     match &facts {
         Ok(facts) => findings.extend(judge(facts, releases, config)),
         Err(failure) => findings.push(unread_settings(failure)),
     }
-    findings.extend(split(config, Need::All, deadline.left()).await);
+    findings.extend(split(&slot.connector().logins, Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
 }
 
@@ -137,7 +139,7 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
 
 /// How waiting clients learn of releases.
 async fn releases(slot: &ConnectionSlot, deadline: Deadline) -> Finding {
-    if !slot.connector.config.broadcast {
+    if !slot.connector().config().broadcast {
         return Finding::new(
             Level::Note,
             "waiting clients find released leases by polling (broadcast=off)",
@@ -145,7 +147,7 @@ async fn releases(slot: &ConnectionSlot, deadline: Deadline) -> Finding {
         );
     }
     match hears_releases(slot, deadline).await {
-        Ok(true) if slot.connector.keeps_queues() => {
+        Ok(true) if slot.connector().keeps_queues() => {
             Finding::ok("waiting clients learn of a release at once")
         }
         Ok(true) => Finding::new(
@@ -168,15 +170,15 @@ async fn releases(slot: &ConnectionSlot, deadline: Deadline) -> Finding {
 
 /// Tries what a watch does. A pooler in session mode passes notifications on.
 async fn hears_releases(slot: &ConnectionSlot, deadline: Deadline) -> Result<bool, Failure> {
-    let config: &PostgresConfig = &slot.connector.config;
+    let config: &PostgresConfig = slot.connector().config();
     // The other examinations need time too.
     let limit: Duration = deadline.left() / 4;
-    if slot.call(false, limit, |client| async move { Ok(is_direct(&client, limit).await) }).await? {
+    if call(slot, false, limit, |client| async move { Ok(is_direct(&client, limit).await) }).await? {
         return Ok(true);
     }
     let late = || no_answer(config.shown(), Effect::None);
     let step: Deadline = Deadline::after(limit);
-    let open: OpenConnection = slot.connector.connect(step).await?.driven();
+    let open: OpenConnection = slot.connector().logins.until(step).await?;
     let (client, mut heard): Listening = open.listen(limit).ok_or_else(late)?;
     let listens = tokio::time::timeout_at(step.0, client.run_short(LISTEN)).await;
     listens.map_err(|_| late())?.map_err(|error| before(config, &error))?;

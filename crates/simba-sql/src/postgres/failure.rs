@@ -78,7 +78,7 @@ fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
         ("25", "006") => (
             FailureKind::Busy,
             Effect::None,
-            "the server is a standby or read-only; name the primary or all hosts",
+            "the server is a standby, or default_transaction_read_only is on; name the primary, and a role that may write",
         ),
         ("28", _) | ("3D", _) => (FailureKind::Denied, Effect::None, LOGIN),
         ("42", "501") => {

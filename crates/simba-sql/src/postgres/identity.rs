@@ -6,16 +6,15 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Failure, FailureKind, Finding, Identity, IdentityState, SchemaState, StoreId};
-use simba_store::{Deadline, Need, identity, other_store, unreadable};
-use tokio_postgres::{Error, Row, error::SqlState, types::Type};
+use simba_store::{Deadline, Need, Sighting, identity, survey, unreadable};
+use tokio_postgres::{Error, Row, types::Type};
 
 use super::{
     calls::MarkedClient,
-    config::PostgresConfig,
-    connection::{ConnectionSlot, Connector, find_schema},
-    failure::before,
-    hosts::only,
+    connection::{ConnectionSlot, call},
+    login::Logins,
     replies::column,
+    tables::find_schema,
 };
 use crate::server::Parsed;
 
@@ -36,14 +35,19 @@ pub(crate) async fn identify(
     new: Option<StoreId>,
     limit: Duration,
 ) -> Result<Identity, Failure> {
-    let (config, deadline) = (&slot.connector.config, Deadline::after(limit));
+    let (logins, deadline) = (&*slot.connector().logins, Deadline::after(limit));
+    let config = &logins.config;
+    // First, because tables must not be created on the wrong one of two.
+    if let found @ Some(_) = split(logins, Need::Most { own: None }, limit).await {
+        return Ok(identity(format!("postgres://{}", config.place()), IdentityState::Unnamed, found));
+    }
     let create = new.is_some() && config.create;
     let find =
-        || slot.call(create, deadline.left(), |client| async move { client.query_typed(FIND, &[]).await });
+        || call(slot, create, deadline.left(), |client| async move { client.query_typed(FIND, &[]).await });
     let read = |rows: &[Row]| found(rows, new).map_err(|what| unreadable(config.shown(), what));
     let rows = match find().await {
         Err(failure) if new.is_none() && failure.kind == FailureKind::Unsuitable => {
-            return match find_schema(&slot.connector, deadline.left()).await? {
+            return match find_schema(logins, deadline.left()).await? {
                 SchemaState::Missing => {
                     Ok(Identity::new(format!("postgres://{}", config.place()), IdentityState::Absent))
                 }
@@ -57,17 +61,14 @@ pub(crate) async fn identify(
         let id = new.to_string();
         let give =
             |client: Arc<MarkedClient>| async move { client.query_typed(GIVE, &[(&id, Type::TEXT)]).await };
-        match slot.call(false, deadline.left(), give).await {
+        match call(slot, false, deadline.left(), give).await {
             Ok(_none) => state = read(&find().await?)?.0,
             // `simba schema apply`, by the owner of the tables, gives one.
             Err(failure) if failure.kind == FailureKind::Denied => {}
             Err(failure) => return Err(failure),
         }
     }
-    let place = format!("postgres://{}, {place}", config.place());
-    let own = state.id();
-    let split = split(config, Need::Most { own }, deadline.left() / 2).await;
-    Ok(identity(place, state, split))
+    Ok(Identity::new(format!("postgres://{}, {place}", config.place()), state))
 }
 
 fn found(rows: &[Row], new: Option<StoreId>) -> Parsed<(IdentityState, String)> {
@@ -82,30 +83,17 @@ fn found(rows: &[Row], new: Option<StoreId>) -> Parsed<(IdentityState, String)> 
     Ok((IdentityState::of(id, new, column(row, 1)?), place))
 }
 
-/// Compares the hosts of the URL that accept writes. A standby has the identity of its primary.
-pub(crate) async fn split(config: &PostgresConfig, need: Need, limit: Duration) -> Option<Finding> {
-    if config.server.get_hosts().len() < 2 {
-        return None;
-    }
-    let asks = each_host(config).map(|config| (config.place(), of_host(config, limit)));
-    other_store(asks, need, limit).await
+/// Compares the hosts of the URL that accept writes.
+pub(crate) async fn split(logins: &Logins, need: Need, limit: Duration) -> Option<Finding> {
+    let hosts = 0..logins.config.server.get_hosts().len();
+    survey(hosts.map(|host| (logins.config.address(host), of_host(logins, host))), need, limit).await
 }
 
-/// The configuration for each host of the URL alone.
-fn each_host(config: &PostgresConfig) -> impl Iterator<Item = PostgresConfig> {
-    let hosts = 0..config.server.get_hosts().len();
-    hosts.map(|index| PostgresConfig { server: only(&config.server, index, None), ..config.clone() })
-}
-
-async fn of_host(config: PostgresConfig, limit: Duration) -> Result<Option<StoreId>, Failure> {
-    let connector = Connector::new(config)?;
-    let open = connector.connect(Deadline::after(limit)).await?.driven();
-    match id(&open.client).await {
-        Ok(id) => Ok(id),
-        // The host has no tables.
-        Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => Ok(None),
-        Err(error) => Err(before(&connector.config, &error)),
-    }
+async fn of_host(logins: &Logins, host: usize) -> Result<Sighting, Failure> {
+    let open = logins.to_host(host).await?;
+    // It may have no tables yet.
+    let store = id(&open.client).await.unwrap_or_default();
+    Ok(Sighting { store, primary: Some(open.server.clone()) })
 }
 
 async fn id(client: &MarkedClient) -> Result<Option<StoreId>, Error> {

@@ -43,14 +43,15 @@ mod connection;
 mod doctor;
 mod failure;
 pub mod fence;
-mod hosts;
 mod identity;
-mod late_login;
+mod login;
 mod parameters;
 mod passfile;
 mod pooler;
 mod replies;
+mod role;
 pub mod schema;
+mod tables;
 mod tls;
 mod watch;
 

@@ -13,7 +13,7 @@ use std::{
 
 use form_urlencoded::{Serializer, byte_serialize};
 use simba_store::{CertificateCheck, SIGNS_OF_LIFE, StoreKind, StoreUrl, UrlError};
-use tokio_postgres::config::{SslMode, TargetSessionAttrs};
+use tokio_postgres::config::SslMode;
 
 use super::config::{PostgresConfig, Roots, Tls};
 
@@ -160,7 +160,7 @@ fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Postgr
         return Err(refuse("gssencmode=require is not supported: write sslmode=verify-full instead"));
     }
     let (mode, tls) = tls(&given)?;
-    server.ssl_mode(mode).target_session_attrs(TargetSessionAttrs::ReadWrite);
+    server.ssl_mode(mode);
     server.keepalives_idle(SIGNS_OF_LIFE);
     if server.get_application_name().is_none() {
         server.application_name("simba");

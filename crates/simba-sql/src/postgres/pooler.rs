@@ -11,7 +11,10 @@ use simba_store::{new_session_id, no_answer};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio_postgres::types::Type;
 
-use super::{calls::MarkedClient, connection::ConnectionSlot};
+use super::{
+    calls::MarkedClient,
+    connection::{ConnectionSlot, call},
+};
 
 /// The prefix of the test notification. No lease name has this character.
 const HELLO: &str = "?";
@@ -33,18 +36,17 @@ pub(crate) async fn notification_arrives(
 ) -> Result<bool, Failure> {
     let hello: String = format!("{HELLO}{}", new_session_id()?);
     let word: String = hello.clone();
-    sender
-        .call(false, limit, |client| async move {
-            client.query_typed("select pg_notify('simba_freed', $1)", &[(&word, Type::TEXT)]).await.map(drop)
-        })
-        .await?;
+    call(sender, false, limit, |client| async move {
+        client.query_typed("select pg_notify('simba_freed', $1)", &[(&word, Type::TEXT)]).await.map(drop)
+    })
+    .await?;
     let arrives = async {
         while let Some(word) = heard.recv().await {
             if word == hello {
                 return Ok(true);
             }
         }
-        Err(no_answer(sender.connector.config.shown(), Effect::None))
+        Err(no_answer(sender.connector().config().shown(), Effect::None))
     };
     tokio::time::timeout(limit, arrives).await.unwrap_or(Ok(false))
 }

@@ -9,14 +9,15 @@
 use std::time::Duration;
 
 use simba_backend::{Effect, Failure, FailureKind, Hint, HintSink};
-use simba_store::{CallAddress, Deadline, Listener, new_session_id, no_answer, read_turn};
+use simba_store::{CallAddress, Deadline, Listener, Stays, new_session_id, no_answer, read_turn};
 use tokio_postgres::Error;
 
 use super::{
     calls::MarkedClient,
     config::PostgresConfig,
-    connection::{ConnectionSlot, Listening, OpenConnection},
+    connection::{ConnectionSlot, call},
     failure::{before, during},
+    login::{Listening, OpenConnection},
     pooler::{is_direct, notification_arrives},
 };
 use crate::names::StoredNames;
@@ -50,7 +51,7 @@ pub(crate) async fn watch<'a>(
         if !soon.left().is_zero() {
             let text = format!(
                 "{}: the listening connection ended; listening again",
-                sessions.connector.config.shown()
+                sessions.connector().config().shown()
             );
             return Failure::new(FailureKind::Unreachable, Effect::None, text);
         }
@@ -65,7 +66,7 @@ async fn listen<'a>(
     names: &StoredNames,
     sink: &HintSink,
 ) -> Result<(), Failure> {
-    let config = &sessions.connector.config;
+    let config = sessions.connector().config();
     let Some(((client, mut heard), new)) = connection(sessions).await? else { return Ok(()) };
     step(config, client.run_short(LISTEN)).await?;
     if !is_direct(&client, STEP).await && !notification_arrives(spare(), &mut heard, STEP).await? {
@@ -74,7 +75,7 @@ async fn listen<'a>(
     let _listener =
         if client.has_queues { Some(listen_on_own_channel(config, &client, channel).await?) } else { None };
     if let Some(new) = new {
-        sessions.replace(new).await;
+        sessions.adopt(&new).await;
     }
     // Releases before this moment were not heard.
     sink.send(Hint::Missed);
@@ -83,7 +84,7 @@ async fn listen<'a>(
             Ok(Some(word)) => pass_on(&word, names, sink),
             Ok(None) => return Ok(()),
             Err(_) => match ping(config, &client).await {
-                Ok(()) => sessions.expect_call(QUIET),
+                Ok(()) => sessions.with_idle(QUIET, |_| ()).unwrap_or_default(),
                 Err(_) if client.is_closed() => return Ok(()),
                 Err(failure) => return Err(failure),
             },
@@ -91,15 +92,19 @@ async fn listen<'a>(
     }
 }
 
-/// Returns the connection to listen on, and the connection itself if it is a new one. Returns `None` if that has ended at once.
+/// Returns the connection to listen on, and its slot if it is a new one. Returns `None` if that has ended at once.
 async fn connection(
     sessions: &ConnectionSlot,
-) -> Result<Option<(Listening, Option<OpenConnection>)>, Failure> {
-    if let Some(listening) = sessions.listen(STEP) {
+) -> Result<Option<(Listening, Option<ConnectionSlot>)>, Failure> {
+    // A new connection may find queues that were added meanwhile.
+    let with_queues = |open: &OpenConnection| open.client.has_queues.then(|| open.listen(STEP)).flatten();
+    if let Some(listening) = sessions.with_idle(STEP, with_queues).flatten() {
         return Ok(Some((listening, None)));
     }
-    let new: OpenConnection = sessions.connect_to_tables(false, Deadline::after(STEP)).await?;
-    Ok(new.listen(STEP).map(|listening| (listening, Some(new))))
+    let new = ConnectionSlot::new(sessions.connector(), Stays::Long);
+    call(&new, false, STEP, |_| async { Ok(()) }).await?;
+    let listening = new.with_idle(STEP, |open| open.listen(STEP)).flatten();
+    Ok(listening.map(|listening| (listening, Some(new))))
 }
 
 async fn step<T>(

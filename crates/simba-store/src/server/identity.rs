@@ -1,11 +1,16 @@
-//! Whether the servers of one URL are one store.
+//! Whether the servers of one URL are one store with one primary.
+//!
+//! Two clusters in one URL, or an old primary that has booted again, give one lease two owners. So a client compares the servers before
+//! each session. It cannot know which one is right, and names both.
 
 use std::{future::Future, time::Duration};
 
 use simba_backend::{Failure, Finding, Identity, IdentityState, StoreId};
-use tokio::task::JoinSet;
 
-use super::call::Deadline;
+use super::hosts::{GRACE, gather};
+
+/// How long the doctor waits for the other servers after the first one has answered.
+const DOCTORS_GRACE: Duration = Duration::from_secs(3);
 
 /// Which answers a question needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,33 +58,70 @@ pub async fn other_store<F>(
 where
     F: Future<Output = Result<Option<StoreId>, Failure>> + Send + 'static,
 {
-    let deadline = Deadline::after(limit);
-    let mut asked = JoinSet::new();
-    for (server, ask) in servers {
-        asked.spawn(async move { ask.await.ok().map(|id| (server, id)) });
-    }
-    let listed = asked.len();
-    let mut answers: Vec<(String, Option<StoreId>)> = Vec::new();
-    while let Ok(Some(answer)) = tokio::time::timeout_at(deadline.0, asked.join_next()).await {
-        answers.extend(answer.ok().flatten());
-        if let Need::Most { own } = need
-            && answers.iter().filter(|(_, id)| *id == own).count() * 2 > listed
-        {
-            return None;
+    let sighting = async |ask: F| Ok(Sighting { store: ask.await?, primary: None });
+    survey(servers.map(|(server, ask)| (server, sighting(ask))), need, limit).await
+}
+
+/// What a server that accepts writes says of itself.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Sighting {
+    /// The identity of its store.
+    pub store: Option<StoreId>,
+    /// What tells it from other primaries; the same for all members of a cluster with synchronous writes. `None` on stores in which only
+    /// a quorum can write.
+    pub primary: Option<String>,
+}
+
+impl Sighting {
+    fn conflict(&self, other: &Self) -> Option<(String, &'static str)> {
+        let primaries = self.primary.as_ref().zip(other.primary.as_ref());
+        // One primary may have got its identity between the two questions.
+        let is_new = primaries.is_some() && (self.store.is_none() || other.store.is_none());
+        let shown = |id: Option<StoreId>| id.map_or("none".to_owned(), |id| id.to_string());
+        if self.store != other.store && !is_new {
+            let what =
+                format!("are different stores (identities {} and {})", shown(self.store), shown(other.store));
+            return Some((what, "remove one of them from the URL, or make them one cluster"));
         }
+        let advice = "stop the one that should not be the primary, or make it a read-only replica, also after a restart";
+        primaries.filter(|(one, other)| one != other).map(|_| ("both accept writes".to_owned(), advice))
+    }
+}
+
+/// As [`other_store`], and also returns a finding if two different servers accept writes. The question fails for a replica.
+pub async fn survey(
+    servers: impl Iterator<Item = (String, impl Future<Output = Result<Sighting, Failure>>)>,
+    need: Need,
+    limit: Duration,
+) -> Option<Finding> {
+    let asks: Vec<_> = servers.map(async |(server, ask)| Some((server, ask.await.ok()?))).collect();
+    let listed = asks.len();
+    if listed < 2 {
+        return None;
+    }
+    // Primaries without an identity need not be the same store.
+    let is_own = |seen: &Sighting| {
+        need == Need::Most { own: seen.store } && (seen.store.is_some() || seen.primary.is_none())
+    };
+    let has_majority =
+        |answers: &[(String, Sighting)]| answers.iter().filter(|(_, seen)| is_own(seen)).count() * 2 > listed;
+    let has_quorum = |answers: &[(String, Sighting)]| {
+        has_majority(answers) && answers.iter().all(|(_, seen)| seen.primary.is_none())
+    };
+    let grace = if need == Need::All { DOCTORS_GRACE } else { GRACE };
+    let mut answers = gather(asks.into_iter(), has_quorum, grace, limit).await;
+    if has_majority(&answers) {
+        answers.retain(|(_, seen)| is_own(seen));
     }
     answers.sort_unstable();
-    let ((one, id), rest) = answers.split_first()?;
-    let (other, other_id) = rest.iter().find(|(_, other)| other != id)?;
-    let shown = |id: &Option<StoreId>| id.map_or("none".to_owned(), |id| id.to_string());
-    Some(Finding::fail(
-        format!(
-            "{one} and {other} in the URL are different stores (identities {} and {}), so one lease may have two owners",
-            shown(id),
-            shown(other_id)
-        ),
-        "remove one of them from the URL, or make them one cluster",
-    ))
+    let mut pairs = answers.iter().flat_map(|one| answers.iter().map(move |other| (one, other)));
+    pairs.find_map(|((one, seen), (other, other_seen))| {
+        let (what, advice) = seen.conflict(other_seen)?;
+        Some(Finding::fail(
+            format!("{one} and {other} in the URL {what}, so one lease may have two owners"),
+            advice,
+        ))
+    })
 }
 
 /// The reply about a store whose servers were compared by [`other_store`].
@@ -87,4 +129,36 @@ where
 pub fn identity(place: String, state: IdentityState, split: Option<Finding>) -> Identity {
     let split = split.map(|found| IdentityState::Split(format!("{}; {}", found.text, found.advice)));
     Identity::new(place, split.unwrap_or(state))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each server as its store's identity, 0 for none, and its primary.
+    async fn finding(need: Need, servers: &[(u128, &str)]) -> String {
+        let asks = servers.iter().enumerate().map(|(n, &(store, primary))| {
+            let seen =
+                Sighting { store: (store > 0).then(|| StoreId::new(store)), primary: Some(primary.into()) };
+            (format!("h{n}"), async { Ok(seen) })
+        });
+        survey(asks, need, Duration::from_secs(5)).await.map(|found| found.text).unwrap_or_default()
+    }
+
+    #[tokio::test]
+    async fn two_primaries_are_named_whatever_the_majority_says() {
+        let own = Need::Most { own: Some(StoreId::new(1)) };
+        for need in [own, Need::Most { own: None }, Need::All] {
+            let found = finding(need, &[(1, "a"), (1, "a"), (1, "b")]).await;
+            assert!(found.starts_with("h0 and h2 in the URL both accept writes"), "{found}");
+            assert!(finding(need, &[(0, "a"), (0, "a"), (1, "b")]).await.contains("both accept writes"));
+            assert!(finding(need, &[(1, "a"), (2, "a")]).await.contains("different stores"));
+            assert_eq!(finding(need, &[(1, "a"), (0, "a"), (1, "a")]).await, "", "two ways to one server");
+        }
+        assert_eq!(
+            finding(own, &[(1, "a"), (1, "a"), (2, "b")]).await,
+            "",
+            "its clients are refused instead"
+        );
+    }
 }

@@ -125,20 +125,23 @@ impl<C: Send + 'static> Turn<C> {
         let used = self.line.used();
         self.state.idle = Some((connection, used));
         self.state.ended = Some(used);
-        let closing = close(Arc::downgrade(OwnedMutexGuard::mutex(&self.state)), self.state.stays);
-        if let Some(before) = self.state.closing.replace(tokio::spawn(closing)) {
-            before.abort();
+        if self.state.closing.as_ref().is_none_or(JoinHandle::is_finished) {
+            let state = Arc::downgrade(OwnedMutexGuard::mutex(&self.state));
+            self.state.closing = Some(tokio::spawn(close(state, self.state.stays)));
         }
     }
 }
 
-/// Closes the connection unless a call uses it within `stays`. The end of that call starts another of these tasks.
-async fn close<C>(state: Weak<Mutex<SlotState<C>>>, stays: Duration) {
-    tokio::time::sleep(stays).await;
-    let Some(state) = state.upgrade() else { return };
-    let mut state = state.lock().await;
-    if state.ended.is_some_and(|ended| ended.elapsed() >= stays) {
-        state.idle = None;
+/// Closes the connection once it has been idle for its time. One such task serves any number of calls.
+async fn close<C>(state: Weak<Mutex<SlotState<C>>>, mut left: Duration) {
+    while !left.is_zero() {
+        tokio::time::sleep(left).await;
+        let Some(state) = state.upgrade() else { return };
+        let mut state = state.lock().await;
+        left = state.stays.saturating_sub(state.ended.map_or(state.stays, LastUse::elapsed));
+        if left.is_zero() {
+            (state.idle, state.closing) = (None, None);
+        }
     }
 }
 

@@ -69,8 +69,8 @@ impl KnownStore {
     async fn ask(&self, backend: &dyn DynBackend, limit: Duration) -> Result<Identity, Failure> {
         if self.wanted.is_some() {
             let found = backend.identify(None, limit).await?;
-            // A store that is missing is not the wanted one, and nobody wants another one there.
-            if found.state == IdentityState::Absent {
+            // Only a store without an identity needs more. A missing one is not the wanted one, and nobody wants another one there.
+            if found.state != IdentityState::Unnamed {
                 return Ok(found);
             }
         }

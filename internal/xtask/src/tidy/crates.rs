@@ -33,7 +33,7 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "simba-store",
         ours: &["simba-backend"],
-        outside: &["getrandom", "rustls", "tokio", "form_urlencoded"],
+        outside: &["form_urlencoded", "futures-util", "getrandom", "rustls", "tokio"],
     },
     Allowed { name: "simba-memory", ours: &["simba-backend", "simba-store"], outside: &[] },
     Allowed {

@@ -1,7 +1,7 @@
 //! Lets a login go on after its call has timed out, so that the next call gets the connection.
 //!
 //! # The problem
-//! The server starts a process for each login, in the order of their arrival. If hundreds of clients log in at once, a login waits for
+//! A server handles logins in the order of their arrival, and PostgreSQL starts a process for each. If hundreds of clients log in at once, a login waits for
 //! longer than a call may take. If each client then gives up and starts another one, the server serves only logins that were given up.
 //!
 //! # The idea
@@ -32,19 +32,19 @@ const WAITS: Duration = Duration::from_secs(10);
 type Login<C> = BoxFuture<'static, Result<C, Failure>>;
 
 /// At most one login without a call. It ends when this is dropped.
-pub(super) struct LateLogin<C> {
+pub(crate) struct LateLogin<C> {
     task: Mutex<JoinSet<()>>,
     arrival: Arc<Arrival<C>>,
 }
 
 impl<C: Send + 'static> LateLogin<C> {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let arrival: Arrival<C> = Arrival { offered: Mutex::default(), came: Notify::new() };
         Self { task: Mutex::default(), arrival: Arc::new(arrival) }
     }
 
     /// Returns the late connection or the result of `login`, whichever comes first. If this future is dropped, `login` may go on.
-    pub(super) async fn or(&self, login: Login<C>) -> Result<C, Failure> {
+    pub(crate) async fn or(&self, login: Login<C>) -> Result<C, Failure> {
         let mut running: RunningLogin<'_, C> =
             RunningLogin { late: self, login: None, runtime: Handle::current() };
         let first: Result<C, Failure> = tokio::select! {

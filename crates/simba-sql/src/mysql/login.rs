@@ -1,0 +1,132 @@
+//! Logs in to one host, and asks it whether it accepts writes and which server it is.
+
+use std::collections::BTreeMap;
+
+use mysql_async::{Conn, Error, Row, prelude::Queryable};
+use simba_backend::{Effect, Failure, FailureKind};
+
+use super::{config::MysqlConfig, failure::before, open::open};
+use crate::server::Facts;
+
+/// The rows of each statement that returns some.
+pub(crate) type ResultSets = Vec<Vec<Row>>;
+
+/// Sets up a connection. The `select` returns 0 if `sysdate` advances during a statement, and 1 if it equals `now`. It is all one
+/// request, which a proxy that splits reads from writes sends to the primary. MariaDB and MySQL each lack some of the variables.
+const SET_UP: &str = "\
+set session transaction isolation level read committed; \
+set time_zone = '+00:00', autocommit = 1, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'; \
+select sleep(0.002) + (sysdate(6) = now(6)); \
+show global variables where variable_name in ('hostname', 'port', 'server_id', 'server_uuid', 'server_uid', 'datadir', 'read_only', \
+    'innodb_read_only', 'transaction_read_only', 'tx_read_only', 'wsrep_on', 'group_replication_group_name')";
+
+/// Each of these makes a server read-only unless it is off. Aurora's readers have the second. MariaDB 12 has more values than `ON`.
+const READ_ONLY: [&str; 4] = ["read_only", "innodb_read_only", "transaction_read_only", "tx_read_only"];
+
+/// Selects whether the server has become read-only. The other variables stop every user's writes, but not so this one.
+pub(crate) const HAS_BECOME_READ_ONLY: &str = "select cast(@@global.read_only as char) not in ('0', 'OFF')";
+
+/// What a server says of itself.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Server {
+    /// Tells it from other servers, whatever proxies are in between.
+    pub(crate) id: String,
+    /// Its id, or that of its cluster if all members agree on each write. `None` if it is read-only.
+    pub(crate) primary: Option<String>,
+}
+
+impl Server {
+    fn new(facts: &Facts) -> Self {
+        let id = ["hostname", "port", "server_id", "server_uuid", "server_uid", "datadir"];
+        let id = id.map(|name| facts.get(name)).join(" ");
+        let clusters =
+            ["wsrep_cluster_state_uuid", "group_replication_group_name"].map(|name| facts.get(name));
+        let primary = clusters.into_iter().find(|cluster| !cluster.is_empty()).unwrap_or(&id).to_owned();
+        let writes = READ_ONLY.iter().all(|name| ["", "OFF"].contains(&facts.get(name)));
+        Self { id, primary: writes.then_some(primary) }
+    }
+}
+
+/// `host` is a configuration with one host.
+pub(crate) async fn log_in(host: &MysqlConfig) -> Result<(Conn, Server), Failure> {
+    let failed = |error: Error| before(host, &error);
+    let mut conn = open(host).await.map_err(failed)?;
+    let results = run(&mut conn, SET_UP.to_owned()).await.map_err(failed)?;
+    let mut rows = results.into_iter().flatten();
+    if rows.next().and_then(|row| row.get::<i64, _>(0)) != Some(0) {
+        return Err(unsuitable(
+            host,
+            "its sysdate() does not advance during a statement, so an expired session could be renewed; start the server \
+             without --sysdate-is-now",
+        ));
+    }
+    let pair = |row: Row| Some((row.get_opt(0)?.ok()?, row.get_opt(1)?.ok()?));
+    let mut facts = Facts(rows.filter_map(pair).collect::<BTreeMap<String, String>>());
+    if facts.is("wsrep_on", "ON") {
+        let cluster = conn.query::<Row, _>("show global status like 'wsrep_cluster_state_uuid'").await;
+        facts.0.extend(cluster.map_err(failed)?.into_iter().filter_map(pair));
+    }
+    Ok((conn, Server::new(&facts)))
+}
+
+pub(crate) fn read_only(host: &MysqlConfig, effect: Effect) -> Failure {
+    let text =
+        format!("{}: the server is a replica or read-only; name the primary or all hosts", host.shown());
+    Failure::new(FailureKind::Busy, effect, text)
+}
+
+pub(crate) fn unsuitable(config: &MysqlConfig, what: &str) -> Failure {
+    Failure::new(FailureKind::Unsuitable, Effect::None, format!("{}: {what}", config.shown()))
+}
+
+pub(crate) async fn run(conn: &mut Conn, text: String) -> Result<ResultSets, Error> {
+    let mut result = conn.query_iter(text).await?;
+    let mut results = Vec::new();
+    loop {
+        let has_no_rows = result.columns_ref().is_empty();
+        let rows: Vec<Row> = result.collect().await?;
+        if !has_no_rows {
+            results.push(rows);
+        }
+        if result.is_empty() {
+            // The driver returns the error of a later statement only here.
+            result.drop_result().await?;
+            return Ok(results);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn server(host: &str, more: &[(&str, &str)]) -> Server {
+        let usual = [("hostname", host), ("read_only", "OFF"), ("innodb_read_only", "OFF")];
+        Server::new(&Facts(
+            usual.iter().chain(more).map(|(name, value)| ((*name).into(), (*value).into())).collect(),
+        ))
+    }
+
+    #[test]
+    fn a_server_is_read_only_in_any_of_several_ways() {
+        assert!(server("a", &[]).primary.is_some());
+        for way in [
+            ("read_only", "ON"),
+            ("read_only", "NO_LOCK"),
+            ("read_only", "NO_LOCK_NO_ADMIN"),
+            ("innodb_read_only", "ON"),
+            ("transaction_read_only", "ON"),
+            ("tx_read_only", "ON"),
+        ] {
+            assert_eq!(server("a", &[way]).primary, None, "{way:?}");
+        }
+    }
+
+    #[test]
+    fn two_servers_are_one_primary_only_in_one_cluster() {
+        let node = |host, cluster| server(host, &[("wsrep_cluster_state_uuid", cluster)]).primary;
+        assert_eq!(node("a", "one"), node("b", "one"));
+        assert_ne!(node("a", "one"), node("b", "another"));
+        assert_ne!(node("a", ""), node("b", ""));
+    }
+}

@@ -1,0 +1,84 @@
+//! Finds and creates the tables and procedures.
+
+use std::time::Duration;
+
+use mysql_async::{Conn, Error, prelude::Queryable};
+use simba_backend::Failure;
+use simba_store::Deadline;
+
+use super::{
+    config::MysqlConfig,
+    failure::before,
+    login::{log_in, run, unsuitable},
+    schema,
+};
+use crate::server::not_made;
+
+/// Checks that the tables on one host are those of this version.
+pub(crate) async fn find(
+    host: &MysqlConfig,
+    conn: &mut Conn,
+    create: bool,
+    deadline: Deadline,
+) -> Result<(), Failure> {
+    let failed = |error: Error| before(host, &error);
+    let mut found = version(conn).await.map_err(failed)?;
+    if found.is_none() && create {
+        create_tables(log_in(host).await?.0, deadline).await.map_err(|error| not_made(failed(error)))?;
+        found = version(conn).await.map_err(failed)?;
+    }
+    match found.as_deref() {
+        Some(found) if found == schema::VERSION.to_string() => Ok(()),
+        Some(other) => Err(unsuitable(
+            host,
+            &format!(
+                "the tables have version {other}, and this program needs version {}; use a program of that version, or another \
+                 database",
+                schema::VERSION
+            ),
+        )),
+        None => Err(unsuitable(host, "the tables of Simba are missing; run `simba schema apply`")),
+    }
+}
+
+/// Selects the version of the tables. A missing procedure counts as no version, because a usual copy of a database has the tables but
+/// not the procedures.
+pub(crate) const VERSION: &str = "select value from simba_meta where name = 'schema' and (select count(*) from \
+    information_schema.routines where routine_schema = database() and routine_name in ('simba_live', 'simba_reap', \
+    'simba_open', 'simba_keep_alive', 'simba_take', 'simba_acquire', 'simba_acquire_one', \
+    'simba_release', 'simba_release_one', 'simba_close', 'simba_claim', 'simba_finish', 'simba_force_release', \
+    'simba_inspect')) = 14";
+
+/// The version of the tables, or `None` if there are none.
+async fn version(conn: &mut Conn) -> Result<Option<String>, Error> {
+    match conn.query_first(VERSION).await {
+        Err(Error::Server(error)) if error.code == 1146 => Ok(None),
+        found => found,
+    }
+}
+
+/// The limit for creating the tables, however long the caller waits.
+const CREATING: Duration = Duration::from_secs(300);
+
+/// Creates the tables. MySQL cannot do this in a transaction. So each statement can be repeated, the last one records the version, and
+/// a named lock orders several clients.
+///
+/// A slow disk may need longer than a call may take. If the call ended the creation, every call would start it again and none would
+/// finish. So a separate task goes on after the call was given up, and the next call finds the tables or waits for the lock.
+async fn create_tables(mut conn: Conn, deadline: Deadline) -> Result<(), Error> {
+    let seconds = deadline.left().as_secs().clamp(1, 30);
+    let lock = format!("select get_lock('simba_schema', {seconds})");
+    let locked: Option<Option<i64>> = conn.query_first(lock).await?;
+    if locked.flatten() != Some(1) {
+        return Err(Error::Other("another client is creating the tables; retrying".into()));
+    }
+    let creating = async move {
+        if version(&mut conn).await?.is_none() {
+            run(&mut conn, schema::statements().join(";\n")).await?;
+        }
+        conn.query_drop("do release_lock('simba_schema')").await
+    };
+    let created = tokio::spawn(tokio::time::timeout(CREATING, creating)).await;
+    let late = |_| Error::Other("cannot create the tables in time; retrying".into());
+    created.map_err(|error| Error::Other(error.into()))?.map_err(late)?
+}

@@ -1,0 +1,324 @@
+//! Logs in to the host that accepts writes. A name may stand for several addresses, which are tried like several hosts.
+//!
+//! # Poolers
+//! Simba sets the isolation of its transactions with `options`, which many poolers refuse. Each has its own words and its own code for
+//! that. So after any refusal that `options` may explain, the same address is tried without them. Other poolers drop them in silence, and
+//! a `search_path` that is dropped leads to other tables. So each login checks it.
+
+use std::{
+    future::poll_fn,
+    net::IpAddr,
+    sync::{Arc, Mutex, OnceLock, PoisonError, Weak},
+    time::Duration,
+};
+
+use simba_backend::{Effect, Failure, FailureKind, SessionId};
+use simba_store::{Deadline, Hosts, Link, no_answer};
+use tokio::{
+    net::lookup_host,
+    runtime::Handle,
+    sync::mpsc::{self, UnboundedReceiver, UnboundedSender},
+    task::JoinHandle,
+    time::{timeout, timeout_at},
+};
+use tokio_postgres::{
+    AsyncMessage, Client, Config, Error, Socket,
+    config::{Host, SslMode},
+    error::{DbError, SqlState},
+    tls::MakeTlsConnect,
+};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use super::{
+    calls::{CANCELLING, MarkedClient},
+    config::PostgresConfig,
+    failure::before,
+    role,
+    tls::RenewedFiles,
+};
+
+/// Makes transactions read committed, whatever the role's default is.
+const OPTIONS: &str = r"-c default_transaction_isolation=read\ committed";
+
+pub(crate) struct Logins {
+    pub(crate) config: PostgresConfig,
+    pub(crate) link: Link,
+    tls: RenewedFiles,
+    /// What each host accepted last.
+    manners: Vec<Mutex<Manner>>,
+    /// Held while a call is cancelled: a server that answers late may have too many connections.
+    cancelling: tokio::sync::Mutex<()>,
+}
+
+/// What an address accepts.
+#[derive(Clone, Copy, Debug, Default)]
+struct Manner {
+    /// It refuses `options`, as poolers do.
+    pooled: bool,
+    /// It refuses a plain connection.
+    encrypted: bool,
+}
+
+type Wire = tokio_postgres::Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
+type Found = (Client, Wire, Manner);
+
+impl Logins {
+    pub(crate) fn new(config: PostgresConfig) -> Result<Self, Failure> {
+        let tls = RenewedFiles::new(&config)?;
+        let manners = config.server.get_hosts().iter().map(|_| Mutex::default()).collect();
+        Ok(Self { config, link: Link::default(), tls, manners, cancelling: tokio::sync::Mutex::default() })
+    }
+
+    /// A connection that belongs to no slot.
+    pub(crate) async fn until(&self, deadline: Deadline) -> Result<OpenConnection, Failure> {
+        timeout_at(deadline.0, self.to_primary())
+            .await
+            .map_err(|_| no_answer(self.config.shown(), Effect::None))?
+    }
+
+    pub(crate) async fn to_primary(&self) -> Result<OpenConnection, Failure> {
+        self.link.hosts.dial(self.manners.len(), |host| self.to_host(host)).await
+    }
+
+    /// Fails unless the host is a primary.
+    pub(crate) async fn to_host(&self, host: usize) -> Result<OpenConnection, Failure> {
+        let server = &self.config.server;
+        let addresses = match server.get_hosts().get(host) {
+            Some(Host::Tcp(name)) => lookup_host((name.as_str(), self.config.port(host))).await.ok(),
+            _ => None,
+        };
+        let addresses: Vec<IpAddr> = addresses.into_iter().flatten().map(|address| address.ip()).collect();
+        // Without an address it is a socket, or the driver says why the name has none.
+        let attempt = |index: usize| self.to_address(host, addresses.get(index).copied());
+        Hosts::default().dial(addresses.len().max(1), attempt).await
+    }
+
+    async fn to_address(&self, host: usize, address: Option<IpAddr>) -> Result<OpenConnection, Failure> {
+        let config = &self.config;
+        let mut server = only(config, host, address);
+        if let Some(password) = config.filed_password(host) {
+            server.password(password);
+        }
+        let last = || self.manners[host].lock().unwrap_or_else(PoisonError::into_inner);
+        let way = Way { manner: *last(), if_refused: config.tls.if_refused, tls: self.tls.now(config) };
+        let (client, wire, manner) = way.connect(server).await.map_err(|error| self.not_connected(&error))?;
+        *last() = manner;
+        let mut open = OpenConnection::new(MarkedClient::new(client)?, wire, host);
+        open.server = role::of_primary(config, &open.client).await?;
+        Ok(open)
+    }
+
+    fn not_connected(&self, error: &Error) -> Failure {
+        let failure = before(&self.config, error);
+        if failure.kind != FailureKind::Denied
+            && self.config.server.get_options().is_some()
+            && may_refuse_options(error)
+        {
+            let text = format!(
+                "{}; poolers refuse options: leave them out, and run: alter role ROLE set search_path = SCHEMA",
+                failure.message
+            );
+            return Failure::new(FailureKind::Unsuitable, Effect::None, text);
+        }
+        failure
+    }
+}
+
+/// A connection that closes when this is dropped.
+pub(crate) struct OpenConnection {
+    pub(crate) client: MarkedClient,
+    /// The index of its host in the URL.
+    host: usize,
+    /// What tells its server from others.
+    pub(crate) server: String,
+    /// Whether the version of the tables was checked.
+    pub(crate) has_tables: bool,
+    driver: JoinHandle<()>,
+    /// Where the driver sends notifications. It ends with the driver.
+    listener: Weak<OnceLock<UnboundedSender<String>>>,
+}
+
+/// A connection's client, and its notifications until it ends.
+pub(crate) type Listening = (MarkedClient, UnboundedReceiver<String>);
+
+impl OpenConnection {
+    fn new(client: MarkedClient, mut wire: Wire, host: usize) -> Self {
+        let hears: Arc<OnceLock<UnboundedSender<String>>> = Arc::default();
+        let listener: Weak<OnceLock<UnboundedSender<String>>> = Arc::downgrade(&hears);
+        let driver = tokio::spawn(async move {
+            // The running call gets the error that ends the connection.
+            while let Some(Ok(message)) = poll_fn(|context| wire.poll_message(context)).await {
+                match message {
+                    AsyncMessage::Notification(notification) => {
+                        // Sending fails only after the watch was dropped.
+                        drop(hears.get().map(|sender| sender.send(notification.payload().to_owned())));
+                    }
+                    AsyncMessage::Notice(notice) if lacks_the_standby(&notice) => break,
+                    _ => {}
+                }
+            }
+        });
+        Self { client, host, server: String::new(), has_tables: false, driver, listener }
+    }
+
+    /// Returns `None` if the connection has ended, or if somebody has listened before.
+    pub(crate) fn listen(&self, limit: Duration) -> Option<Listening> {
+        let (sender, heard) = mpsc::unbounded_channel::<String>();
+        self.listener.upgrade()?.set(sender).ok()?;
+        Some((self.client.within(limit), heard))
+    }
+}
+
+impl Drop for OpenConnection {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+/// Whether somebody has cancelled the wait for a standby. The server then reports a success, although a failover would lose it.
+fn lacks_the_standby(notice: &DbError) -> bool {
+    notice.routine() == Some("SyncRepWaitForLSN")
+}
+
+/// A running call. If this is dropped before the call has finished, the server cancels the call: see `calls.rs`.
+pub(crate) struct RunningCall {
+    logins: Arc<Logins>,
+    call: SessionId,
+    host: usize,
+    runtime: Handle,
+    has_finished: bool,
+}
+
+impl RunningCall {
+    pub(crate) fn new(logins: &Arc<Logins>, open: &OpenConnection) -> Self {
+        let (logins, call, host) = (Arc::clone(logins), open.client.id, open.host);
+        Self { logins, call, host, runtime: Handle::current(), has_finished: false }
+    }
+
+    pub(crate) fn finish(mut self) {
+        self.has_finished = true;
+    }
+}
+
+impl Drop for RunningCall {
+    fn drop(&mut self) {
+        if !self.has_finished {
+            let (logins, call, host) = (Arc::clone(&self.logins), self.call, self.host);
+            // If it fails, the server is out of reach.
+            let cancel = async move {
+                let _turn = logins.cancelling.lock().await;
+                logins.to_host(host).await.ok()?.client.cancel(call).await.ok()
+            };
+            self.runtime.spawn(async { timeout(CANCELLING, cancel).await });
+        }
+    }
+}
+
+/// How to connect to an address.
+struct Way {
+    /// What it accepted last.
+    manner: Manner,
+    /// Whether to encrypt after a refusal.
+    if_refused: bool,
+    tls: MakeRustlsConnect,
+}
+
+impl Way {
+    async fn connect(&self, mut server: Config) -> Result<Found, Error> {
+        if self.manner.encrypted {
+            server.ssl_mode(SslMode::Require);
+        }
+        let refused = match self.connect_as_is(&server, self.manner).await {
+            Err(error) if self.if_refused && may_refuse_plain(&error) => error,
+            connected => return connected,
+        };
+        if self.manner.encrypted || matches!(server.get_hosts(), [Host::Unix(_)]) {
+            return Err(refused);
+        }
+        let encrypted = Manner { encrypted: true, ..self.manner };
+        // If the server has no TLS, its first answer says more.
+        let better = |error: Error| if error.as_db_error().is_some() { error } else { refused };
+        self.connect_as_is(server.ssl_mode(SslMode::Require), encrypted).await.map_err(better)
+    }
+
+    async fn connect_as_is(&self, server: &Config, manner: Manner) -> Result<Found, Error> {
+        if !manner.pooled {
+            let own = server.get_options().map(|own| format!("{own} ")).unwrap_or_default();
+            match server.clone().options(format!("{own}{OPTIONS}")).connect(self.tls.clone()).await {
+                Err(error) if may_refuse_options(&error) => {}
+                connected => return connected.map(|(client, wire)| (client, wire, manner)),
+            }
+        }
+        let (client, wire) = server.connect(self.tls.clone()).await?;
+        Ok((client, wire, Manner { pooled: true, ..manner }))
+    }
+}
+
+/// Whether a refusal may be one of `options`. It is not if the login, the database, the number of connections or the state of the server
+/// explains it. A pooler may use the code of any other error.
+fn may_refuse_options(error: &Error) -> bool {
+    let class = error.code().and_then(|code| code.code().get(..2));
+    class.is_some_and(|class| !matches!(class, "28" | "3D" | "53" | "57"))
+}
+
+/// Whether a refusal may be one of a connection without TLS. The server gives it before it asks for a password.
+fn may_refuse_plain(error: &Error) -> bool {
+    error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION) || may_refuse_options(error)
+}
+
+/// The same configuration with one of its hosts.
+fn only(config: &PostgresConfig, index: usize, address: Option<IpAddr>) -> Config {
+    let server = &config.server;
+    let mut one = Config::new();
+    let is_socket = match server.get_hosts().get(index) {
+        Some(Host::Unix(path)) => {
+            one.host_path(path);
+            true
+        }
+        Some(Host::Tcp(name)) => {
+            one.host(name);
+            false
+        }
+        None => false,
+    };
+    if let Some(address) = address {
+        one.hostaddr(address);
+    }
+    one.port(config.port(index))
+        // A socket leads to this host, and knows no TLS.
+        .ssl_mode(if is_socket { SslMode::Disable } else { server.get_ssl_mode() })
+        .channel_binding(server.get_channel_binding())
+        .keepalives_idle(server.get_keepalives_idle());
+    if let Some(user) = server.get_user() {
+        one.user(user);
+    }
+    if let Some(password) = server.get_password() {
+        one.password(password);
+    }
+    if let Some(database) = server.get_dbname() {
+        one.dbname(database);
+    }
+    if let Some(options) = server.get_options() {
+        one.options(options);
+    }
+    if let Some(name) = server.get_application_name() {
+        one.application_name(name);
+    }
+    if let Some(limit) = server.get_connect_timeout() {
+        one.connect_timeout(*limit);
+    }
+    one
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use simba_store::SIGNS_OF_LIFE;
+
+    #[test]
+    fn a_quiet_connection_to_one_of_several_hosts_sends_signs_of_life() {
+        let config = PostgresConfig::from_url("postgres://app@one,two/leases").unwrap();
+        let alone = only(&config, 1, None);
+        assert_eq!((alone.get_hosts().len(), alone.get_keepalives_idle()), (1, SIGNS_OF_LIFE));
+    }
+}

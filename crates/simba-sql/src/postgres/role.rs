@@ -1,0 +1,93 @@
+//! Asks a server whether it is the primary, which one, and whether the URL's choice of tables has reached it.
+
+use simba_backend::{Effect, Failure, FailureKind};
+use tokio_postgres::Error;
+
+use super::{calls::MarkedClient, config::PostgresConfig, failure::before};
+
+/// The settings that decide which tables a connection finds.
+const CHOOSE_TABLES: [&str; 2] = ["search_path", "role"];
+
+/// The start time tells a running server from its copies, whatever proxies are in between.
+const ASK: &str = "\
+select concat(extract(epoch from pg_postmaster_start_time()), ' ', current_database()), pg_is_in_recovery()::text, \
+    current_setting('transaction_read_only'), current_setting('search_path'), current_setting('role')";
+
+/// Finds a row if only this role is read-only, as for monitoring, and not the whole server or database.
+const IS_VIEWER: &str = "\
+select from pg_settings where name = 'default_transaction_read_only' and source in ('user', 'database user', 'client')";
+
+/// Returns what tells this primary from others.
+pub(crate) async fn of_primary(config: &PostgresConfig, client: &MarkedClient) -> Result<String, Failure> {
+    let refuse =
+        |kind, what: &str| Err(Failure::new(kind, Effect::None, format!("{}: {what}", config.shown())));
+    let [server, is_standby, is_read_only, settings @ ..] =
+        ask(client).await.map_err(|error| before(config, &error))?;
+    if is_standby == "true" {
+        return refuse(
+            FailureKind::Busy,
+            "the server is a standby, which does not allow writes; name the primary or all hosts",
+        );
+    }
+    if is_read_only == "on" && !client.query_typed(IS_VIEWER, &[]).await.is_ok_and(|rows| !rows.is_empty()) {
+        let what = "the server does not allow writes, because default_transaction_read_only is on; name the primary or all hosts";
+        return refuse(FailureKind::Busy, what);
+    }
+    for (name, found) in CHOOSE_TABLES.iter().zip(&settings) {
+        let plain = |text: &str| text.replace([' ', '"'], "");
+        let wanted = setting(config.server.get_options().unwrap_or_default(), name);
+        if let Some(wanted) = wanted.filter(|wanted| plain(wanted) != plain(found)) {
+            let what = format!(
+                "the URL's options set {name} to {wanted:?}, but the connection has {found:?}, so it could find other tables; a pooler \
+                 has dropped the options: connect directly, or run: alter role ROLE set {name} = {wanted}"
+            );
+            return refuse(FailureKind::Unsuitable, &what);
+        }
+    }
+    Ok(server)
+}
+
+async fn ask(client: &MarkedClient) -> Result<[String; 5], Error> {
+    let mut found: [String; 5] = Default::default();
+    for row in client.query_typed(ASK, &[]).await? {
+        for (index, text) in found.iter_mut().enumerate() {
+            *text = row.try_get(index)?;
+        }
+    }
+    Ok(found)
+}
+
+/// The last value that `options` gives a setting. As for the server, whitespace separates words unless a backslash precedes it.
+fn setting(options: &str, name: &str) -> Option<String> {
+    let (mut words, mut chars) = (vec![String::new()], options.chars());
+    while let Some(char) = chars.next() {
+        match char {
+            '\\' => words.last_mut()?.extend(chars.next()),
+            _ if char.is_ascii_whitespace() => words.push(String::new()),
+            _ => words.last_mut()?.push(char),
+        }
+    }
+    words.iter().rev().find_map(|word| {
+        let pair = word.strip_prefix("--").or_else(|| word.strip_prefix("-c")).unwrap_or(word);
+        let (key, value) = pair.split_once('=')?;
+        key.replace('-', "_").eq_ignore_ascii_case(name).then(|| value.to_owned())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_is_found_in_every_spelling_of_options() {
+        for (options, found) in [
+            ("-csearch_path=ops", Some("ops")),
+            ("-c work_mem=1MB  -c Search_Path=ops,\\ public", Some("ops, public")),
+            ("--search-path=a -c search_path=b", Some("b")),
+            ("-c application_name=x\\ search_path=a", None),
+            ("", None),
+        ] {
+            assert_eq!(setting(options, "search_path").as_deref(), found, "{options}");
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Choosing among the hosts of a URL, some of which may be silent.
+//!
+//! # The problem
+//! A host that is switched off or frozen neither answers nor refuses. Trying hosts in turn makes each one wait for the silent ones
+//! before it. Dividing the time among them fails on a slow network, where no share is enough for a login.
+//!
+//! # The idea
+//! No attempt has a timeout of its own. [`Hosts::dial`] starts the next attempt beside those that have not answered, as Happy Eyeballs
+//! (RFC 8305) does, and takes the first success. [`gather`] asks all hosts at once, and waits only briefly after the first answer.
+//! Together they spend less than a second on a silent host.
+
+use std::{
+    future::Future,
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use simba_backend::{Effect, Failure, FailureKind};
+use tokio::time::{timeout, timeout_at};
+
+use super::call::Deadline;
+
+/// How long an attempt runs before the next one starts beside it.
+const STAGGER: Duration = Duration::from_millis(200);
+
+/// How long a client waits for the other hosts after the first one has answered.
+pub const GRACE: Duration = Duration::from_millis(700);
+
+/// What the connections of a store know of its hosts.
+#[derive(Debug, Default)]
+pub struct Hosts {
+    /// The host that answered last. The next connection tries it first.
+    preferred: AtomicUsize,
+    /// How a server refused the latest dial, while that still waits for other hosts.
+    refusal: Mutex<Option<Failure>>,
+}
+
+impl Hosts {
+    /// Returns the first success of `attempt` on one of `count` hosts. It never times out.
+    ///
+    /// # Errors
+    /// If all attempts fail, the failure that says most.
+    pub async fn dial<T, F>(&self, count: usize, mut attempt: impl FnMut(usize) -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        self.replace_refusal(None);
+        let first = self.preferred.load(Ordering::Relaxed);
+        let mut waiting = (0..count).map(|offset| (first + offset) % count);
+        let mut running = FuturesUnordered::new();
+        let mut failed = Failure::new(FailureKind::Unreachable, Effect::None, "the URL names no host");
+        loop {
+            running.extend(waiting.next().map(|index| {
+                let attempt = attempt(index);
+                async move { (index, attempt.await) }
+            }));
+            let patience = if waiting.len() == 0 { Duration::MAX } else { STAGGER };
+            match timeout(patience, running.next()).await {
+                Ok(Some((index, Ok(success)))) => {
+                    self.preferred.store(index, Ordering::Relaxed);
+                    self.replace_refusal(None);
+                    return Ok(success);
+                }
+                Ok(Some((_, Err(failure)))) if weight(&failure) >= weight(&failed) => {
+                    self.replace_refusal((weight(&failure) > 0).then(|| failure.clone()));
+                    failed = failure;
+                }
+                Ok(Some(_)) | Err(_) => {}
+                Ok(None) => {
+                    self.replace_refusal(None);
+                    return Err(failed);
+                }
+            }
+        }
+    }
+
+    /// Makes the next connection try another host first, unless one is preferred already.
+    pub fn demote(&self, index: usize, count: usize) {
+        self.preferred
+            .compare_exchange(index, (index + 1) % count, Ordering::Relaxed, Ordering::Relaxed)
+            .ok();
+    }
+
+    /// Takes the refusal of a server that a timed-out dial has seen. It says more than the silence of the others.
+    pub(crate) fn take_refusal(&self) -> Option<Failure> {
+        self.replace_refusal(None)
+    }
+
+    fn replace_refusal(&self, new: Option<Failure>) -> Option<Failure> {
+        std::mem::replace(&mut self.refusal.lock().unwrap_or_else(PoisonError::into_inner), new)
+    }
+}
+
+/// A refused login says more than a standby, and a standby more than no server.
+const fn weight(failure: &Failure) -> u8 {
+    match failure.kind {
+        FailureKind::Denied | FailureKind::Unsuitable => 2,
+        FailureKind::Busy => 1,
+        FailureKind::Unreachable | FailureKind::TimedOut => 0,
+    }
+}
+
+/// Runs all `questions` at once, and returns their answers: as soon as they are `enough`, and within `limit`.
+///
+/// After the first answer the others get `grace`, or on a slow network as long as the first one took. They get at most half of the
+/// remaining time, because the caller needs the rest.
+pub async fn gather<T>(
+    questions: impl Iterator<Item = impl Future<Output = Option<T>>>,
+    enough: impl Fn(&[T]) -> bool,
+    grace: Duration,
+    limit: Duration,
+) -> Vec<T> {
+    let mut running: FuturesUnordered<_> = questions.collect();
+    let mut deadline = Deadline::after(limit);
+    let mut answers = Vec::new();
+    while !enough(&answers)
+        && let Ok(Some(answer)) = timeout_at(deadline.0, running.next()).await
+    {
+        if answer.is_some() && answers.is_empty() {
+            let left = deadline.left();
+            deadline = Deadline::after(grace.max(limit.saturating_sub(left)).min(left / 2));
+        }
+        answers.extend(answer);
+    }
+    answers
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    const SILENT: u64 = 3_600_000;
+
+    /// Each host answers after so many milliseconds, with success or a failure. Returns the result and its time.
+    async fn dial(
+        hosts: &Hosts,
+        answers: &[(u64, Option<FailureKind>)],
+    ) -> (Result<usize, FailureKind>, u128) {
+        let start = Instant::now();
+        let attempt = async |index: usize| {
+            sleep(Duration::from_millis(answers[index].0)).await;
+            answers[index].1.map_or(Ok(index), |kind| Err(Failure::new(kind, Effect::None, "refused")))
+        };
+        let dialed = hosts.dial(answers.len(), attempt).await;
+        (dialed.map_err(|failure| failure.kind), start.elapsed().as_millis())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_host_delays_only_the_first_connection_and_only_briefly() {
+        let (hosts, answers) = (Hosts::default(), [(SILENT, None), (10, None), (10, None)]);
+        assert_eq!(dial(&hosts, &answers).await, (Ok(1), 210));
+        assert_eq!(dial(&hosts, &answers).await, (Ok(1), 10));
+        hosts.demote(0, 3);
+        assert_eq!(dial(&hosts, &answers).await, (Ok(1), 10), "another host is preferred already");
+        hosts.demote(1, 3);
+        assert_eq!(dial(&hosts, &answers).await, (Ok(2), 10));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_host_gets_all_the_time_and_a_refusal_costs_none() {
+        let standby = Some(FailureKind::Busy);
+        assert_eq!(dial(&Hosts::default(), &[(4_000, None), (1, standby)]).await, (Ok(0), 4_000));
+        assert_eq!(dial(&Hosts::default(), &[(1, standby), (1, None)]).await, (Ok(1), 2));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_failure_that_says_most_is_reported_also_after_a_timeout() {
+        let [denied, standby, down] = [FailureKind::Denied, FailureKind::Busy, FailureKind::Unreachable];
+        let hosts = Hosts::default();
+        for (kinds, reported) in [([down, denied, standby], denied), ([standby, down, down], standby)] {
+            assert_eq!(dial(&hosts, &kinds.map(|kind| (1, Some(kind)))).await.0, Err(reported));
+            assert_eq!(hosts.take_refusal(), None);
+        }
+        let waiting = dial(&hosts, &[(SILENT, None), (1, Some(denied))]);
+        assert!(timeout(Duration::from_secs(5), waiting).await.is_err());
+        assert_eq!(hosts.take_refusal().map(|failure| failure.kind), Some(denied));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_others_get_a_grace_period_after_the_first_answer() {
+        for (delays, limit, answered, took) in [
+            ([10, 20], 5_000, 2, 20),
+            ([10, SILENT], 5_000, 1, 710),
+            ([10, SILENT], 410, 1, 210),
+            ([1_500, 2_900], 5_000, 2, 2_900),
+            ([SILENT, SILENT], 5_000, 0, 5_000),
+        ] {
+            let start = Instant::now();
+            let ask = async |delay| {
+                sleep(Duration::from_millis(delay)).await;
+                Some(delay)
+            };
+            let answers =
+                gather(delays.into_iter().map(ask), |_| false, GRACE, Duration::from_millis(limit)).await;
+            assert_eq!((answers.len(), start.elapsed().as_millis()), (answered, took), "{delays:?}");
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! One connection for one call at a time, opened when a call needs it.
+//!
+//! A call checks the connection out, and returns it only when it has finished. A call that is dropped or times out closes its
+//! connection. So no call reads the late answer of another, and the next one looks for the primary again.
+//!
+//! A store supplies a [`Connector`]. The slot waits for its turn, closes idle connections, notices half-open ones, hedges
+//! keep-alives, lets slow logins finish, and keeps all connections on one primary.
+
+use std::{
+    future::Future,
+    ops::{Deref, DerefMut},
+    sync::Arc,
+    time::Duration,
+};
+
+use simba_backend::{Effect, Failure, FailureKind};
+use tokio::time::{error::Elapsed, timeout, timeout_at};
+
+use super::{
+    call::Deadline,
+    failure::no_answer,
+    hosts::Hosts,
+    kept::{Kept, Stays, Turn},
+    late_login::LateLogin,
+    line::Line,
+    primary::Primary,
+};
+
+/// What all connections of a store share.
+#[derive(Debug, Default)]
+pub struct Link {
+    /// Whether old connections may be half-open.
+    pub line: Arc<Line>,
+    /// Which host to try first.
+    pub hosts: Hosts,
+    /// Which server the connections lead to.
+    pub primary: Primary,
+}
+
+/// What is a store's own about its connections.
+pub trait Connector: Send + Sync + 'static {
+    /// A connection that closes when it is dropped.
+    type Connection: Send + 'static;
+    /// The driver's error.
+    type Error;
+
+    /// The state that the connections share.
+    fn link(&self) -> &Link;
+
+    /// The store, as messages name it.
+    fn shown(&self) -> String;
+
+    /// Logs in to a server that can serve calls, with [`Hosts::dial`]. It needs no timeout.
+    fn connect(&self) -> impl Future<Output = Result<Self::Connection, Failure>> + Send;
+
+    /// What tells the connection's primary from other servers; `None` if any server of the store will do.
+    fn primary(_connection: &Self::Connection) -> Option<&str> {
+        None
+    }
+
+    /// Whether the server has left a connection open that was idle for this time.
+    fn is_open(_connection: &mut Self::Connection, _idle: Duration) -> impl Future<Output = bool> + Send {
+        std::future::ready(true)
+    }
+
+    /// Translates the error of a call. Also returns whether the connection can be used again.
+    fn failed(&self, error: Self::Error) -> (Failure, bool);
+
+    /// The failure of a call that has reached its limit.
+    fn timed_out(&self, effect: Effect) -> Failure {
+        no_answer(self.shown(), effect)
+    }
+}
+
+/// The connection for one kind of calls. Clones share it.
+#[derive(Debug)]
+pub struct Slot<C: Connector>(Arc<Inner<C>>);
+
+struct Inner<C: Connector> {
+    connector: Arc<C>,
+    kept: Kept<Open<C::Connection>>,
+    late_login: LateLogin<Open<C::Connection>>,
+}
+
+impl<C: Connector> std::fmt::Debug for Inner<C> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.connector.shown())
+    }
+}
+
+#[derive(Debug)]
+struct Open<T> {
+    connection: T,
+    epoch: u64,
+}
+
+impl<C: Connector> Clone for Slot<C> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<C: Connector> Slot<C> {
+    /// A slot without a connection.
+    pub fn new(connector: &Arc<C>, stays: Stays) -> Self {
+        let kept = Kept::new(&connector.link().line, stays);
+        Self(Arc::new(Inner { connector: Arc::clone(connector), kept, late_login: LateLogin::new() }))
+    }
+
+    /// The connector.
+    #[must_use]
+    pub fn connector(&self) -> &Arc<C> {
+        &self.0.connector
+    }
+
+    /// Whether no call runs on the connection.
+    #[must_use]
+    pub fn is_free(&self) -> bool {
+        self.0.kept.try_turn().is_some()
+    }
+
+    /// Waits for the connection, or opens one.
+    ///
+    /// # Errors
+    /// A failure without effect.
+    pub async fn checkout(&self, deadline: Deadline) -> Result<Checkout<'_, C>, Failure> {
+        let connector = &*self.0.connector;
+        let turn = timeout_at(deadline.0, self.0.kept.turn()).await;
+        let mut turn = turn.map_err(|_| connector.timed_out(Effect::None))?;
+        if let Some(mut open) = turn.take().filter(|open| open.epoch == connector.link().primary.epoch())
+            // Half of the time remains for another connection.
+            && timeout(deadline.left() / 2, C::is_open(&mut open.connection, turn.pause())).await == Ok(true)
+        {
+            return Ok(Checkout { connector, turn, open });
+        }
+        // In a box, because every call would carry its size.
+        let open = Box::pin(self.connect(deadline)).await?;
+        Ok(Checkout { connector, turn, open })
+    }
+
+    async fn connect(&self, deadline: Deadline) -> Result<Open<C::Connection>, Failure> {
+        let (connector, own) = (&*self.0.connector, Arc::clone(&self.0.connector));
+        let Link { hosts, primary, .. } = connector.link();
+        let epoch = primary.epoch();
+        let login = Box::pin(async move { Ok(Open { connection: own.connect().await?, epoch }) });
+        let late = |_| hosts.take_refusal().unwrap_or_else(|| connector.timed_out(Effect::None));
+        let mut open = timeout_at(deadline.0, self.0.late_login.or(login)).await.map_err(late)??;
+        if let Some(server) = C::primary(&open.connection) {
+            open.epoch = primary.found(open.epoch, server).ok_or_else(|| {
+                let text =
+                    format!("{}: the server has just been replaced as primary; retrying", connector.shown());
+                Failure::new(FailureKind::Busy, Effect::None, text)
+            })?;
+        }
+        Ok(open)
+    }
+
+    /// Makes a keep-alive. If its reply is late, makes it again on a new connection, and keeps that connection if it is faster.
+    ///
+    /// # Errors
+    /// Those of the first call, if neither succeeds.
+    pub async fn hedged<T, F>(
+        &self,
+        limit: Duration,
+        call: impl Fn(Self, Duration) -> F,
+    ) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        let another = Self::new(&self.0.connector, Stays::Long);
+        let (first, again) = (|limit| call(self.clone(), limit), |limit| call(another.clone(), limit));
+        let answer = self.0.connector.link().line.renew(limit, first, again).await?;
+        self.0.kept.inherit(&another.0.kept);
+        Ok(answer)
+    }
+
+    /// Uses the connection of another slot from now on, if it has one. Waits for running calls.
+    pub async fn adopt(&self, from: &Self) {
+        let taken = from.0.kept.turn().await.take();
+        if let Some(open) = taken {
+            self.0.kept.turn().await.put(open);
+        }
+    }
+
+    /// Looks at the connection if it is open and idle, and keeps it open for a call that comes within `expected`.
+    pub fn with_idle<T>(&self, expected: Duration, look: impl FnOnce(&C::Connection) -> T) -> Option<T> {
+        let mut turn = self.0.kept.try_turn()?;
+        let open = turn.take()?;
+        let seen = look(&open.connection);
+        turn.expect_call(expected);
+        turn.put(open);
+        Some(seen)
+    }
+}
+
+/// A connection during one call. Dropping this closes it.
+#[expect(missing_debug_implementations, reason = "the drivers' connections have none")]
+pub struct Checkout<'a, C: Connector> {
+    connector: &'a C,
+    open: Open<C::Connection>,
+    turn: Turn<Open<C::Connection>>,
+}
+
+impl<C: Connector> Checkout<'_, C> {
+    /// Returns the connection to its slot if the outcome of the call allows it.
+    ///
+    /// # Errors
+    /// The call has failed or timed out, or its server is not the primary any more.
+    pub fn finish<T>(self, outcome: Result<Result<T, C::Error>, Elapsed>) -> Result<T, Failure> {
+        let Self { connector, open, mut turn } = self;
+        let is_replaced = |server| connector.link().primary.has_replaced(server);
+        match outcome {
+            // A frozen primary answers its old calls when it resumes, after its replacement.
+            Ok(Ok(_)) if C::primary(&open.connection).is_some_and(is_replaced) => {
+                let text = format!("{}: the primary was replaced during the call", connector.shown());
+                Err(Failure::new(FailureKind::Unreachable, Effect::Unknown, text))
+            }
+            Ok(Ok(answer)) => {
+                turn.put(open);
+                Ok(answer)
+            }
+            Ok(Err(error)) => {
+                let (failure, is_reusable) = connector.failed(error);
+                if is_reusable {
+                    turn.put(open);
+                }
+                Err(failure)
+            }
+            Err(_) => Err(connector.timed_out(Effect::Unknown)),
+        }
+    }
+}
+
+impl<C: Connector> Deref for Checkout<'_, C> {
+    type Target = C::Connection;
+
+    fn deref(&self) -> &C::Connection {
+        &self.open.connection
+    }
+}
+
+impl<C: Connector> DerefMut for Checkout<'_, C> {
+    fn deref_mut(&mut self) -> &mut C::Connection {
+        &mut self.open.connection
+    }
+}
