@@ -3,11 +3,11 @@
 use crate::{
     Acquired, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken, Forced,
     ForgetQuery, Forgotten, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName,
-    Opened, Owner, PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile,
+    Opened, Owner, PlannedInstant, Profile, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile,
     Version,
 };
-use alloc::{boxed::Box, sync::Arc};
-use core::{fmt, future::Future, pin::Pin, time::Duration};
+use alloc::sync::Arc;
+use core::{fmt, future::Future, time::Duration};
 
 /// A store for leases. The [crate's page](crate) lists the clauses C1 to C17 that every implementation must keep.
 ///
@@ -20,6 +20,12 @@ use core::{fmt, future::Future, pin::Pin, time::Duration};
 pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// What this store can do. The value never changes.
     fn capabilities(&self) -> Capabilities;
+
+    /// All that this store can do, and its limits. Simba reads only this. The default collects [`capabilities`](Self::capabilities),
+    /// [`keeps_queues`](Self::keeps_queues), [`overlaps_from`](Self::overlaps_from) and [`raises_tokens`](Self::raises_tokens).
+    fn profile(&self) -> Profile {
+        Profile::collected(self.capabilities(), self.keeps_queues(), self.overlaps_from(), self.raises_tokens())
+    }
 
     /// Opens a new session that expires `lease` after its last keep-alive.
     ///
@@ -278,290 +284,13 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     fn watch(&self, sink: HintSink) -> impl Future<Output = Failure> + Send;
 }
 
-fn cannot_raise() -> Failure {
+pub(crate) fn cannot_raise() -> Failure {
     let text = "this store's backend cannot raise tokens; its author can implement Backend::raise_token";
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
 }
 
-fn cannot_forget() -> Failure {
+pub(crate) fn cannot_forget() -> Failure {
     let text = "this store keeps the last token of each name, and cannot forget any; use a limited number of names again, such as \
                 order % 1000";
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
-}
-
-/// A boxed future, as [`DynBackend`] returns it.
-pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
-
-/// The object-safe form of [`Backend`], for stores that are chosen at run time. Every backend implements it.
-///
-/// ```no_run
-/// use simba_backend::{Backend, DynBackend};
-/// use std::sync::Arc;
-///
-/// fn erase(store: impl Backend) -> Arc<dyn DynBackend> {
-///     Arc::new(store)
-/// }
-/// ```
-#[expect(missing_docs, reason = "each method is the one of the same name of Backend, boxed")]
-pub trait DynBackend: fmt::Debug + Send + Sync + 'static {
-    fn capabilities(&self) -> Capabilities;
-    fn open<'a>(
-        &'a self,
-        lease: Duration,
-        owner: &'a Owner,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Opened, Failure>>;
-    fn keep_alive(
-        &self,
-        session: SessionId,
-        known: Option<Version>,
-        limit: Duration,
-    ) -> BoxFuture<'_, Result<KeepAlive, Failure>>;
-    fn acquire<'a>(
-        &'a self,
-        session: SessionId,
-        names: &'a [LeaseName],
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Acquired, Failure>>;
-    fn overlaps_from(&self) -> Option<usize> {
-        None
-    }
-    fn keeps_queues(&self) -> bool {
-        false
-    }
-    fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
-        None
-    }
-    fn acquire_or_queue<'a>(
-        &'a self,
-        session: SessionId,
-        names: &'a [LeaseName],
-        once: &'a [LeaseName],
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Acquired, Failure>> {
-        let _unused = once;
-        self.acquire(session, names, limit)
-    }
-    fn leave_queues<'a>(
-        &'a self,
-        session: SessionId,
-        names: &'a [LeaseName],
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<(), Failure>> {
-        let _unused = (session, names, limit);
-        Box::pin(core::future::ready(Ok(())))
-    }
-    fn release<'a>(
-        &'a self,
-        session: SessionId,
-        grants: &'a [Grant],
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Released, Failure>>;
-    fn close(&self, session: SessionId, limit: Duration) -> BoxFuture<'_, Result<(), Failure>>;
-    fn inspect<'a>(
-        &'a self,
-        query: &'a InspectQuery,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Inspection, Failure>>;
-    fn force_release<'a>(
-        &'a self,
-        name: &'a LeaseName,
-        token: FencingToken,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Forced, Failure>>;
-    fn evict(&self, session: SessionId, limit: Duration) -> BoxFuture<'_, Result<bool, Failure>>;
-    fn raises_tokens(&self) -> bool {
-        false
-    }
-    fn raise_token<'a>(
-        &'a self,
-        name: &'a LeaseName,
-        above: FencingToken,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<FencingToken, Failure>> {
-        let _unused = (name, above, limit);
-        Box::pin(core::future::ready(Err(cannot_raise())))
-    }
-    fn forget_tokens<'a>(
-        &'a self,
-        query: &'a ForgetQuery,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Forgotten, Failure>> {
-        let _unused = (query, limit);
-        Box::pin(core::future::ready(Err(cannot_forget())))
-    }
-    fn claim<'a>(
-        &'a self,
-        session: SessionId,
-        grant: &'a Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Claimed, Failure>>;
-    fn finish<'a>(
-        &'a self,
-        grant: &'a Grant,
-        planned: PlannedInstant,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<bool, Failure>>;
-    fn last_claim<'a>(
-        &'a self,
-        name: &'a LeaseName,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Option<Claim>, Failure>>;
-    fn examine(&self, limit: Duration) -> BoxFuture<'_, Examination>;
-    fn schema(&self) -> Option<Schema>;
-    fn check_schema(&self, limit: Duration) -> BoxFuture<'_, Result<SchemaState, Failure>>;
-    fn apply_schema(&self, limit: Duration) -> BoxFuture<'_, Result<(), Failure>>;
-    fn identify(&self, new: Option<StoreId>, limit: Duration) -> BoxFuture<'_, Result<Identity, Failure>> {
-        let _unused = (new, limit);
-        Box::pin(core::future::ready(Ok(Identity::default())))
-    }
-    fn watch(&self, sink: HintSink) -> BoxFuture<'_, Failure>;
-}
-
-impl<B: Backend> DynBackend for B {
-    fn capabilities(&self) -> Capabilities {
-        Backend::capabilities(self)
-    }
-    fn open<'a>(
-        &'a self,
-        lease: Duration,
-        owner: &'a Owner,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Opened, Failure>> {
-        Box::pin(Backend::open(self, lease, owner, limit))
-    }
-    fn keep_alive(
-        &self,
-        session: SessionId,
-        known: Option<Version>,
-        limit: Duration,
-    ) -> BoxFuture<'_, Result<KeepAlive, Failure>> {
-        Box::pin(Backend::keep_alive(self, session, known, limit))
-    }
-    fn acquire<'a>(
-        &'a self,
-        session: SessionId,
-        names: &'a [LeaseName],
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Acquired, Failure>> {
-        Box::pin(Backend::acquire(self, session, names, limit))
-    }
-    fn keeps_queues(&self) -> bool {
-        Backend::keeps_queues(self)
-    }
-    fn overlaps_from(&self) -> Option<usize> {
-        Backend::overlaps_from(self)
-    }
-    fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
-        Backend::turnstile(self)
-    }
-    fn acquire_or_queue<'a>(
-        &'a self,
-        session: SessionId,
-        names: &'a [LeaseName],
-        once: &'a [LeaseName],
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Acquired, Failure>> {
-        Box::pin(Backend::acquire_or_queue(self, session, names, once, limit))
-    }
-    fn leave_queues<'a>(
-        &'a self,
-        session: SessionId,
-        names: &'a [LeaseName],
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<(), Failure>> {
-        Box::pin(Backend::leave_queues(self, session, names, limit))
-    }
-    fn release<'a>(
-        &'a self,
-        session: SessionId,
-        grants: &'a [Grant],
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Released, Failure>> {
-        Box::pin(Backend::release(self, session, grants, limit))
-    }
-    fn close(&self, session: SessionId, limit: Duration) -> BoxFuture<'_, Result<(), Failure>> {
-        Box::pin(Backend::close(self, session, limit))
-    }
-    fn inspect<'a>(
-        &'a self,
-        query: &'a InspectQuery,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Inspection, Failure>> {
-        Box::pin(Backend::inspect(self, query, limit))
-    }
-    fn force_release<'a>(
-        &'a self,
-        name: &'a LeaseName,
-        token: FencingToken,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Forced, Failure>> {
-        Box::pin(Backend::force_release(self, name, token, limit))
-    }
-    fn evict(&self, session: SessionId, limit: Duration) -> BoxFuture<'_, Result<bool, Failure>> {
-        Box::pin(Backend::evict(self, session, limit))
-    }
-    fn raises_tokens(&self) -> bool {
-        Backend::raises_tokens(self)
-    }
-    fn raise_token<'a>(
-        &'a self,
-        name: &'a LeaseName,
-        above: FencingToken,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<FencingToken, Failure>> {
-        Box::pin(Backend::raise_token(self, name, above, limit))
-    }
-    fn forget_tokens<'a>(
-        &'a self,
-        query: &'a ForgetQuery,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Forgotten, Failure>> {
-        Box::pin(Backend::forget_tokens(self, query, limit))
-    }
-    fn claim<'a>(
-        &'a self,
-        session: SessionId,
-        grant: &'a Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Claimed, Failure>> {
-        Box::pin(Backend::claim(self, session, grant, planned, repeat, limit))
-    }
-    fn finish<'a>(
-        &'a self,
-        grant: &'a Grant,
-        planned: PlannedInstant,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<bool, Failure>> {
-        Box::pin(Backend::finish(self, grant, planned, limit))
-    }
-    fn last_claim<'a>(
-        &'a self,
-        name: &'a LeaseName,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Option<Claim>, Failure>> {
-        Box::pin(Backend::last_claim(self, name, limit))
-    }
-    fn examine(&self, limit: Duration) -> BoxFuture<'_, Examination> {
-        Box::pin(Backend::examine(self, limit))
-    }
-    fn schema(&self) -> Option<Schema> {
-        Backend::schema(self)
-    }
-    fn check_schema(&self, limit: Duration) -> BoxFuture<'_, Result<SchemaState, Failure>> {
-        Box::pin(Backend::check_schema(self, limit))
-    }
-    fn apply_schema(&self, limit: Duration) -> BoxFuture<'_, Result<(), Failure>> {
-        Box::pin(Backend::apply_schema(self, limit))
-    }
-    fn identify(&self, new: Option<StoreId>, limit: Duration) -> BoxFuture<'_, Result<Identity, Failure>> {
-        Box::pin(Backend::identify(self, new, limit))
-    }
-    fn watch(&self, sink: HintSink) -> BoxFuture<'_, Failure> {
-        Box::pin(Backend::watch(self, sink))
-    }
 }

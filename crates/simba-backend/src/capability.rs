@@ -17,3 +17,34 @@ pub struct Capabilities {
     /// owner's [`Version`](crate::Version) too.
     pub sees_foreign_changes: bool,
 }
+
+/// All that a store can do, and its limits. Later versions add fields, with defaults that suit every existing store.
+///
+/// ```
+/// let mut profile = simba_backend::Profile::default();
+/// profile.raises_tokens = true;
+/// assert!(!profile.keeps_queues);
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Profile {
+    /// Notifications, and what tokens and versions promise.
+    pub capabilities: Capabilities,
+    /// The store keeps queues (C17). This may change when a connection finds that the store was upgraded.
+    pub keeps_queues: bool,
+    /// The size from which a batch does not wait for the call before it. With `None` every batch waits, and grows meanwhile.
+    pub overlaps_from: Option<usize>,
+    /// The store can [raise tokens](crate::Backend::raise_token) (C15).
+    pub raises_tokens: bool,
+}
+
+impl Profile {
+    pub(crate) const fn collected(
+        capabilities: Capabilities,
+        keeps_queues: bool,
+        overlaps_from: Option<usize>,
+        raises_tokens: bool,
+    ) -> Self {
+        Self { capabilities, keeps_queues, overlaps_from, raises_tokens }
+    }
+}

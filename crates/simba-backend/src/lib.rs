@@ -61,11 +61,13 @@ extern crate alloc;
 extern crate std;
 
 mod backend;
+mod calls;
 mod capability;
 #[cfg(feature = "serde")]
 mod data;
 mod doctor;
 mod duration;
+mod dynamic;
 mod failure;
 mod fence;
 mod forget;
@@ -81,10 +83,11 @@ mod token;
 mod turnstile;
 mod url;
 
-pub use backend::{Backend, BoxFuture, DynBackend};
-pub use capability::Capabilities;
+pub use backend::Backend;
+pub use capability::{Capabilities, Profile};
 pub use doctor::{Examination, Finding, Level, Survives, TokenPromise};
 pub use duration::{Exactly, Roughly};
+pub use dynamic::{BoxFuture, DynBackend};
 pub use failure::{Effect, Failure, FailureKind};
 pub use fence::Written;
 pub use forget::{ForgetQuery, Forgotten};
@@ -99,5 +102,5 @@ pub use reply::{
 pub use schema::{Schema, SchemaState};
 pub use session::{Owner, SessionId, SessionIdError};
 pub use token::{FencingToken, TokenError};
-pub use turnstile::{Admission, Turnstile};
+pub use turnstile::{Admission, SharedTurnstile, Turnstile};
 pub use url::{HiddenCharacter, hidden_in, is_quote, trim_url};

@@ -38,3 +38,6 @@ impl fmt::Debug for Admission {
         f.debug_struct("Admission").field("has_waited", &self.has_waited).finish_non_exhaustive()
     }
 }
+
+/// A turnstile, as a backend returns it.
+pub type SharedTurnstile = alloc::sync::Arc<dyn Turnstile>;

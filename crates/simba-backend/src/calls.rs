@@ -1,0 +1,104 @@
+//! The one list of the contract's calls, from which [`DynBackend`](crate::DynBackend) and all wrappers are generated.
+//!
+//! A new call is a method of [`Backend`](crate::Backend) and a line here. A new option is a field of [`Profile`](crate::Profile).
+
+/// Passes the calls to a macro. Each has a last argument `limit`, and may fail. `= ..` is its default in `DynBackend`.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! with_calls {
+    ([$($then:tt)*] $a:lifetime) => {
+        $($then)*! {
+            self, limit;
+            open(lease: ::core::time::Duration, owner: &$a $crate::Owner) -> $crate::Opened;
+            keep_alive(session: $crate::SessionId, known: Option<$crate::Version>) -> $crate::KeepAlive;
+            acquire(session: $crate::SessionId, names: &$a [$crate::LeaseName]) -> $crate::Acquired;
+            acquire_or_queue(session: $crate::SessionId, names: &$a [$crate::LeaseName], once: &$a [$crate::LeaseName])
+                -> $crate::Acquired = self.acquire(session, names, limit).await;
+            leave_queues(session: $crate::SessionId, names: &$a [$crate::LeaseName]) -> () = Ok(());
+            release(session: $crate::SessionId, grants: &$a [$crate::Grant]) -> $crate::Released;
+            close(session: $crate::SessionId) -> ();
+            inspect(query: &$a $crate::InspectQuery) -> $crate::Inspection;
+            force_release(name: &$a $crate::LeaseName, token: $crate::FencingToken) -> $crate::Forced;
+            evict(session: $crate::SessionId) -> bool;
+            raise_token(name: &$a $crate::LeaseName, above: $crate::FencingToken) -> $crate::FencingToken
+                = Err($crate::backend::cannot_raise());
+            forget_tokens(query: &$a $crate::ForgetQuery) -> $crate::Forgotten = Err($crate::backend::cannot_forget());
+            claim(session: $crate::SessionId, grant: &$a $crate::Grant, planned: $crate::PlannedInstant, repeat: $crate::Repeat)
+                -> $crate::Claimed;
+            finish(grant: &$a $crate::Grant, planned: $crate::PlannedInstant) -> bool;
+            last_claim(name: &$a $crate::LeaseName) -> Option<$crate::Claim>;
+            check_schema() -> $crate::SchemaState;
+            apply_schema() -> ();
+            identify(new: Option<$crate::StoreId>) -> $crate::Identity = Ok($crate::Identity::default());
+        }
+    };
+}
+
+/// Implements the methods that need no call to the store, by those of another backend.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! forward_properties {
+    ($self:ident => $inner:expr) => {
+        $crate::forward_properties! {
+            $self => $inner,
+            capabilities: $crate::Capabilities, profile: $crate::Profile, overlaps_from: Option<usize>, keeps_queues: bool,
+            raises_tokens: bool, turnstile: Option<$crate::SharedTurnstile>, schema: Option<$crate::Schema>
+        }
+    };
+    ($self:ident => $inner:expr, $($name:ident: $type:ty),*) => {$(
+        fn $name(&$self) -> $type {
+            $crate::Backend::$name($inner)
+        }
+    )*};
+}
+
+/// Implements all of [`Backend`](crate::Backend) except `examine` and `watch` for a wrapper around another backend, so that it
+/// cannot omit a call that a later version adds.
+///
+/// The wrapper needs two methods. `inner` returns the backend. `around` makes a call: it gets the limit, and a function of a backend
+/// and a limit, which it may call any number of times.
+///
+/// ```
+/// use simba_backend::{Backend, Examination, Failure, HintSink};
+/// use std::time::Duration;
+///
+/// #[derive(Debug)]
+/// struct Logged<B>(B);
+///
+/// impl<B: Backend + Clone> Logged<B> {
+///     fn inner(&self) -> B {
+///         self.0.clone()
+///     }
+///
+///     async fn around<T, F>(&self, limit: Duration, call: impl Fn(B, Duration) -> F) -> Result<T, Failure>
+///     where
+///         F: Future<Output = Result<T, Failure>>,
+///     {
+///         call(self.inner(), limit).await.inspect_err(|failure| eprintln!("{failure}"))
+///     }
+/// }
+///
+/// impl<B: Backend + Clone> Backend for Logged<B> {
+///     simba_backend::forward_calls!();
+///
+///     async fn examine(&self, limit: Duration) -> Examination {
+///         self.0.examine(limit).await
+///     }
+///
+///     async fn watch(&self, sink: HintSink) -> Failure {
+///         self.0.watch(sink).await
+///     }
+/// }
+/// ```
+#[macro_export]
+macro_rules! forward_calls {
+    () => {
+        $crate::forward_properties!(self => &self.inner());
+        $crate::with_calls!([$crate::forward_calls] '_);
+    };
+    ($self:ident, $limit:ident; $($name:ident($($arg:ident: $type:ty),*) -> $reply:ty $(= $default:expr)?;)*) => {$(
+        async fn $name(&$self, $($arg: $type,)* $limit: ::core::time::Duration) -> Result<$reply, $crate::Failure> {
+            $self.around($limit, |inner, limit| async move { $crate::Backend::$name(&inner, $($arg,)* limit).await }).await
+        }
+    )*};
+}
