@@ -3,8 +3,8 @@
 use crate::{
     Acquired, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken, Forced,
     ForgetQuery, Forgotten, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName,
-    Opened, Owner, PlannedInstant, Profile, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile,
-    Version,
+    Opened, Owner, PlannedInstant, Profile, Released, Repeat, Schema, SchemaState, SessionId, StoreId,
+    Turnstile, Version,
 };
 use alloc::sync::Arc;
 use core::{fmt, future::Future, time::Duration};
@@ -24,7 +24,12 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// All that this store can do, and its limits. Simba reads only this. The default collects [`capabilities`](Self::capabilities),
     /// [`keeps_queues`](Self::keeps_queues), [`overlaps_from`](Self::overlaps_from) and [`raises_tokens`](Self::raises_tokens).
     fn profile(&self) -> Profile {
-        Profile::collected(self.capabilities(), self.keeps_queues(), self.overlaps_from(), self.raises_tokens())
+        Profile::collected(
+            self.capabilities(),
+            self.keeps_queues(),
+            self.overlaps_from(),
+            self.raises_tokens(),
+        )
     }
 
     /// Opens a new session that expires `lease` after its last keep-alive.

@@ -47,7 +47,12 @@ pub trait DynBackend: fmt::Debug + Send + Sync + 'static {
 
     fn capabilities(&self) -> Capabilities;
     fn profile(&self) -> Profile {
-        Profile::collected(self.capabilities(), self.keeps_queues(), self.overlaps_from(), self.raises_tokens())
+        Profile::collected(
+            self.capabilities(),
+            self.keeps_queues(),
+            self.overlaps_from(),
+            self.raises_tokens(),
+        )
     }
     fn overlaps_from(&self) -> Option<usize> {
         None

@@ -193,7 +193,8 @@ pub mod jobs;
 pub mod testing;
 
 pub use client::{
-    Builder, Inspector, Simba, Snapshot, StoreOptions, open_store, plain_url, store_schema, usual_url,
+    Builder, Inspector, ServerStore, Simba, Snapshot, StoreOptions, open_store, plain_url, register_store,
+    store_schema, usual_url,
 };
 pub use driver::{EndedTerm, Event, Events, Loss};
 pub use election::{

@@ -40,11 +40,7 @@
 
 mod arguments;
 
-use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken,
-    Forced, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner,
-    PlannedInstant, Released, Repeat, SessionId, StoreId, Version,
-};
+use simba_backend::{Backend, Effect, Examination, Failure, FailureKind, HintSink, InspectQuery};
 use simba_memory::MemoryBackend;
 use std::{
     collections::BTreeMap,
@@ -183,8 +179,19 @@ struct Wire {
 }
 
 impl Wire {
-    async fn through<T>(&self, call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-        if *self.cut.borrow() { Err(cut()) } else { call.await }
+    fn inner(&self) -> MemoryBackend {
+        self.store.clone()
+    }
+
+    async fn around<T, F>(
+        &self,
+        limit: Duration,
+        call: impl Fn(MemoryBackend, Duration) -> F,
+    ) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        if *self.cut.borrow() { Err(cut()) } else { call(self.inner(), limit).await }
     }
 }
 
@@ -193,103 +200,8 @@ fn cut() -> Failure {
 }
 
 impl Backend for Wire {
-    fn capabilities(&self) -> Capabilities {
-        self.store.capabilities()
-    }
-    async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
-        self.through(self.store.open(lease, owner, limit)).await
-    }
-    async fn keep_alive(
-        &self,
-        session: SessionId,
-        known: Option<Version>,
-        limit: Duration,
-    ) -> Result<KeepAlive, Failure> {
-        self.through(self.store.keep_alive(session, known, limit)).await
-    }
-    async fn acquire(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        self.through(self.store.acquire(session, names, limit)).await
-    }
-    fn keeps_queues(&self) -> bool {
-        self.store.keeps_queues()
-    }
-    async fn acquire_or_queue(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        once: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        self.through(self.store.acquire_or_queue(session, names, once, limit)).await
-    }
-    async fn leave_queues(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        limit: Duration,
-    ) -> Result<(), Failure> {
-        self.through(self.store.leave_queues(session, names, limit)).await
-    }
-    async fn release(
-        &self,
-        session: SessionId,
-        grants: &[Grant],
-        limit: Duration,
-    ) -> Result<Released, Failure> {
-        self.through(self.store.release(session, grants, limit)).await
-    }
-    async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
-        self.through(self.store.close(session, limit)).await
-    }
-    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
-        self.through(self.store.inspect(query, limit)).await
-    }
-    async fn force_release(
-        &self,
-        name: &LeaseName,
-        token: FencingToken,
-        limit: Duration,
-    ) -> Result<Forced, Failure> {
-        self.through(self.store.force_release(name, token, limit)).await
-    }
-    async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
-        self.through(self.store.evict(session, limit)).await
-    }
-    fn raises_tokens(&self) -> bool {
-        self.store.raises_tokens()
-    }
-    async fn raise_token(
-        &self,
-        name: &LeaseName,
-        above: FencingToken,
-        limit: Duration,
-    ) -> Result<FencingToken, Failure> {
-        self.through(self.store.raise_token(name, above, limit)).await
-    }
-    async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
-        self.through(self.store.identify(new, limit)).await
-    }
-    async fn claim(
-        &self,
-        session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
-        limit: Duration,
-    ) -> Result<Claimed, Failure> {
-        self.through(self.store.claim(session, grant, planned, repeat, limit)).await
-    }
-    async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
-        self.through(self.store.finish(grant, planned, limit)).await
-    }
-    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
-        self.through(self.store.last_claim(name, limit)).await
-    }
+    simba_backend::forward_calls!();
+
     async fn examine(&self, limit: Duration) -> Examination {
         self.store.examine(limit).await
     }

@@ -34,7 +34,7 @@ use super::{
     config::PostgresConfig,
     failure::before,
     role,
-    tls::RenewedFiles,
+    tls::ReloadingTls,
 };
 
 /// Makes transactions read committed, whatever the role's default is.
@@ -43,7 +43,7 @@ const OPTIONS: &str = r"-c default_transaction_isolation=read\ committed";
 pub(crate) struct Logins {
     pub(crate) config: PostgresConfig,
     pub(crate) link: Link,
-    tls: RenewedFiles,
+    tls: ReloadingTls,
     /// What each host accepted last.
     manners: Vec<Mutex<Manner>>,
     /// Held while a call is cancelled: a server that answers late may have too many connections.
@@ -64,7 +64,7 @@ type Found = (Client, Wire, Manner);
 
 impl Logins {
     pub(crate) fn new(config: PostgresConfig) -> Result<Self, Failure> {
-        let tls = RenewedFiles::new(&config)?;
+        let tls = ReloadingTls::new(&config)?;
         let manners = config.server.get_hosts().iter().map(|_| Mutex::default()).collect();
         Ok(Self { config, link: Link::default(), tls, manners, cancelling: tokio::sync::Mutex::default() })
     }

@@ -87,7 +87,7 @@ macro_rules! case {
     };
     ($clause:literal, $name:ident, if $capability:ident) => {
         $crate::backend::Case {
-            concerns: |store| store.handle().capabilities().$capability,
+            concerns: |store| store.handle().profile().capabilities.$capability,
             ..case!($clause, $name)
         }
     };
@@ -104,7 +104,7 @@ pub(crate) fn reopens(store: &dyn Store) -> bool {
 
 /// Whether the store can raise tokens.
 pub(crate) fn raises_tokens(store: &dyn Store) -> bool {
-    store.handle().raises_tokens()
+    store.handle().profile().raises_tokens
 }
 
 /// Whether the test can set its clock back.

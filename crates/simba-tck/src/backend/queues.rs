@@ -12,7 +12,7 @@ use super::{Case, LIMIT, Node, Shared, Store, case, eventually, name};
 use crate::{Verdict, ensure, rig::now};
 
 pub(crate) fn cases() -> Vec<Case> {
-    let queues = |store: &dyn Store| store.handle().keeps_queues();
+    let queues = |store: &dyn Store| store.handle().profile().keeps_queues;
     vec![
         case!("C17", the_first_in_the_queue_is_called_and_gets_the_lease, where queues),
         case!("C17", who_has_left_or_tries_once_is_not_called, where queues),

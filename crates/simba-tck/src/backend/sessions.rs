@@ -155,7 +155,7 @@ async fn gets_nothing(node: &Node, other: &Node) -> Verdict {
     // Nothing was written for it: the names are free, and if their tokens count they begin at the beginning.
     let token = other.win("x").await?;
     ensure!(
-        !other.store.capabilities().consecutive_tokens || token.get() == 1,
+        !other.store.profile().capabilities.consecutive_tokens || token.get() == 1,
         "the refused acquire used a token up"
     );
     Ok(())

@@ -7,13 +7,6 @@ mod builder;
 mod handle;
 mod inspect;
 mod log;
-#[cfg(any(
-    feature = "postgres",
-    feature = "mysql",
-    feature = "redis",
-    feature = "etcd",
-    feature = "zookeeper"
-))]
 mod servers;
 #[cfg(unix)]
 mod signals;
@@ -27,6 +20,7 @@ pub use builder::Builder;
 pub(crate) use builder::process;
 pub use handle::{Simba, Snapshot};
 pub use inspect::Inspector;
+pub use servers::{ServerStore, register_store};
 pub use store::{open_store, store_schema};
 pub use store_options::StoreOptions;
 pub use store_url::plain_url;

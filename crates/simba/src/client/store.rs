@@ -4,6 +4,7 @@ use simba_backend::{DynBackend, Schema};
 use std::sync::Arc;
 
 use super::{
+    servers,
     store_options::StoreOptions,
     store_url::{KINDS, StoreKind},
     usual_url::usual_url,
@@ -28,7 +29,9 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
     let Some((scheme, _rest)) = url.split_once(':') else {
         return Err(refuse("a store's URL begins with the kind of store and a colon".into()));
     };
-    let StoreOptions { namespace: _namespace, create: _create, renewed_url: _renewed_url } = options;
+    if let Some(open) = servers::registered(scheme) {
+        return open(url, options);
+    }
     let kind = KINDS.iter().find(|kind| kind.schemes.contains(&scheme));
     match kind.map(|kind| kind.feature) {
         #[cfg(feature = "memory")]
@@ -36,15 +39,15 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
         #[cfg(feature = "sqlite")]
         Some("sqlite") => sqlite(url, options),
         #[cfg(feature = "postgres")]
-        Some("postgres") => super::servers::open::<simba_sql::postgres::PostgresBackend>(url, options),
+        Some("postgres") => servers::open::<simba_sql::postgres::PostgresBackend>(url, options),
         #[cfg(feature = "mysql")]
-        Some("mysql") => super::servers::open::<simba_sql::mysql::MysqlBackend>(url, options),
+        Some("mysql") => servers::open::<simba_sql::mysql::MysqlBackend>(url, options),
         #[cfg(feature = "redis")]
-        Some("redis") => super::servers::open::<simba_redis::RedisBackend>(url, options),
+        Some("redis") => servers::open::<simba_redis::RedisBackend>(url, options),
         #[cfg(feature = "etcd")]
-        Some("etcd") => super::servers::open::<simba_etcd::EtcdBackend>(url, options),
+        Some("etcd") => servers::open::<simba_etcd::EtcdBackend>(url, options),
         #[cfg(feature = "zookeeper")]
-        Some("zookeeper") => super::servers::open::<simba_zookeeper::ZooKeeperBackend>(url, options),
+        Some("zookeeper") => servers::open::<simba_zookeeper::ZooKeeperBackend>(url, options),
         _ => {
             let shown: String = scheme.chars().take(40).collect();
             let why =

@@ -50,6 +50,18 @@ impl StoreOptions {
         self
     }
 
+    /// The [namespace](Self::namespace), for a [`ServerStore`](crate::ServerStore).
+    #[must_use]
+    pub const fn namespace_set(&self) -> Option<&Namespace> {
+        self.namespace.as_ref()
+    }
+
+    /// Whether to [create](Self::create) a missing store, for a [`ServerStore`](crate::ServerStore).
+    #[must_use]
+    pub const fn creates(&self) -> bool {
+        self.create
+    }
+
     /// Reads the store's URL again after the store has refused it. So a new password takes effect while the program runs, and
     /// running sessions go on.
     ///

@@ -126,7 +126,7 @@ impl Driver {
                 }
             }));
         }
-        let overlaps_from: Option<usize> = backend.overlaps_from();
+        let overlaps_from: Option<usize> = backend.profile().overlaps_from;
         let driver = Self {
             shared: Arc::clone(&shared),
             queue,
@@ -504,10 +504,10 @@ impl Driver {
 
     /// Somebody else has the lease. From now on this client wants to hear of releases.
     fn wait_for(&mut self, name: &LeaseName, held: &Held) {
-        if self.backend.keeps_queues() {
+        if self.backend.profile().keeps_queues {
             self.places.refused(name);
         }
-        if !self.backend.capabilities().broadcast {
+        if !self.backend.profile().capabilities.broadcast {
             self.guesses.refused(self.shared.clock.now(), name, held.token);
         } else if self.watch.is_none() {
             self.watch = Some(hints::watch(&self.shared, &self.backend, self.seed));

@@ -36,6 +36,8 @@ const CLOCKS: &[&str] = &[
     "crates/simba-store/src/server/call.rs",
     "crates/simba-store/src/server/line.rs",
     "crates/simba-sql/src/server.rs",
+    // Its tests read the paused clock of their runtime.
+    "crates/simba-store/src/server/hosts.rs",
     // Since when a lease is held, for people: etcd keeps no time of a key.
     "crates/simba-etcd/src/clock.rs",
     // When a keep-alive was sent.

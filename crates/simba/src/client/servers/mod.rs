@@ -4,11 +4,39 @@ mod reload;
 mod same_store;
 
 use simba_backend::DynBackend;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
-use self::reload::{ReloadingStore, ServerStore};
-use super::store_options::StoreOptions;
-use crate::error::Error;
+use self::reload::ReloadingStore;
+pub use self::reload::ServerStore;
+use super::{store_options::StoreOptions, store_url::KINDS};
+use crate::{error::Error, wait::lock};
+
+type Open = fn(&str, &StoreOptions) -> Result<Arc<dyn DynBackend>, Error>;
+
+/// The stores of other crates, by their URL schemes.
+static REGISTERED: Mutex<Vec<(&str, Open)>> = Mutex::new(Vec::new());
+
+/// Makes URLs with this scheme open a store of another crate, in the whole process. Like the built-in stores, it then gets the
+/// settings, [reloaded credentials](StoreOptions::renewed_url) and protection from panics in its driver.
+///
+/// # Errors
+/// [`Error::Url`] if another store has the scheme.
+pub fn register_store<S: ServerStore>(scheme: &'static str) -> Result<(), Error> {
+    let mut stores = lock(&REGISTERED);
+    if KINDS.iter().any(|kind| kind.schemes.contains(&scheme))
+        || stores.iter().any(|(taken, _)| *taken == scheme)
+    {
+        let text =
+            format!("cannot register the URL scheme {scheme:?}: another store has it; choose another scheme");
+        return Err(Error::Url(text.into()));
+    }
+    stores.push((scheme, open::<S>));
+    Ok(())
+}
+
+pub(super) fn registered(scheme: &str) -> Option<Open> {
+    lock(&REGISTERED).iter().find(|(known, _)| *known == scheme).map(|(_, open)| *open)
+}
 
 /// Returns the store at the URL of a server, without connecting to it.
 pub(super) fn open<S: ServerStore>(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBackend>, Error> {

@@ -1,4 +1,4 @@
-//! Reloads the credentials of a store on servers. Every call to a backend goes through [`ReloadingStore::call`]:
+//! Reloads the credentials of a store on servers. Every call to a backend goes through [`ReloadingStore::around`]:
 //! * A panic in the backend becomes the failure of the call.
 //! * After the store refuses a call, the URL is read again, because operators rotate passwords while a program runs.
 //!
@@ -6,18 +6,11 @@
 //! refuses it, and the new one replaces it only after a call with it has succeeded. Sessions live in the store, so they continue.
 
 use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken,
-    Forced, ForgetQuery, Forgotten, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive,
-    LeaseName, Opened, Owner, PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId,
-    Turnstile, Version,
+    Backend, Effect, Examination, Failure, FailureKind, HintSink, InspectQuery, SchemaState,
 };
 use simba_core::Instant;
-use std::{
-    fmt,
-    future::Future,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{fmt, future::Future, sync::Arc, time::Duration};
+use tokio::sync::watch;
 
 use super::same_store::is_same_store;
 use crate::{
@@ -25,7 +18,6 @@ use crate::{
     clock::{BootClock, Clock},
     error::Error,
     user_code::{caught, caught_call, of_store},
-    wait::lock,
 };
 
 /// The least time between two reads of the URL.
@@ -34,9 +26,13 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The limit of each call that tests a new URL. A login may take longer than the calls of a short lease.
 const TEST: Duration = Duration::from_secs(5);
 
-/// A store on servers. Clones share its connections.
-pub(in crate::client) trait ServerStore: Backend + Clone {
-    /// The store at a URL, without a connection. It takes over the sessions of `before`, and what that knows of the servers.
+/// A store on servers that [`register_store`](crate::register_store) can give a URL. Clones share its connections.
+pub trait ServerStore: Backend + Clone {
+    /// Returns the store at a URL, without connecting to it. After a reload of the credentials, `before` is the store that this one
+    /// replaces; it takes over whatever the running sessions need.
+    ///
+    /// # Errors
+    /// [`Error::Url`], whose text must not show a password.
     fn at(url: &str, options: &StoreOptions, before: Option<&Self>) -> Result<Self, Error>;
 }
 
@@ -51,14 +47,14 @@ pub(super) struct ReloadingStore<S>(Arc<Source<S>>);
 struct Source<S> {
     options: StoreOptions,
     /// The one that the store has accepted last.
-    current: Mutex<Arc<OpenStore<S>>>,
+    current: watch::Sender<Arc<OpenStore<S>>>,
     /// When the URL was read last. Locked while it is being read and tested.
     last_read: tokio::sync::Mutex<Option<Instant>>,
 }
 
 impl<S: fmt::Debug> fmt::Debug for ReloadingStore<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        lock(&self.0.current).store.fmt(f)
+        self.0.current.borrow().store.fmt(f)
     }
 }
 
@@ -71,7 +67,7 @@ fn is_refusal(failure: &Failure) -> bool {
 
 impl<S: ServerStore> Source<S> {
     fn current(&self) -> Arc<OpenStore<S>> {
-        Arc::clone(&lock(&self.current))
+        Arc::clone(&self.current.borrow())
     }
 
     /// Uses the URL as it is now, if the store accepts it. Returns the store to use instead of the one that was refused, if there is one.
@@ -90,7 +86,7 @@ impl<S: ServerStore> Source<S> {
         *last_read = Some(now);
         let Some(next) = self.changed(&refused).await? else { return Ok(None) };
         if accepts(&next.store).await {
-            *lock(&self.current) = next;
+            self.current.send_replace(next);
         }
         Ok(other(self.current()))
     }
@@ -130,17 +126,17 @@ impl<S: ServerStore> ReloadingStore<S> {
     pub(super) fn new(store: S, url: &str, options: &StoreOptions) -> Self {
         Self(Arc::new(Source {
             options: options.clone(),
-            current: Mutex::new(Arc::new(OpenStore { url: url.to_owned(), store })),
+            current: watch::Sender::new(Arc::new(OpenStore { url: url.to_owned(), store })),
             last_read: tokio::sync::Mutex::default(),
         }))
     }
 
-    fn current(&self) -> Arc<OpenStore<S>> {
-        self.0.current()
+    fn inner(&self) -> S {
+        self.0.current.borrow().store.clone()
     }
 
     /// Makes a call. If the store refuses it, and accepts the URL as it is now, makes it again within the same limit.
-    async fn call<T: Send, F>(
+    async fn around<T: Send, F>(
         &self,
         limit: Duration,
         act: impl Fn(S, Duration) -> F + Send,
@@ -150,7 +146,7 @@ impl<S: ServerStore> ReloadingStore<S> {
     {
         let until = BootClock.now().saturating_add(limit);
         let left = || until.saturating_since(BootClock.now());
-        let used = self.current();
+        let used = self.0.current();
         let refusal = match caught_call(act(used.store.clone(), limit)).await {
             Err(failure) if is_refusal(&failure) && self.0.options.renewed_url.is_some() => failure,
             answered => return answered,
@@ -167,165 +163,26 @@ impl<S: ServerStore> ReloadingStore<S> {
 }
 
 impl<S: ServerStore> Backend for ReloadingStore<S> {
-    fn capabilities(&self) -> Capabilities {
-        self.current().store.capabilities()
-    }
-
-    async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
-        self.call(limit, |store, limit| async move { store.open(lease, owner, limit).await }).await
-    }
-
-    async fn keep_alive(
-        &self,
-        session: SessionId,
-        known: Option<Version>,
-        limit: Duration,
-    ) -> Result<KeepAlive, Failure> {
-        self.call(limit, |store, limit| async move { store.keep_alive(session, known, limit).await }).await
-    }
-
-    async fn acquire(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        self.call(limit, |store, limit| async move { store.acquire(session, names, limit).await }).await
-    }
-
-    fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
-        self.current().store.turnstile()
-    }
-
-    fn overlaps_from(&self) -> Option<usize> {
-        self.current().store.overlaps_from()
-    }
-
-    fn keeps_queues(&self) -> bool {
-        self.current().store.keeps_queues()
-    }
-
-    async fn acquire_or_queue(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        once: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        self.call(
-            limit,
-            |store, limit| async move { store.acquire_or_queue(session, names, once, limit).await },
-        )
-        .await
-    }
-
-    async fn leave_queues(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        limit: Duration,
-    ) -> Result<(), Failure> {
-        self.call(limit, |store, limit| async move { store.leave_queues(session, names, limit).await }).await
-    }
-
-    async fn release(
-        &self,
-        session: SessionId,
-        grants: &[Grant],
-        limit: Duration,
-    ) -> Result<Released, Failure> {
-        self.call(limit, |store, limit| async move { store.release(session, grants, limit).await }).await
-    }
-
-    async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
-        self.call(limit, |store, limit| async move { store.close(session, limit).await }).await
-    }
-
-    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
-        self.call(limit, |store, limit| async move { store.inspect(query, limit).await }).await
-    }
-
-    async fn force_release(
-        &self,
-        name: &LeaseName,
-        token: FencingToken,
-        limit: Duration,
-    ) -> Result<Forced, Failure> {
-        self.call(limit, |store, limit| async move { store.force_release(name, token, limit).await }).await
-    }
-
-    async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
-        self.call(limit, |store, limit| async move { store.evict(session, limit).await }).await
-    }
-
-    fn raises_tokens(&self) -> bool {
-        self.current().store.raises_tokens()
-    }
-
-    async fn raise_token(
-        &self,
-        name: &LeaseName,
-        above: FencingToken,
-        limit: Duration,
-    ) -> Result<FencingToken, Failure> {
-        self.call(limit, |store, limit| async move { store.raise_token(name, above, limit).await }).await
-    }
-
-    async fn forget_tokens(&self, query: &ForgetQuery, limit: Duration) -> Result<Forgotten, Failure> {
-        self.call(limit, |store, limit| async move { store.forget_tokens(query, limit).await }).await
-    }
-
-    async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
-        self.call(limit, |store, limit| async move { store.identify(new, limit).await }).await
-    }
-
-    async fn claim(
-        &self,
-        session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
-        limit: Duration,
-    ) -> Result<Claimed, Failure> {
-        self.call(
-            limit,
-            |store, limit| async move { store.claim(session, grant, planned, repeat, limit).await },
-        )
-        .await
-    }
-
-    async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
-        self.call(limit, |store, limit| async move { store.finish(grant, planned, limit).await }).await
-    }
-
-    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
-        self.call(limit, |store, limit| async move { store.last_claim(name, limit).await }).await
-    }
+    simba_backend::forward_calls!();
 
     async fn examine(&self, limit: Duration) -> Examination {
-        let used = self.current();
-        let examined = caught(used.store.examine(limit)).await;
+        let examined = caught(self.inner().examine(limit)).await;
         examined.unwrap_or_else(|panic| Examination::failed(of_store(&panic).message, ""))
     }
 
-    fn schema(&self) -> Option<Schema> {
-        self.current().store.schema()
-    }
-
-    async fn check_schema(&self, limit: Duration) -> Result<SchemaState, Failure> {
-        self.call(limit, |store, limit| async move { store.check_schema(limit).await }).await
-    }
-
-    async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
-        self.call(limit, |store, limit| async move { store.apply_schema(limit).await }).await
-    }
-
+    /// Moves to the new store after a reload. A store joins queues only while its own watch listens.
     async fn watch(&self, sink: HintSink) -> Failure {
-        let used = self.current();
-        let ended = caught(used.store.watch(sink)).await.unwrap_or_else(|panic| of_store(&panic));
-        if is_refusal(&ended) {
-            drop(Arc::clone(&self.0).reload(used).await);
+        let mut stores = self.0.current.subscribe();
+        loop {
+            let used = Arc::clone(&stores.borrow_and_update());
+            let ended = tokio::select! {
+                ended = caught(used.store.watch(sink.clone())) => ended.unwrap_or_else(|panic| of_store(&panic)),
+                _ = stores.changed() => continue,
+            };
+            if is_refusal(&ended) {
+                drop(Arc::clone(&self.0).reload(used).await);
+            }
+            return ended;
         }
-        ended
     }
 }

@@ -40,7 +40,8 @@ impl StoreLocation {
         let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, path) = place.split_once('/').unwrap_or((place, ""));
         let (login, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
-        let kind = KINDS.iter().find(|kind| kind.schemes.contains(&scheme)).map_or("", |kind| kind.feature);
+        let kind =
+            KINDS.iter().find(|kind| kind.schemes.contains(&scheme)).map_or(scheme, |kind| kind.feature);
         let (_, topology) = scheme.split_once('+').unwrap_or_default();
         // PostgreSQL names the database after the user if the URL does not name one.
         let user = login.split(':').next().unwrap_or_default();
