@@ -3,6 +3,7 @@
 mod clusters;
 
 mod forgotten;
+mod layouts;
 mod rig;
 mod rights;
 mod sentinel;

@@ -11,6 +11,7 @@ mod poolers;
 mod queues;
 mod race;
 mod rights;
+mod roles;
 mod urls;
 
 use std::sync::{

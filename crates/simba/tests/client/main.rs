@@ -23,6 +23,7 @@ mod losses;
 mod metrics;
 mod nights;
 mod plain;
+mod registry;
 mod rules;
 mod schedules;
 #[cfg(unix)]

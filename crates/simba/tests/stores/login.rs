@@ -161,3 +161,35 @@ fn a_leader_on_zookeeper_leads_on_after_a_change_of_its_password() {
         format!("zk://ada:{password}@127.0.0.1:{port}/leases?tick={}", simba_services::TICK)
     });
 }
+
+/// The old password's connections stay open, so nothing but the reload restarts the watch.
+#[cfg(feature = "postgres")]
+#[test]
+fn a_waiter_on_postgres_joins_the_queue_after_a_change_of_its_password() {
+    use crate::machine::until;
+
+    let server = simba_services::Postgres::start();
+    server.ask_for_passwords();
+    assert_eq!(server.sql("postgres", "create role ada superuser login password 'one'"), "");
+    let url = |password: &str| format!("postgres://ada:{password}@127.0.0.1:{}/postgres", server.port());
+    let second = url("two");
+    let store =
+        open_store(&url("one"), &StoreOptions::default().renewed_url(move || Ok(second.clone()))).unwrap();
+    let waiter = Simba::builder_on(Arc::clone(&store)).timing(brisk()).build().unwrap();
+    let owner = Simba::builder_from_url(&url("one")).unwrap().timing(brisk()).build().unwrap();
+    let runtime = Runtime::new().unwrap();
+    let _inside = runtime.enter();
+    let held = ["first", "second"].map(|name| owner.election(name).unwrap().start().unwrap());
+    held.iter().for_each(|election| drop(runtime.block_on(led(election))));
+    let queued = |name: &str| {
+        let places = format!("select count(*) from simba_queue where name like '%{name}'");
+        until(&format!("it waits for {name}"), || server.sql("postgres", &places) == "1");
+    };
+    let _first = waiter.election("first").unwrap().start().unwrap();
+    queued("first");
+    assert_eq!(server.sql("postgres", "alter role ada password 'two'"), "");
+    // This needs a new connection.
+    runtime.block_on(store.check_schema(secs(30))).unwrap();
+    let _second = waiter.election("second").unwrap().start().unwrap();
+    queued("second");
+}

@@ -10,6 +10,14 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+#[cfg(any(
+    feature = "redis",
+    feature = "etcd",
+    feature = "postgres",
+    feature = "mysql",
+    feature = "zookeeper"
+))]
+mod connections;
 #[cfg(any(feature = "redis", feature = "etcd", feature = "postgres", feature = "mysql"))]
 mod cost;
 mod crowd;

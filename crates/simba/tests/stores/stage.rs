@@ -325,7 +325,7 @@ mod with_mysql {
 
     const DATABASE: &str = "leases";
 
-    pub(crate) struct Mysqld<B>(simba_services::Mysqld<B>);
+    pub(crate) struct Mysqld<B>(pub(crate) simba_services::Mysqld<B>);
 
     pub(crate) type MariaDb = Mysqld<brand::MariaDb>;
     pub(crate) type MySql = Mysqld<brand::MySql>;
