@@ -86,8 +86,16 @@ fn main() -> ExitCode {
         "mutants" => report.check("mutants", || mutants::run(&root, &rest)),
         "bench" => {
             for program in ["engine", "stores"] {
-                let mut command =
-                    cargo(&["run", "--release", "--quiet", "-p", "simba-bench", "--bin", program, "--"]);
+                let mut command = cargo(&[
+                    "run",
+                    "--profile=bench",
+                    "--quiet",
+                    "-p",
+                    "simba-bench",
+                    "--bin",
+                    program,
+                    "--",
+                ]);
                 command.args(&rest);
                 report.run(program, command);
             }
@@ -195,7 +203,7 @@ fn simulator(args: Vec<String>) -> std::process::Command {
 }
 
 fn loom(report: &mut Report) {
-    let mut command = cargo(&["test", "--quiet", "-p", "simba-core", "--test", "loom", "--release"]);
+    let mut command = cargo(&["test", "--quiet", "-p", "simba-core", "--test", "loom", "--profile=bench"]);
     // Other flags need another folder, or every later build would begin anew.
     command.env("RUSTFLAGS", "--cfg loom").env("CARGO_TARGET_DIR", "target/loom");
     report.run("loom", command);
