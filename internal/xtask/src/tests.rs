@@ -41,9 +41,14 @@ const LONGEST: &[&str] = &[
 /// How many of the slowest tests are named.
 const NAMED: usize = 20;
 
-/// The programs that test the apparatus of other tests, and no product.
-const OF_APPARATUS: &[&str] =
-    &["simba-services:servers", "simba-proxy:faults", "simba-memory:flaws", "simba-tck:fencing"];
+/// The programs that test the apparatus of other tests, and the chaos test.
+const OF_APPARATUS: &[&str] = &[
+    "simba-chaos:chaos",
+    "simba-services:servers",
+    "simba-proxy:faults",
+    "simba-memory:flaws",
+    "simba-tck:fencing",
+];
 
 /// How much is run. Each includes the one before.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -86,7 +91,7 @@ pub(crate) fn run(
     if extent == Extent::Quick {
         jobs.retain(|job| !OF_APPARATUS.contains(&job.name.as_str()));
         report.leave_out(
-            "the documentation and the tests of the test apparatus; `cargo xtask ci` adds them".into(),
+            "the documentation, the chaos test and the tests of the test apparatus; `cargo xtask ci` adds them".into(),
         );
     } else {
         jobs.push(examples(documented));
