@@ -71,7 +71,7 @@ impl Attempt<'_> {
 
     /// Lets the fault last: for a seeded time, and up to `extension` longer if it must bite and has no `effect` yet.
     fn hold(&mut self, extension: Duration, effect: impl Fn(&Self) -> bool) {
-        sleep(self.random.up_to(LEASE * 3 / 2));
+        sleep(self.random.up_to(LEASE * 2));
         if self.must_bite {
             wait_for(extension, || effect(self));
         }
@@ -79,6 +79,14 @@ impl Attempt<'_> {
 
     fn saw(&self, effect: impl Fn(&Record) -> bool) -> bool {
         self.recorder.records()[self.first..].iter().any(effect)
+    }
+
+    /// Whether a node other than `owner` has written under the lease.
+    fn saw_takeover(&self, owner: usize, owned: &str) -> bool {
+        self.saw(|record| {
+            matches!(&record.event, Event::Accepted { lease, .. } if lease == owned)
+                && node_of(&record.process) != Some(owner)
+        })
     }
 
     /// The number of nodes that have reported one of these events.
@@ -112,12 +120,7 @@ impl Nemesis for NodeNemesis<'_> {
         let (owner, owned) = attempt.owner()?;
         let node = &mut self.0[owner];
         let victim = node.name.clone();
-        let is_replaced = |attempt: &Attempt<'_>| {
-            attempt.saw(|record| {
-                record.process != victim
-                    && matches!(&record.event, Event::Accepted { lease, .. } if lease == owned)
-            })
-        };
+        let is_replaced = |attempt: &Attempt<'_>| attempt.saw_takeover(owner, owned);
         attempt.begin(&victim);
         if attempt.kind == Fault::KillNode {
             node.kill(attempt.recorder);
@@ -144,7 +147,7 @@ impl Nemesis for NetworkNemesis<'_> {
     }
 
     fn inject(&mut self, attempt: &mut Attempt<'_>) -> Option<bool> {
-        let (owner, _) = attempt.owner()?;
+        let (owner, owned) = attempt.owner()?;
         let (kind, proxies) = (attempt.kind, &self.0[owner]);
         let direction = [Direction::ToServer, Direction::ToClient][attempt.random.below(2)];
         let delay = attempt.random.up_to(LEASE / 2);
@@ -167,8 +170,11 @@ impl Nemesis for NetworkNemesis<'_> {
                 _ => proxy.reset(),
             }
         }
-        if kind != Fault::Reset {
-            attempt.hold(LEASE, |_| affected() > before);
+        match kind {
+            Fault::Delay => attempt.hold(LEASE, |_| affected() > before),
+            // An owner that runs on while its session expires is the test of the deadline.
+            Fault::Drop => attempt.hold(LEASE * 2, |attempt| attempt.saw_takeover(owner, owned)),
+            _ => {}
         }
         for proxy in proxies {
             // TCP never delivers a stream with a gap, so no connection may outlive the loss of its bytes.
