@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use simba_backend::{
-    Backend, Effect, FailureKind, FencingToken, Forced, ForgetQuery, Hint, InspectQuery, Level,
+    Backend, Effect, Failure, FailureKind, FencingToken, Forced, ForgetQuery, Hint, InspectQuery, Level,
 };
 use simba_redis::{RedisBackend, RedisConfig};
 use simba_services::{Certificates, Redis, free_port};
@@ -167,6 +167,13 @@ fn a_wrong_password_is_denied_and_no_password_is_ever_shown() {
     }
 }
 
+/// The failure of a login whose connection the server closes. If that happens just as the first command is sent, the call
+/// sometimes times out instead, and says nothing of the cause.
+fn refusal(url: &str) -> Failure {
+    let mut failures = (0..3).map(|_| wait(store(url).open(LEASE, &owner(), PLENTY)).unwrap_err());
+    failures.find(|failure| failure.kind != FailureKind::TimedOut).expect("a refusal")
+}
+
 #[test]
 fn a_certificate_of_an_unknown_authority_is_refused() {
     let (ours, others) = (Certificates::new(), Certificates::new());
@@ -180,7 +187,7 @@ fn a_certificate_of_an_unknown_authority_is_refused() {
         // It speaks TLS only.
         format!("redis://127.0.0.1:{port}"),
     ] {
-        let failure = wait(store(&url).open(LEASE, &owner(), PLENTY)).unwrap_err();
+        let failure = refusal(&url);
         assert!(matches!(failure.kind, FailureKind::Unreachable | FailureKind::Unsuitable), "{failure:?}");
     }
     assert_eq!(server.cli(&["dbsize"]).parse::<u32>(), Ok(3), "session, terms, names");
@@ -195,7 +202,7 @@ fn a_certificate_is_shown_where_one_is_wanted() {
     let (cert, key) = (certificates.cert(), certificates.key());
     let url = format!("{}&cert={}&key={}", server.url(), cert.display(), key.display());
     assert_eq!(open(&url).take("a", PLENTY), Ok(1));
-    let failure = wait(store(&server.url()).open(LEASE, &owner(), PLENTY)).unwrap_err();
+    let failure = refusal(&server.url());
     assert_eq!(failure.effect, Effect::None, "{failure:?}");
     assert!(failure.message.contains("?cert=FILE"), "{failure:?}");
 }
