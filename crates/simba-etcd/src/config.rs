@@ -1,16 +1,10 @@
 //! The URL: the members, and how to use them.
 
-use std::fmt;
-
 use simba_backend::Namespace;
-use simba_store::{Address, Kind, StoreUrl, TlsFiles, UrlError};
+use simba_store::{Address, CertificateCheck, Kind, Password, StoreUrl, Tls, TlsParameters, UrlError};
 
 const KIND: Kind =
     Kind { name: "etcd", example: "etcd://host:2379,host:2379/namespace, or etcds:// for TLS" };
-
-fn refuse(fault: &str) -> UrlError {
-    KIND.refuse(fault)
-}
 
 /// The settings of a store on etcd. Their `Debug` form shows no password.
 ///
@@ -22,30 +16,16 @@ fn refuse(fault: &str) -> UrlError {
 /// assert!(!format!("{config:?}").contains("secret"));
 /// # Ok::<(), simba_etcd::UrlError>(())
 /// ```
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 #[must_use = "a configuration alone does nothing"]
 pub struct EtcdConfig {
     pub(crate) addresses: Vec<Address>,
-    pub(crate) user: Option<(String, String)>,
-    pub(crate) tls: Option<TlsFiles>,
+    pub(crate) user: Option<(String, Password)>,
+    pub(crate) tls: Option<Tls>,
     pub(crate) prefix: String,
     pub(crate) namespace: Option<Namespace>,
     pub(crate) broadcast: bool,
     pub(crate) any_version: bool,
-}
-
-impl fmt::Debug for EtcdConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("EtcdConfig")
-            .field("addresses", &self.addresses)
-            .field("user", &self.user.as_ref().map(|(name, _)| name))
-            .field("password", &self.user.as_ref().map(|_| "hidden"))
-            .field("tls", &self.tls)
-            .field("prefix", &self.prefix())
-            .field("broadcast", &self.broadcast)
-            .field("any_version", &self.any_version)
-            .finish_non_exhaustive()
-    }
 }
 
 /// The port of a member for clients.
@@ -70,7 +50,7 @@ impl EtcdConfig {
         let speaks_tls = match url.scheme {
             "etcd" => false,
             "etcds" => true,
-            _ => return Err(refuse("it does not begin with etcd or etcds")),
+            _ => return Err(KIND.refuse("it does not begin with etcd or etcds")),
         };
         let files = url.take_tls_files(speaks_tls)?;
         let namespace = match url.path.strip_suffix('/').unwrap_or(url.path) {
@@ -79,8 +59,8 @@ impl EtcdConfig {
         };
         let mut config = Self {
             addresses: url.addresses(PORT)?,
-            user: url.login()?,
-            tls: speaks_tls.then_some(files),
+            user: url.login()?.map(|(name, password)| (name, Password(password))),
+            tls: speaks_tls.then(|| Tls::new(files, CertificateCheck::Identity, TlsParameters::USUAL)),
             prefix: "simba/".to_owned(),
             namespace,
             broadcast: true,
@@ -98,7 +78,7 @@ impl EtcdConfig {
             ("broadcast", _) => self.broadcast = KIND.switch(name, value)?,
             ("versions", "safe") => self.any_version = false,
             ("versions", "any") => self.any_version = true,
-            ("versions", _) => return Err(refuse("versions is safe or any")),
+            ("versions", _) => return Err(KIND.refuse("versions is safe or any")),
             _ => return Err(KIND.unknown(name, "prefix, broadcast, versions, ca, cert, key")),
         }
         Ok(())
@@ -142,7 +122,7 @@ impl EtcdConfig {
         match &self.user {
             Some((name, _)) => name != "root",
             // Then the certificate may name the user.
-            None => self.tls.as_ref().is_some_and(|tls| tls.identity.is_some()),
+            None => self.tls.as_ref().is_some_and(|tls| tls.files.identity.is_some()),
         }
     }
 
@@ -165,12 +145,12 @@ mod tests {
         let config = config.unwrap();
         let hosts: Vec<_> = config.addresses.iter().map(ToString::to_string).collect();
         assert_eq!(hosts, ["one:7000", "two:2379", "[::1]:3"]);
-        assert_eq!(config.user, Some(("app".into(), "p@ss+w".into())));
+        assert_eq!(config.user, Some(("app".into(), Password("p@ss+w".into()))));
         assert!(config.tls.is_some() && config.any_version && !config.broadcast);
         assert_eq!(config.prefix(), "simba/staging/");
         let config = EtcdConfig::from_url("etcds://one/?ca=/a&cert=/b&key=/c&prefix=x/").unwrap();
         let identity = Some(("/b".into(), "/c".into()));
-        assert_eq!(config.tls, Some(TlsFiles { ca: Some("/a".into()), identity }));
+        assert_eq!(config.tls.unwrap().files, simba_store::TlsFiles { ca: Some("/a".into()), identity });
         assert!(config.namespace.is_none());
         assert_eq!(EtcdConfig::from_url("etcd://one").unwrap().prefix(), "simba//");
     }

@@ -10,15 +10,13 @@ use std::{
 };
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Address, Connector, Deadline, Link, SIGNS_OF_LIFE, Slot, TlsFiles};
+use simba_store::{Address, Connector, Deadline, Link, SIGNS_OF_LIFE, Slot, Tls, unreadable, with_sources};
 use tokio::time::timeout_at;
-use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
+use tonic::transport::{Channel, ClientTlsConfig, Endpoint, Identity};
 
 use crate::{
     config::EtcdConfig,
-    failure::{
-        Fault, before, during, has_forgotten_user, is_answer, timed_out, unreached, unreadable, with_sources,
-    },
+    failure::{Fault, before, during, has_forgotten_user, is_answer, timed_out, unreached},
     rpc::{AuthenticateRequest, Client, RangeRequest},
 };
 
@@ -82,7 +80,7 @@ impl Connector for EtcdConnector {
     fn failed(&self, fault: Fault) -> (Failure, bool) {
         match fault {
             Fault::Status(error) => (during(&self.config, &error), is_answer(&error)),
-            Fault::Unreadable(what) => (unreadable(&self.config, what), true),
+            Fault::Unreadable(what) => (unreadable(self.config.shown(), what), true),
             Fault::Refused(failure) => (failure, true),
         }
     }
@@ -154,15 +152,13 @@ pub(crate) async fn reach(config: &EtcdConfig, at: &Address, lasting: bool) -> R
             .http2_keep_alive_interval(Duration::from_secs(6))
             .keep_alive_timeout(Duration::from_secs(4));
     }
-    if let Some(files) = &config.tls {
-        endpoint = endpoint
-            .tls_config(tls(files)?)
-            .map_err(|error| unsuitable(with_sources(format!("TLS: {error}"), &error)))?;
+    if let Some(tls) = &config.tls {
+        endpoint = encrypted(endpoint, tls)?;
     }
     let channel: Channel = endpoint.connect().await.map_err(|error| unreached(config, at, &error))?;
     let mut client = Client::new(channel);
     if let Some((name, password)) = &config.user {
-        let login = AuthenticateRequest { name: name.clone(), password: password.clone() };
+        let login = AuthenticateRequest { name: name.clone(), password: password.0.clone() };
         let session = client.call(login).await.map_err(|error| before(config, &error))?;
         let token = session.token.parse();
         client = client.with_user(token.map_err(|_| unsuitable(format!("{at}: its token is no text")))?);
@@ -170,22 +166,14 @@ pub(crate) async fn reach(config: &EtcdConfig, at: &Address, lasting: bool) -> R
     Ok(client)
 }
 
-fn tls(files: &TlsFiles) -> Result<ClientTlsConfig, Failure> {
-    // With two providers in one program the first connection panics. The first one that is set wins.
-    drop(simba_store::cryptography().install_default());
-    let read = |path: &std::path::Path| {
-        simba_store::read_file(path).map_err(|error| {
-            let text = format!("cannot read the file {}: {error}", path.display());
-            Failure::new(FailureKind::Unsuitable, Effect::None, text)
-        })
-    };
-    let mut tls = ClientTlsConfig::new();
-    tls = match &files.ca {
-        Some(path) => tls.ca_certificate(Certificate::from_pem(read(path)?)),
-        None => tls.with_native_roots(),
-    };
-    if let Some((cert, key)) = &files.identity {
-        tls = tls.identity(Identity::from_pem(read(cert)?, read(key)?));
+fn encrypted(endpoint: Endpoint, tls: &Tls) -> Result<Endpoint, Failure> {
+    let loaded = tls.load()?;
+    let mut settings = ClientTlsConfig::new();
+    if let Some((cert, key)) = &loaded.identity {
+        settings = settings.identity(Identity::from_pem(cert, key));
     }
-    Ok(tls)
+    endpoint.tls_config_with_verifier(settings, Arc::clone(&loaded.verifier)).map_err(|error| {
+        let why = tls.explain(&error).unwrap_or_else(|| with_sources(format!("TLS: {error}"), &error));
+        Failure::new(FailureKind::Unsuitable, Effect::None, why)
+    })
 }

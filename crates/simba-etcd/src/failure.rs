@@ -3,7 +3,7 @@
 use std::error::Error;
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::Address;
+use simba_store::{Address, with_sources};
 use tonic::{Code, Status};
 
 use crate::config::EtcdConfig;
@@ -50,28 +50,11 @@ pub(crate) fn during(config: &EtcdConfig, error: &Status) -> Failure {
     Failure::new(kind, effect, format!("{text}; {advice}"))
 }
 
-/// A text about an error, and about its sources unless they repeat it.
-pub(crate) fn with_sources(mut text: String, error: &dyn Error) -> String {
-    let mut source = error.source();
-    while let Some(inner) = source {
-        let more = inner.to_string();
-        if !text.contains(&more) {
-            text = format!("{text}: {more}");
-        }
-        source = inner.source();
-    }
-    text
-}
-
 /// No connection to a member, for this reason.
-pub(crate) fn unreached(config: &EtcdConfig, at: &Address, error: &dyn Error) -> Failure {
-    let text = with_sources(format!("{}: {at}: {error}", config.shown()), error);
-    let advice = if text.contains("peer certificate") {
-        "name the file of the authority that signed its certificate with ?ca=, or give it a certificate for this host"
-    } else {
-        REACH
-    };
-    Failure::new(FailureKind::Unreachable, Effect::None, format!("{text}; {advice}"))
+pub(crate) fn unreached(config: &EtcdConfig, at: &Address, error: &(dyn Error + 'static)) -> Failure {
+    let why = config.tls.as_ref().and_then(|tls| tls.explain(error));
+    let why = why.unwrap_or_else(|| format!("{}; {REACH}", with_sources(error.to_string(), error)));
+    Failure::new(FailureKind::Unreachable, Effect::None, format!("{}: {at}: {why}", config.shown()))
 }
 
 /// Whether the member has judged the call, so that its connection is good.
@@ -159,13 +142,4 @@ const SLOW: &str = "it may be overloaded, cut off or without a majority, or the 
 /// The call's time is over.
 pub(crate) fn timed_out(config: &EtcdConfig, effect: Effect) -> Failure {
     Failure::new(FailureKind::TimedOut, effect, format!("{}: timed out; {SLOW}", config.shown()))
-}
-
-/// An answer that does not fit its call.
-pub(crate) fn unreadable(config: &EtcdConfig, what: &str) -> Failure {
-    let text = format!(
-        "{}: cannot read its answer ({what}); check that every node runs the same version of Simba",
-        config.shown()
-    );
-    Failure::new(FailureKind::Unsuitable, Effect::Unknown, text)
 }

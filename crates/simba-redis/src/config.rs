@@ -1,9 +1,7 @@
 //! The configuration of a store.
 
-use std::fmt;
-
 use simba_backend::Namespace;
-use simba_store::{CertificateCheck, Endpoint, TlsFiles};
+use simba_store::{Endpoint, Password, Tls};
 
 /// How the store chooses a new token.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,13 +22,6 @@ pub(crate) enum Topology {
     Cluster,
 }
 
-/// How the servers speak TLS.
-#[derive(Clone, Debug)]
-pub(crate) struct Tls {
-    pub(crate) files: TlsFiles,
-    pub(crate) check: CertificateCheck,
-}
-
 /// The configuration of a Redis store. Its `Debug` output shows no password.
 ///
 /// ```
@@ -40,35 +31,19 @@ pub(crate) struct Tls {
 /// assert!(!format!("{config:?}").contains("secret"));
 /// # Ok::<(), simba_redis::UrlError>(())
 /// ```
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 #[must_use = "pass it to RedisBackend::new"]
 pub struct RedisConfig {
     pub(crate) topology: Topology,
     pub(crate) servers: Vec<Endpoint>,
     pub(crate) user: Option<String>,
-    pub(crate) password: Option<String>,
+    pub(crate) password: Option<Password>,
     pub(crate) db: i64,
     pub(crate) tls: Option<Tls>,
     pub(crate) prefix: String,
     pub(crate) namespace: Option<Namespace>,
     pub(crate) tokens: Tokens,
     pub(crate) broadcast: bool,
-}
-
-impl fmt::Debug for RedisConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RedisConfig")
-            .field("topology", &self.topology)
-            .field("servers", &self.servers)
-            .field("user", &self.user)
-            .field("password", &self.password.as_ref().map(|_| "hidden"))
-            .field("db", &self.db)
-            .field("tls", &self.tls)
-            .field("prefix", &self.prefix())
-            .field("tokens", &self.tokens)
-            .field("broadcast", &self.broadcast)
-            .finish_non_exhaustive()
-    }
 }
 
 impl RedisConfig {

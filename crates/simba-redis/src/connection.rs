@@ -9,6 +9,7 @@ use tokio::time::timeout_at;
 
 use crate::{
     config::{RedisConfig, Topology},
+    dial::Dialed,
     failure::{as_of_7, before, during, keeps_connection},
     locate::{self, Login},
 };
@@ -25,7 +26,7 @@ pub(crate) struct RedisConnector {
 
 impl Connector for RedisConnector {
     /// With the id of its master.
-    type Connection = (MultiplexedConnection, String);
+    type Connection = (Dialed, String);
     type Error = RedisError;
 
     fn link(&self) -> &Link {
@@ -43,7 +44,8 @@ impl Connector for RedisConnector {
         let mut connection = locate::connect(config, &master.at, Login::UserInDatabase).await?;
         let alone = config.topology == Topology::Alone;
         let first = redis::cmd(if alone { "PING" } else { "ROLE" });
-        let answer = first.query_async(&mut connection).await.map_err(|error| before(config, &error))?;
+        let answer =
+            first.query_async(&mut connection.commands).await.map_err(|error| before(config, &error))?;
         let busy = |what: &str| {
             let text = format!("{}: {} {what}; retrying", config.shown(), master.at);
             Err(Failure::new(FailureKind::Busy, Effect::None, text))
@@ -65,7 +67,8 @@ impl Connector for RedisConnector {
 
     /// The library notices a closed connection at once, but says so only to the next command. Nobody waits for the reply to this one.
     async fn is_open((connection, _): &mut Self::Connection, idle: Duration) -> bool {
-        idle < SHORTEST_IDLE || redis::cmd("PING").set_no_response(true).exec_async(connection).await.is_ok()
+        idle < SHORTEST_IDLE
+            || redis::cmd("PING").set_no_response(true).exec_async(&mut connection.commands).await.is_ok()
     }
 
     fn failed(&self, error: RedisError) -> (Failure, bool) {
@@ -85,7 +88,7 @@ where
 {
     let deadline = Deadline::after(limit);
     let open = slot.checkout(deadline).await?;
-    let outcome = timeout_at(deadline.0, act(open.0.clone())).await;
+    let outcome = timeout_at(deadline.0, act(open.0.commands.clone())).await;
     open.finish(outcome)
 }
 

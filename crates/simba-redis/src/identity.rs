@@ -46,9 +46,9 @@ async fn behind(config: &RedisConfig, at: &Endpoint) -> Result<Sighting, Failure
     let mut read = redis::cmd("HGET");
     read.arg(format!("{}terms", config.prefix())).arg("=store");
     let found: Option<String> =
-        read.query_async(&mut connection).await.map_err(|error| before(config, &error))?;
+        read.query_async(&mut connection.commands).await.map_err(|error| before(config, &error))?;
     // A server may have several addresses. Without the privilege for `INFO`, only the stores are compared.
-    let info: Option<InfoDict> = redis::cmd("INFO").query_async(&mut connection).await.ok();
+    let info: Option<InfoDict> = redis::cmd("INFO").query_async(&mut connection.commands).await.ok();
     let primary =
         info.filter(|info| info.get("role") == Some("master".to_owned())).and_then(|info| info.get("run_id"));
     Ok(Sighting { store: found.and_then(|text| text.parse().ok()), primary })

@@ -32,6 +32,7 @@ mod admin;
 mod backend;
 mod config;
 mod connection;
+mod dial;
 mod doctor;
 mod failure;
 pub mod fence;

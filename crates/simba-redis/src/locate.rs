@@ -3,19 +3,16 @@
 //! Each new connection asks again, because a failover makes the earlier answer wrong. A Sentinel may be behind, so the caller
 //! checks the role of the server that it names. In a Cluster all keys are in one slot, and every node knows the slot's master.
 
-use std::path::Path;
-
 use redis::{
-    Client, ClientTlsConfig, Cmd, ConnectionAddr, ConnectionInfo, IntoConnectionInfo, RedisConnectionInfo,
-    RedisError, RedisResult, TlsCertificates, Value,
-    aio::MultiplexedConnection,
-    io::tcp::{TcpSettings, socket2::TcpKeepalive},
+    Cmd, RedisConnectionInfo, RedisError, RedisResult, Value,
+    aio::{MultiplexedConnection, PubSub},
 };
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Address, CertificateCheck, Endpoint, Hosts, SIGNS_OF_LIFE};
+use simba_store::{Address, Endpoint, Hosts};
 
 use crate::{
-    config::{RedisConfig, Tls, Topology},
+    config::{RedisConfig, Topology},
+    dial::{Dialed, dial},
     failure::{before, of_auth},
 };
 
@@ -30,64 +27,22 @@ pub(crate) enum Login {
     UserInDatabase,
 }
 
-/// A client of one server, which logs in by itself. It reports every refusal of a login as a wrong password, so [`connect`] logs in by
-/// its own commands.
-pub(crate) fn client(config: &RedisConfig, at: &Endpoint, login: Login) -> Result<Client, Failure> {
-    let failed = |error: RedisError| before(config, &error);
-    let addr = match at {
-        Endpoint::Socket(path) => ConnectionAddr::Unix(path.clone()),
-        Endpoint::Tcp(Address { host, port }) => match &config.tls {
-            None => ConnectionAddr::Tcp(host.clone(), *port),
-            Some(tls) => {
-                let insecure = tls.check == CertificateCheck::Nothing;
-                ConnectionAddr::TcpTls { host: host.clone(), port: *port, insecure, tls_params: None }
-            }
-        },
-    };
-    let mut who = RedisConnectionInfo::default().set_skip_set_lib_name();
-    if login == Login::UserInDatabase {
-        who = who.set_db(config.db);
-    }
-    if let Some((user, password)) = credentials(config, login) {
+/// A connection for subscriptions, on which the driver logs in. It reports every refusal of a login as a wrong password, so
+/// [`connect`] logs in by its own commands.
+pub(crate) async fn subscriber(config: &RedisConfig, at: &Endpoint) -> Result<PubSub, Failure> {
+    let mut who = RedisConnectionInfo::default().set_skip_set_lib_name().set_db(config.db);
+    if let Some((user, password)) = credentials(config, Login::UserInDatabase) {
         who = who.set_password(password);
         if let Some(user) = user {
             who = who.set_username(user);
         }
     }
-    let info: ConnectionInfo = addr.into_connection_info().map_err(failed)?;
-    let signs_of_life = TcpKeepalive::new().with_time(SIGNS_OF_LIFE).with_interval(SIGNS_OF_LIFE);
-    let socket = TcpSettings::default().set_nodelay(true).set_keepalive(signs_of_life);
-    let info = info.set_tcp_settings(socket).set_redis_settings(who);
-    match &config.tls {
-        Some(tls) => encrypted(info, tls)?.map_err(failed),
-        None => Client::open(info).map_err(failed),
-    }
-}
-
-fn encrypted(info: ConnectionInfo, tls: &Tls) -> Result<RedisResult<Client>, Failure> {
-    // A program with two providers would panic at the first connection. If one is set already, it stays.
-    drop(simba_store::cryptography().install_default());
-    let root_cert = tls.files.ca.as_deref().map(read).transpose()?;
-    let client_tls = match &tls.files.identity {
-        Some((cert, key)) => Some(ClientTlsConfig { client_cert: read(cert)?, client_key: read(key)? }),
-        None => None,
-    };
-    let client = Client::build_with_tls(info, TlsCertificates { client_tls, root_cert });
-    if tls.check != CertificateCheck::Authority {
-        return Ok(client);
-    }
-    // The library forgets this while it reads the files.
-    Ok(client.and_then(|client| {
-        let info = client.get_connection_info().clone();
-        let mut addr = info.addr().clone();
-        addr.set_danger_accept_invalid_hostnames(true);
-        Client::open(info.set_addr(addr))
-    }))
+    PubSub::new(&who, dial(config, at).await?).await.map_err(|error| before(config, &error))
 }
 
 /// The user, if there is one, and the password. A user can have none: then every password is right, also an empty one.
 fn credentials(config: &RedisConfig, login: Login) -> Option<(Option<&str>, &str)> {
-    let (user, password) = (config.user.as_deref(), config.password.as_deref());
+    let (user, password) = (config.user.as_deref(), config.password.as_ref().map(|password| &*password.0));
     let wanted = login != Login::Anonymous && (user.is_some() || password.is_some());
     wanted.then(|| (user, password.unwrap_or_default()))
 }
@@ -136,25 +91,10 @@ async fn send_login(
     Ok(())
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, Failure> {
-    simba_store::read_file(path).map_err(|error| {
-        let text = format!("cannot read the file {}: {error}", path.display());
-        Failure::new(FailureKind::Unsuitable, Effect::None, text)
-    })
-}
-
 /// A connection to one server. The caller limits the time.
-pub(crate) async fn connect(
-    config: &RedisConfig,
-    at: &Endpoint,
-    login: Login,
-) -> Result<MultiplexedConnection, Failure> {
-    let client = client(config, at, Login::Anonymous)?;
-    let settings =
-        redis::AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
-    let connection = client.get_multiplexed_async_connection_with_config(&settings).await;
-    let mut connection = connection.map_err(|error| before(config, &error))?;
-    log_in(config, &mut connection, login).await?;
+pub(crate) async fn connect(config: &RedisConfig, at: &Endpoint, login: Login) -> Result<Dialed, Failure> {
+    let mut connection = Dialed::open(config, at).await?;
+    log_in(config, &mut connection.commands, login).await?;
     Ok(connection)
 }
 
@@ -189,18 +129,20 @@ async fn ask_sentinel(config: &RedisConfig, at: &Endpoint, master: &str) -> Resu
     let mut question = redis::cmd("SENTINEL");
     question.arg("get-master-addr-by-name").arg(master);
     let mut connection = connect(config, at, Login::Anonymous).await?;
-    let mut answer: Result<Option<(String, u16)>, RedisError> = question.query_async(&mut connection).await;
+    let mut answer: Result<Option<(String, u16)>, RedisError> =
+        question.query_async(&mut connection.commands).await;
     // A Sentinel that wants a password usually has that of the servers. Only a Sentinel that asks for it gets it.
     if config.password.is_some() && answer.as_ref().is_err_and(|error| error.code() == Some("NOAUTH")) {
-        match log_in(config, &mut connection, Login::User).await {
+        match log_in(config, &mut connection.commands, Login::User).await {
             // One with `requirepass` knows no users.
             Err(failure) if failure.kind == FailureKind::Denied && config.user.is_some() => {
-                let auth = redis::cmd("AUTH").arg(&config.password).to_owned();
-                send_login(config, &mut connection, Login::User, Some(&auth)).await?;
+                let auth =
+                    redis::cmd("AUTH").arg(config.password.as_ref().map(|password| &password.0)).to_owned();
+                send_login(config, &mut connection.commands, Login::User, Some(&auth)).await?;
             }
             logged_in => logged_in?,
         }
-        answer = question.query_async(&mut connection).await;
+        answer = question.query_async(&mut connection.commands).await;
     }
     let found = answer.map_err(|error| before(config, &error))?;
     found.map(|(host, port)| Endpoint::Tcp(Address { host, port })).ok_or_else(|| {
@@ -216,7 +158,7 @@ async fn ask_cluster(config: &RedisConfig, at: &Endpoint) -> Result<Master, Fail
     let mut connection = connect(config, at, Login::User).await?;
     let mut questions = redis::pipe();
     questions.cmd("CLUSTER").arg("KEYSLOT").arg(format!("{}s:", config.prefix())).cmd("CLUSTER").arg("SLOTS");
-    let answers = questions.ignore_errors().query_async(&mut connection).await;
+    let answers = questions.ignore_errors().query_async(&mut connection.commands).await;
     let answers =
         answers.and_then(|(slot, slots): (RedisResult<i64>, RedisResult<Value>)| Ok((slot?, slots?)));
     let (slot, slots) = answers.map_err(|error| before(config, &error))?;

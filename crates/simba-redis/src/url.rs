@@ -5,19 +5,15 @@
 use std::path::PathBuf;
 
 use simba_backend::trim_url;
-use simba_store::{CertificateCheck, Endpoint, StoreKind, StoreUrl, UrlError};
+use simba_store::{CertificateCheck, Endpoint, Password, StoreKind, StoreUrl, Tls, TlsParameters, UrlError};
 
-use crate::config::{RedisConfig, Tls, Tokens, Topology};
+use crate::config::{RedisConfig, Tokens, Topology};
 
 const KIND: StoreKind = StoreKind {
     name: "Redis",
     example: "redis://host:6379, redis+sentinel://host,host/master or redis+cluster://host,host, with rediss for TLS, or \
               unix:///path/of/socket",
 };
-
-fn refuse(fault: &str) -> UrlError {
-    KIND.refuse(fault)
-}
 
 /// The parameters of other clients, with our names. `redis-py` and its relatives write `ssl_..`.
 const SPELLINGS: [(&str, &str); 18] = [
@@ -62,15 +58,15 @@ fn form(scheme: &str) -> Result<(bool, Form), UrlError> {
     let tls = match kind {
         "redis" | "valkey" => false,
         "rediss" | "valkeys" => true,
-        _ => return Err(refuse("it must begin with redis, valkey or unix")),
+        _ => return Err(KIND.refuse("it must begin with redis, valkey or unix")),
     };
     let form = match form {
         None => Form::Alone,
         Some("sentinel") => Form::Sentinel,
         Some("cluster") => Form::Cluster,
         Some("unix") if !tls => Form::Socket,
-        Some("unix") => return Err(refuse("a socket stays on this host and has no TLS")),
-        Some(_) => return Err(refuse("redis may be followed by +sentinel, +cluster or +unix only")),
+        Some("unix") => return Err(KIND.refuse("a socket stays on this host and has no TLS")),
+        Some(_) => return Err(KIND.refuse("redis may be followed by +sentinel, +cluster or +unix only")),
     };
     Ok((tls, form))
 }
@@ -79,14 +75,14 @@ fn form(scheme: &str) -> Result<(bool, Form), UrlError> {
 fn place(url: &StoreUrl<'_>, form: Form) -> Result<(Topology, Vec<Endpoint>, Option<String>), UrlError> {
     if form == Form::Socket {
         if !url.has_no_host() || url.path.is_empty() {
-            return Err(refuse("the path of a socket begins with a slash, behind unix://"));
+            return Err(KIND.refuse("the path of a socket begins with a slash, behind unix://"));
         }
         let path = PathBuf::from(format!("/{}", url.decoded_path()));
         return Ok((Topology::Alone, vec![Endpoint::Socket(path)], None));
     }
     let addresses = url.addresses(if form == Form::Sentinel { 26379 } else { 6379 })?;
     if form == Form::Alone && addresses.len() > 1 {
-        return Err(refuse("several hosts need redis+sentinel: or redis+cluster:"));
+        return Err(KIND.refuse("several hosts need redis+sentinel: or redis+cluster:"));
     }
     let path = url.decoded_path();
     let mut path = path.split('/').filter(|part| !part.is_empty()).map(str::to_owned);
@@ -94,7 +90,7 @@ fn place(url: &StoreUrl<'_>, form: Form) -> Result<(Topology, Vec<Endpoint>, Opt
         Form::Sentinel => {
             let master = path.next();
             Topology::Sentinel(
-                master.ok_or_else(|| refuse("the name of the master is missing after the hosts"))?,
+                master.ok_or_else(|| KIND.refuse("the name of the master is missing after the hosts"))?,
             )
         }
         Form::Cluster => Topology::Cluster,
@@ -102,7 +98,7 @@ fn place(url: &StoreUrl<'_>, form: Form) -> Result<(Topology, Vec<Endpoint>, Opt
     };
     let db = path.next();
     if path.next().is_some() {
-        return Err(refuse("the part after the hosts is too long"));
+        return Err(KIND.refuse("the part after the hosts is too long"));
     }
     Ok((topology, addresses.into_iter().map(Endpoint::Tcp).collect(), db))
 }
@@ -111,10 +107,10 @@ fn place(url: &StoreUrl<'_>, form: Form) -> Result<(Topology, Vec<Endpoint>, Opt
 fn number_of(parameter: Option<String>, path: Option<String>) -> Result<i64, UrlError> {
     let number = |text: String| match text.parse::<u32>() {
         Ok(number) => Ok(i64::from(number)),
-        Err(_) => Err(refuse("the database must be a number")),
+        Err(_) => Err(KIND.refuse("the database must be a number")),
     };
     match (parameter.map(number).transpose()?, path.map(number).transpose()?) {
-        (Some(one), Some(other)) if one != other => Err(refuse("it names two databases; keep one")),
+        (Some(one), Some(other)) if one != other => Err(KIND.refuse("it names two databases; keep one")),
         (one, other) => Ok(one.or(other).unwrap_or(0)),
     }
 }
@@ -124,7 +120,7 @@ fn login(url: &mut StoreUrl<'_>, name: &str) -> Result<Option<String>, UrlError>
     let before = if name == "user" { url.user.take() } else { url.password.take() };
     match (before, url.take_parameter(name).filter(|text| !text.is_empty())) {
         (Some(one), Some(other)) if one != other => {
-            Err(refuse(&format!("it has two values for the {name}; keep one")))
+            Err(KIND.refuse(format!("it has two values for the {name}; keep one")))
         }
         (one, other) => Ok(one.or(other)),
     }
@@ -132,33 +128,34 @@ fn login(url: &mut StoreUrl<'_>, name: &str) -> Result<Option<String>, UrlError>
 
 fn read_tls(url: &mut StoreUrl<'_>, tls: bool, insecure: bool) -> Result<Option<Tls>, UrlError> {
     let files = url.take_tls_files(tls)?;
-    let reqs =
-        url.take_parameter("ssl_cert_reqs").map(|value| value.to_ascii_lowercase().replace("cert_", ""));
-    let skips = match reqs.as_deref() {
-        None | Some("required") => false,
-        Some("none" | "optional") => true,
-        Some(_) => return Err(refuse("ssl_cert_reqs must be required or none")),
+    let mut flag = |name: &str| {
+        let value = url.take_parameter(name).map(|value| value.to_ascii_lowercase().replace("cert_", ""));
+        match value.as_deref() {
+            None => Ok(None),
+            // For a client, Python's `optional` means the same as `required`.
+            Some("true" | "1" | "yes" | "required" | "optional") => Ok(Some(true)),
+            Some("false" | "0" | "no" | "none") => Ok(Some(false)),
+            Some(_) => Err(KIND.refuse(format!("{name} must be true or false, or required or none"))),
+        }
     };
-    let mut flag = |name: &str, usual: bool| match url
-        .take_parameter(name)
-        .map(|value| value.to_ascii_lowercase())
-        .as_deref()
-    {
-        None => Ok(usual),
-        Some("true" | "1" | "yes") => Ok(true),
-        Some("false" | "0" | "no") => Ok(false),
-        Some(_) => Err(refuse(&format!("{name} must be true or false"))),
-    };
-    let (checks_name, skips_all) = (flag("ssl_check_hostname", true)?, flag("skip_verify", false)?);
-    if insecure && !tls {
-        return Err(refuse("#insecure needs rediss, which speaks TLS"));
+    let checks_name = flag("ssl_check_hostname")?;
+    let verifies =
+        [flag("ssl_cert_reqs")?, flag("skip_verify")?.map(|skips| !skips), insecure.then_some(false)];
+    let demands = verifies.contains(&Some(true)) || checks_name == Some(true);
+    if !tls && (demands || insecure) {
+        return Err(KIND
+            .refuse("#insecure and the parameters that verify a certificate need rediss, which speaks TLS"));
     }
-    let check = match (insecure || skips || skips_all, checks_name) {
+    let check = match (verifies.contains(&Some(false)), checks_name) {
+        (true, _) if demands => {
+            return Err(KIND.refuse("it both demands and skips a check of the certificate; keep one"));
+        }
         (true, _) => CertificateCheck::Nothing,
-        (false, false) => CertificateCheck::Authority,
-        (false, true) => CertificateCheck::Identity,
+        (false, Some(false)) => CertificateCheck::Authority,
+        (false, _) => CertificateCheck::Identity,
     };
-    Ok(tls.then_some(Tls { files, check }))
+    let parameters = TlsParameters { ca_only: Some("ssl_check_hostname=false"), ..TlsParameters::USUAL };
+    Ok(tls.then(|| Tls::new(files, check, parameters)))
 }
 
 fn set(config: &mut RedisConfig, name: &str, value: &str) -> Result<(), UrlError> {
@@ -166,7 +163,7 @@ fn set(config: &mut RedisConfig, name: &str, value: &str) -> Result<(), UrlError
         ("prefix", _) => {
             let prefix = KIND.prefix(value)?;
             if config.topology == Topology::Cluster && !has_one_tag(value) {
-                return Err(refuse(
+                return Err(KIND.refuse(
                     "a Cluster needs all keys in one slot: give the prefix exactly one {tag}, such as {simba}:",
                 ));
             }
@@ -174,7 +171,7 @@ fn set(config: &mut RedisConfig, name: &str, value: &str) -> Result<(), UrlError
         }
         ("tokens", "counter") => config.tokens = Tokens::Counter,
         ("tokens", "clock") => config.tokens = Tokens::Clock,
-        ("tokens", _) => return Err(refuse("tokens must be counter or clock")),
+        ("tokens", _) => return Err(KIND.refuse("tokens must be counter or clock")),
         ("broadcast", _) => config.broadcast = KIND.switch(name, value)?,
         ("protocol", _) => {}
         _ => return Err(KIND.unknown(name, KNOWN)),
@@ -219,11 +216,11 @@ impl RedisConfig {
         url.respell(&SPELLINGS)?;
         let (topology, servers, db) = place(&url, form)?;
         let tls = read_tls(&mut url, tls, insecure)?;
-        let (user, password) = (login(&mut url, "user")?, login(&mut url, "password")?);
+        let (user, password) = (login(&mut url, "user")?, login(&mut url, "password")?.map(Password));
         let prefix = if topology == Topology::Cluster { "{simba}:" } else { "simba:" }.to_owned();
         let db = number_of(url.take_parameter("db"), db)?;
         if topology == Topology::Cluster && db != 0 {
-            return Err(refuse("a Cluster has one database only: leave out its number"));
+            return Err(KIND.refuse("a Cluster has one database only: leave out its number"));
         }
         let mut config = Self {
             topology,
@@ -311,7 +308,10 @@ mod tests {
     fn own_urls() {
         let one = config("redis://app:p%40ss+w@cache:7000/3?tokens=clock&broadcast=off");
         assert_eq!(one.servers, [Endpoint::Tcp(Address { host: "cache".into(), port: 7000 })]);
-        assert_eq!((one.user.as_deref(), one.password.as_deref()), (Some("app"), Some("p@ss+w")));
+        assert_eq!(
+            (one.user.as_deref(), one.password.as_ref().map(|one| &*one.0)),
+            (Some("app"), Some("p@ss+w"))
+        );
         assert_eq!((one.db, one.tokens, one.broadcast, one.tls.is_some()), (3, Tokens::Clock, false, false));
         let one = config("rediss+sentinel://:x@a,b:1,[::1]:2/main/1");
         assert_eq!(one.topology, Topology::Sentinel("main".into()));
@@ -351,7 +351,10 @@ mod tests {
             assert_ne!(config(url).plain_url(), config(other).plain_url(), "{url}");
         }
         let login = config("unix:///nowhere/a?username=app&password=p%40ss");
-        assert_eq!((login.user.as_deref(), login.password.as_deref()), (Some("app"), Some("p@ss")));
+        assert_eq!(
+            (login.user.as_deref(), login.password.as_ref().map(|one| &*one.0)),
+            (Some("app"), Some("p@ss"))
+        );
         assert_eq!(config("redis://app@h").user.as_deref(), Some("app"));
     }
 
@@ -363,6 +366,9 @@ mod tests {
             ("rediss://h", Some(CertificateCheck::Identity)),
             ("rediss://h?ssl_cert_reqs=required", Some(CertificateCheck::Identity)),
             ("rediss://h?ssl_cert_reqs=CERT_NONE", Some(CertificateCheck::Nothing)),
+            ("rediss://h?ssl_cert_reqs=optional", Some(CertificateCheck::Identity)),
+            ("rediss://h?ca=/ca#insecure", Some(CertificateCheck::Authority)),
+            ("redis://h?ssl_cert_reqs=none", None),
             ("rediss://h/0#insecure", Some(CertificateCheck::Nothing)),
             ("rediss://h?skip_verify=true", Some(CertificateCheck::Nothing)),
             ("rediss://h?ssl_check_hostname=false", Some(CertificateCheck::Authority)),
@@ -387,6 +393,9 @@ mod tests {
             ("redis://a:hunter2@h?tokens=uuid", "counter or clock"),
             ("redis://a:hunter2@h?ca=/x", "speak TLS"),
             ("redis://a:hunter2@h#insecure", "rediss"),
+            ("redis://a:hunter2@h?ssl_cert_reqs=required", "need rediss"),
+            ("redis://a:hunter2@h?ssl_check_hostname=true", "need rediss"),
+            ("rediss://a:hunter2@h?ssl_cert_reqs=required&skip_verify=true", "keep one"),
             ("rediss+unix:///a?pass=hunter2", "no TLS"),
             ("unix://a/b?pass=hunter2", "begins with a slash"),
             ("redis+cluster://a:hunter2@h/1", "one database"),

@@ -12,7 +12,7 @@ use simba_store::{CallAddress, Hosts, new_session_id, no_answer, read_turn};
 use crate::{
     config::RedisConfig,
     failure::{before, during},
-    locate::{self, Login},
+    locate,
 };
 
 /// The limit of each step.
@@ -46,9 +46,8 @@ async fn listen(
 ) -> Result<(), Failure> {
     let late = |_| no_answer(config.shown(), Effect::None);
     let at = tokio::time::timeout(STEP, locate::master(config, hosts)).await.map_err(late)??.at;
-    let client = locate::client(config, &at, Login::UserInDatabase)?;
-    let subscription = tokio::time::timeout(STEP, client.get_async_pubsub()).await.map_err(late)?;
-    let (mut commands, messages) = subscription.map_err(|error| before(config, &error))?.split();
+    let subscriber = tokio::time::timeout(STEP, locate::subscriber(config, &at)).await.map_err(late)??;
+    let (mut commands, messages) = subscriber.split();
     let id = channel.get_or(new_session_id()?.to_string());
     let prefix = config.prefix();
     let channels = [format!("{prefix}freed"), format!("{prefix}turn:{id}")];

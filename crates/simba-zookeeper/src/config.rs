@@ -1,13 +1,14 @@
 //! The URL: the servers, and how to use them.
 
 use std::{
-    fmt,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
 use simba_backend::Namespace;
-use simba_store::{Address, Deadline, Kind, StoreUrl, TlsFiles, UrlError};
+use simba_store::{
+    Address, CertificateCheck, Deadline, Kind, Password, StoreUrl, Tls, TlsParameters, UrlError,
+};
 
 use crate::layout::Layout;
 
@@ -15,10 +16,6 @@ const KIND: Kind = Kind {
     name: "ZooKeeper",
     example: "zk://host:2181,host:2181/path or zk://user:password@host/path, or zks:// for TLS",
 };
-
-fn refuse(fault: &str) -> UrlError {
-    KIND.refuse(fault)
-}
 
 /// The settings of a store on ZooKeeper. Their `Debug` form shows no password.
 ///
@@ -29,12 +26,12 @@ fn refuse(fault: &str) -> UrlError {
 /// assert!(!format!("{config:?}").contains("secret"));
 /// # Ok::<(), simba_zookeeper::UrlError>(())
 /// ```
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 #[must_use = "a configuration alone does nothing"]
 pub struct ZooKeeperConfig {
     pub(crate) addresses: Vec<Address>,
-    pub(crate) user: Option<(String, String)>,
-    pub(crate) tls: Option<TlsFiles>,
+    pub(crate) user: Option<(String, Password)>,
+    pub(crate) tls: Option<Tls>,
     pub(crate) chroot: String,
     pub(crate) namespace: Option<Namespace>,
     /// The servers' `tickTime`, if the URL names it.
@@ -46,20 +43,6 @@ pub struct ZooKeeperConfig {
 
 /// The servers that were not silent at the last probe, and until when that counts.
 type LastProbe = Arc<Mutex<Option<(Vec<Address>, Deadline)>>>;
-
-impl fmt::Debug for ZooKeeperConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ZooKeeperConfig")
-            .field("addresses", &self.addresses)
-            .field("user", &self.user.as_ref().map(|(name, _)| name))
-            .field("password", &self.user.as_ref().map(|_| "hidden"))
-            .field("tls", &self.tls)
-            .field("base", &self.base())
-            .field("tick", &self.tick)
-            .field("broadcast", &self.broadcast)
-            .finish_non_exhaustive()
-    }
-}
 
 const PORT: u16 = 2181;
 /// The servers have no port for TLS by default. This is the one in their guide.
@@ -90,17 +73,17 @@ impl ZooKeeperConfig {
         let (speaks_tls, port) = match url.scheme {
             "zk" | "zookeeper" => (false, PORT),
             "zks" => (true, PORT_WITH_TLS),
-            _ => return Err(refuse("it does not begin with zk or zks")),
+            _ => return Err(KIND.refuse("it does not begin with zk or zks")),
         };
-        let user = url.login()?;
+        let user = url.login()?.map(|(name, password)| (name, Password(password)));
         if user.as_ref().is_some_and(|(name, _)| name.contains(':')) {
-            return Err(refuse("a user of the scheme digest has no : in its name"));
+            return Err(KIND.refuse("a user of the scheme digest has no : in its name"));
         }
         let files = url.take_tls_files(speaks_tls)?;
         let mut config = Self {
             addresses: url.addresses(port)?,
             user,
-            tls: speaks_tls.then_some(files),
+            tls: speaks_tls.then(|| Tls::new(files, CertificateCheck::Identity, TlsParameters::USUAL)),
             chroot: chroot(url.path)?,
             namespace: None,
             tick: None,
@@ -118,8 +101,8 @@ impl ZooKeeperConfig {
         match (name, value) {
             ("tick", _) => {
                 let millis = value.parse().ok().filter(|millis| (1..=60_000).contains(millis));
-                let millis =
-                    millis.ok_or_else(|| refuse("tick is the servers' tickTime, 1 to 60000 milliseconds"))?;
+                let millis = millis
+                    .ok_or_else(|| KIND.refuse("tick is the servers' tickTime, 1 to 60000 milliseconds"))?;
                 self.tick = Some(Duration::from_millis(millis));
             }
             ("broadcast", _) => self.broadcast = KIND.switch(name, value)?,
@@ -161,7 +144,7 @@ impl ZooKeeperConfig {
 
     /// Whether the servers know whose connections these are.
     pub(crate) fn has_login(&self) -> bool {
-        self.user.is_some() || self.tls.as_ref().is_some_and(|tls| tls.identity.is_some())
+        self.user.is_some() || self.tls.as_ref().is_some_and(|tls| tls.files.identity.is_some())
     }
 
     /// The servers, in the form of the client library.
@@ -188,12 +171,12 @@ fn chroot(path: &str) -> Result<String, UrlError> {
             && part.bytes().all(|b| b.is_ascii_alphanumeric() || b"._:-".contains(&b))
     };
     if path.len() > MAX_PATH || !path.split('/').all(fits) {
-        return Err(refuse(
+        return Err(KIND.refuse(
             "the path must be nodes of A-Z a-z 0-9 . _ : - with / between them, 256 characters at most",
         ));
     }
     if path.split('/').next() == Some("zookeeper") {
-        return Err(refuse("/zookeeper belongs to the servers themselves; choose another path"));
+        return Err(KIND.refuse("/zookeeper belongs to the servers themselves; choose another path"));
     }
     Ok(format!("/{path}"))
 }
@@ -208,17 +191,20 @@ mod tests {
             ZooKeeperConfig::from_url("zk://app:p%40ss+w@a,b:7000,[::1]:2/x/y?tick=500&broadcast=off")
                 .unwrap();
         assert_eq!(config.hosts(), "a:2181,b:7000,[::1]:2");
-        assert_eq!(config.user, Some(("app".into(), "p@ss+w".into())));
+        assert_eq!(config.user, Some(("app".into(), Password("p@ss+w".into()))));
         assert_eq!(
             (config.base().as_str(), config.tick, config.broadcast),
             ("/x/y", Some(Duration::from_millis(500)), false)
         );
         let plain = ZooKeeperConfig::from_url("zk://a").unwrap();
         assert_eq!((plain.base().as_str(), plain.tick, plain.broadcast), ("/simba", None, true));
-        assert_eq!(plain.tls, None);
+        assert!(plain.tls.is_none());
         let config = ZooKeeperConfig::from_url("zks://a,b:1/?ca=/a&cert=/b&key=/c").unwrap();
         let identity = Some(("/b".into(), "/c".into()));
-        assert_eq!(config.tls, Some(TlsFiles { ca: Some("/a".into()), identity }));
+        assert_eq!(
+            config.tls.clone().unwrap().files,
+            simba_store::TlsFiles { ca: Some("/a".into()), identity }
+        );
         assert_eq!(config.hosts(), "a:2281,b:1");
         let spaced = plain.namespace("staging".parse().unwrap());
         assert_eq!(spaced.base(), "/simba/ns/staging");

@@ -523,7 +523,7 @@ fn set(results: Vec<MultiWriteResult>) -> Vec<Stat> {
 
 /// The user and the password, in the form of the scheme `digest`.
 fn digest(config: &ZooKeeperConfig) -> Option<String> {
-    config.user.as_ref().map(|(user, password)| format!("{user}:{password}"))
+    config.user.as_ref().map(|(user, password)| format!("{user}:{}", password.0))
 }
 
 /// How long the session of a [`SharedConnection`] may be silent.

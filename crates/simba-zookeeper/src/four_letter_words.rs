@@ -5,15 +5,9 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use simba_store::{Address, Deadline};
-use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
-    net::TcpStream,
-};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use crate::{
-    config::ZooKeeperConfig,
-    tls::{connector, dial},
-};
+use crate::{config::ZooKeeperConfig, tls::dial};
 
 /// The longest time for one answer.
 const STEP: Duration = Duration::from_secs(2);
@@ -29,8 +23,8 @@ pub(crate) async fn ask(
 ) -> Option<String> {
     let asked = async {
         match &config.tls {
-            Some(tls) => answer(dial(&connector(tls).ok()?, at).await.ok()?, word).await,
-            None => answer(TcpStream::connect((at.host.as_str(), at.port)).await.ok()?, word).await,
+            Some(tls) => answer(dial(tls, at).await.ok()?, word).await,
+            None => answer(at.connect().await.ok()?, word).await,
         }
     };
     let limit = STEP.min(deadline.left());

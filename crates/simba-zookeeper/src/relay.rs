@@ -20,7 +20,7 @@ use std::{
 };
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Address, TlsFiles, random};
+use simba_store::{Address, Tls, random};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, copy, split},
     net::{TcpListener, TcpStream},
@@ -28,7 +28,7 @@ use tokio::{
 };
 use zookeeper_client::StateWatcher;
 
-use crate::tls::{ReloadingTls, advice, dial, refusal};
+use crate::tls::dial;
 
 /// The longest time for the beginning of a connection, on either side.
 const BEGIN: Duration = Duration::from_secs(4);
@@ -61,18 +61,18 @@ pub(crate) struct TlsRelay {
 #[derive(Clone)]
 struct Route {
     to: Address,
-    tls: ReloadingTls,
+    tls: Tls,
     secret: [u8; 16],
     refusal: LastRefusal,
 }
 
 impl TlsRelay {
-    pub(crate) async fn open(servers: &[Address], tls: &TlsFiles) -> Result<Self, Failure> {
+    pub(crate) async fn open(servers: &[Address], tls: &Tls) -> Result<Self, Failure> {
         let failed = |error: &dyn std::fmt::Display| {
             let text = format!("cannot open a local port for TLS: {error}");
             Failure::new(FailureKind::Unreachable, Effect::None, text)
         };
-        let tls = ReloadingTls::new(tls)?;
+        tls.load()?;
         let (secret, refusal) = (random()?, LastRefusal::default());
         let mut relay = Self { ports: Vec::new(), secret, refusal, routes: JoinSet::new() };
         for to in servers {
@@ -129,7 +129,7 @@ impl Route {
     /// Passes bytes on in both directions. If one side ends its connection, the relay ends the other.
     async fn pass(self, mut client: TcpStream) {
         let Ok(Ok(greeting)) = tokio::time::timeout(BEGIN, self.greeting(&mut client)).await else { return };
-        let dialled = tokio::time::timeout(BEGIN, dial(&self.tls.connector(), &self.to)).await;
+        let dialled = tokio::time::timeout(BEGIN, dial(&self.tls, &self.to)).await;
         let server = match dialled.unwrap_or_else(|_| Err(format!("{}: timed out", self.to))) {
             Ok(server) => server,
             Err(why) => return self.refusal.set(Some(why)),
@@ -146,10 +146,8 @@ impl Route {
             ended = there => ended,
         };
         // A server may refuse our certificate only after the first request.
-        if let Err(error) = ended
-            && refusal(&error).is_some()
-        {
-            self.refusal.set(Some(format!("{}: {error}; {}", self.to, advice(&error))));
+        if let Some(why) = ended.err().and_then(|error| self.tls.explain(&error)) {
+            self.refusal.set(Some(format!("{}: {why}", self.to)));
         }
     }
 
@@ -182,7 +180,8 @@ mod tests {
         let server = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let to = Address { host: "127.0.0.1".into(), port: server.local_addr().unwrap().port() };
         let certificates = simba_services::Certificates::new();
-        let tls = TlsFiles { ca: Some(certificates.ca()), identity: None };
+        let url = format!("zks://{to}?ca={}", certificates.ca().display());
+        let tls = crate::ZooKeeperConfig::from_url(&url).unwrap().tls.unwrap();
         let relay = TlsRelay::open(&[to], &tls).await.unwrap();
         let greet = async |secret: [u8; 16]| {
             let mut client = TcpStream::connect(relay.hosts()).await.unwrap();

@@ -33,5 +33,5 @@ pub use postgres::{PgBouncer, Postgres, Standby};
 pub use process::{Folder, Process, wait_until};
 pub use programs::{install, missing};
 pub use redis::{Cluster, Redis, Sentinels};
-pub use tls::Certificates;
+pub use tls::{CertificateKind, Certificates};
 pub use zookeeper::{Ensemble, Peer, TICK, ZooKeeper};

@@ -2,7 +2,179 @@
 
 use std::{fs, path::PathBuf};
 
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use rcgen::{
+    BasicConstraints, CertificateParams, CustomExtension, DnType, ExtendedKeyUsagePurpose, GeneralSubtree,
+    IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints, SigningKey, date_time_ymd,
+};
+use x509_cert::{
+    Certificate, Version,
+    der::{Decode, Encode, asn1::BitString},
+};
+
+/// The form of a server's certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CertificateKind {
+    /// X.509 version 3, with subject alternative names.
+    Usual,
+    /// The same, past its validity period.
+    Expired,
+    /// The same, and marked as a CA, as `openssl req -x509 -CA` makes it.
+    MarkedAsCa,
+    /// Version 3 with only a common name, as MySQL generates it.
+    CommonName,
+    /// The same, but only for clients.
+    ClientOnly,
+    /// The same, with a critical extension that nobody knows.
+    UnknownExtension,
+    /// Only a common name, marked as a CA, and itself the CA file, as `openssl req -x509` makes it.
+    SelfSigned,
+    /// The same, past its validity period.
+    SelfSignedExpired,
+    /// Version 1, as `openssl x509 -req` makes it. All further kinds have this version too.
+    Version1,
+    /// Past its validity period.
+    Version1Expired,
+    /// Signed by another CA with the same name.
+    Version1OtherCa,
+    /// Signed by an intermediate CA.
+    Intermediate,
+    /// Signed by an intermediate CA that is past its validity period.
+    IntermediateExpired,
+    /// Signed by an intermediate that is not a CA.
+    IntermediateNoCa,
+    /// Signed by an intermediate CA whose key may not sign certificates.
+    IntermediateWrongUsage,
+    /// Signed by an intermediate CA under another one, which allows none.
+    IntermediateTooDeep,
+    /// Signed by an intermediate CA that is limited to other names.
+    IntermediateConstrained,
+}
+
+impl CertificateKind {
+    /// The kinds that OpenSSL accepts.
+    pub const VALID: [Self; 6] = [
+        Self::Usual,
+        Self::MarkedAsCa,
+        Self::CommonName,
+        Self::SelfSigned,
+        Self::Version1,
+        Self::Intermediate,
+    ];
+
+    /// The kinds that OpenSSL refuses, for a host that has a DNS name.
+    pub const INVALID: [Self; 11] = [
+        Self::Expired,
+        Self::ClientOnly,
+        Self::UnknownExtension,
+        Self::SelfSignedExpired,
+        Self::Version1Expired,
+        Self::Version1OtherCa,
+        Self::IntermediateExpired,
+        Self::IntermediateNoCa,
+        Self::IntermediateWrongUsage,
+        Self::IntermediateTooDeep,
+        Self::IntermediateConstrained,
+    ];
+}
+
+const CA: IsCa = IsCa::Ca(BasicConstraints::Unconstrained);
+
+/// Who a certificate is for.
+struct Subject {
+    fields: CertificateParams,
+    key: KeyPair,
+}
+
+impl Subject {
+    fn new(name: &str, is_ca: IsCa) -> Self {
+        let mut fields = CertificateParams::default();
+        fields.distinguished_name.push(DnType::CommonName, name);
+        fields.is_ca = is_ca;
+        Self { fields, key: KeyPair::generate().expect("a key") }
+    }
+
+    fn expire(&mut self) {
+        self.fields.not_after = date_time_ymd(2000, 1, 1);
+    }
+
+    /// Its certificate, in PEM.
+    fn signed_by(&self, ca: &Self, version: Version) -> String {
+        let made = self
+            .fields
+            .signed_by(&self.key, &Issuer::from_params(&ca.fields, &ca.key))
+            .expect("a certificate");
+        if version == Version::V3 {
+            return made.pem();
+        }
+        let mut old = Certificate::from_der(made.der()).expect("a certificate");
+        (old.tbs_certificate.version, old.tbs_certificate.extensions) = (version, None);
+        let signature = ca.key.sign(&old.tbs_certificate.to_der().expect("DER")).expect("a signature");
+        old.signature = BitString::from_bytes(&signature).expect("a signature");
+        let text = STANDARD.encode(old.to_der().expect("DER"));
+        let lines: Vec<_> = text.as_bytes().chunks(64).map(String::from_utf8_lossy).collect();
+        format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n"))
+    }
+}
+
+/// The CA file, the server's certificate with its intermediates, and its key.
+fn issue(kind: CertificateKind, names: &[&str]) -> [String; 3] {
+    use CertificateKind as Kind;
+    // Its name must differ from the server's, or the server's certificate would pass for one that signed itself.
+    let root = || Subject::new("Simba's tests", CA);
+    let (ca, mut middle) = (root(), Subject::new("An intermediate CA", CA));
+    let has_alternative_names = matches!(kind, Kind::Usual | Kind::Expired | Kind::MarkedAsCa);
+    let mut server =
+        Subject::new(if has_alternative_names { Certificates::COMMON_NAME } else { names[0] }, IsCa::NoCa);
+    if has_alternative_names {
+        let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
+        server.fields.subject_alt_names =
+            CertificateParams::new(names).expect("host names").subject_alt_names;
+    }
+    if matches!(kind, Kind::Expired | Kind::SelfSignedExpired | Kind::Version1Expired) {
+        server.expire();
+    }
+    match kind {
+        Kind::MarkedAsCa | Kind::SelfSigned | Kind::SelfSignedExpired => server.fields.is_ca = CA,
+        Kind::CommonName => server.fields.is_ca = IsCa::ExplicitNoCa,
+        Kind::ClientOnly => server.fields.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth),
+        Kind::UnknownExtension => {
+            let mut unknown = CustomExtension::from_oid_content(&[1, 3, 6, 1, 4, 1, 32_473, 1], vec![5, 0]);
+            unknown.set_criticality(true);
+            server.fields.custom_extensions.push(unknown);
+        }
+        Kind::IntermediateExpired => middle.expire(),
+        Kind::IntermediateNoCa => middle.fields.is_ca = IsCa::ExplicitNoCa,
+        Kind::IntermediateWrongUsage => middle.fields.key_usages.push(KeyUsagePurpose::DigitalSignature),
+        Kind::IntermediateConstrained => {
+            let permitted_subtrees = vec![GeneralSubtree::DnsName("other.example".to_owned())];
+            middle.fields.name_constraints =
+                Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
+        }
+        _ => {}
+    }
+    let below_middle = server.signed_by(&middle, Version::V1);
+    let chain = match kind {
+        Kind::SelfSigned | Kind::SelfSignedExpired => {
+            let own = server.signed_by(&server, Version::V3);
+            return [own.clone(), own, server.key.serialize_pem()];
+        }
+        Kind::Usual
+        | Kind::Expired
+        | Kind::MarkedAsCa
+        | Kind::CommonName
+        | Kind::ClientOnly
+        | Kind::UnknownExtension => server.signed_by(&ca, Version::V3),
+        Kind::Version1 | Kind::Version1Expired => server.signed_by(&ca, Version::V1),
+        Kind::Version1OtherCa => server.signed_by(&root(), Version::V1),
+        Kind::IntermediateTooDeep => {
+            let upper = Subject::new("The last CA", IsCa::Ca(BasicConstraints::Constrained(0)));
+            below_middle + &middle.signed_by(&upper, Version::V3) + &upper.signed_by(&ca, Version::V3)
+        }
+        _ => below_middle + &middle.signed_by(&ca, Version::V3),
+    };
+    [ca.signed_by(&ca, Version::V3), chain, server.key.serialize_pem()]
+}
 
 /// An authority of our own, and a certificate of it for `localhost` and 127.0.0.1.
 #[derive(Debug)]
@@ -11,6 +183,9 @@ pub struct Certificates {
 }
 
 impl Certificates {
+    /// The common name of a server whose certificate has alternative names.
+    pub const COMMON_NAME: &str = "server.test";
+
     /// New ones, in files that every user may read.
     ///
     /// # Panics
@@ -26,22 +201,20 @@ impl Certificates {
     /// If they cannot be made.
     #[must_use]
     pub fn for_hosts(names: &[&str]) -> Self {
+        Self::of_kind(CertificateKind::Usual, names)
+    }
+
+    /// The same with another form of certificate. One without alternative names has the first name as its common name.
+    ///
+    /// # Panics
+    /// If they cannot be made.
+    #[must_use]
+    pub fn of_kind(kind: CertificateKind, names: &[&str]) -> Self {
         let folder = crate::Folder::new(None);
-        let ca_key = KeyPair::generate().expect("a key");
-        let mut authority = CertificateParams::new(Vec::new()).expect("no names");
-        // Its name must differ from the server's, or the server's certificate would pass for one that signed itself.
-        authority.distinguished_name.push(DnType::CommonName, "Simba's tests");
-        authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let ca = authority.self_signed(&ca_key).expect("a certificate");
-        let issuer = Issuer::new(authority, ca_key);
-        let key = KeyPair::generate().expect("a key");
-        let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
-        let server = CertificateParams::new(names).expect("names of hosts");
-        let cert = server.signed_by(&key, &issuer).expect("a certificate");
         let made = Self { folder };
-        fs::write(made.ca(), ca.pem()).expect("a file of ours");
-        fs::write(made.cert(), cert.pem()).expect("a file of ours");
-        fs::write(made.key(), key.serialize_pem()).expect("a file of ours");
+        for (path, text) in [made.ca(), made.cert(), made.key()].into_iter().zip(issue(kind, names)) {
+            fs::write(path, text).expect("a file of ours");
+        }
         made
     }
 

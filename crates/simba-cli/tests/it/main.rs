@@ -3,6 +3,7 @@
 //! The path of a test names each server that it needs, so that the runner can skip it if that server is not installed.
 
 mod bad_input;
+mod certificates;
 mod children;
 mod contention;
 mod demo;
@@ -16,6 +17,7 @@ mod identity;
 mod jobs;
 mod join;
 mod login;
+mod native_clients;
 mod page;
 mod results;
 mod servers;

@@ -7,7 +7,7 @@ use simba_backend::{
     Forced, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner,
     PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
 };
-use simba_store::{Stays, TlsFiles, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
+use simba_store::{Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
 
 use super::{
     admin,
@@ -45,16 +45,9 @@ impl MysqlBackend {
     /// A store on the server of `config`. The first call connects to it.
     ///
     /// # Errors
-    /// A file for TLS does not exist.
+    /// A file for TLS cannot be used, or `verify_ca` has no `ssl-ca`.
     pub fn new(config: MysqlConfig) -> Result<Self, Failure> {
-        let TlsFiles { ca, identity } = &config.files;
-        let (cert, key) = identity.as_ref().map(|(cert, key)| (cert, key)).unzip();
-        for (name, path) in [("ssl-ca", ca.as_ref()), ("ssl-cert", cert), ("ssl-key", key)] {
-            if let Some(path) = path.filter(|path| !path.is_file()) {
-                let text = format!("the file of {name}, {}, does not exist", path.display());
-                return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
-            }
-        }
+        config.tls.as_ref().map(Tls::load).transpose()?;
         let names = StoredNames(config.namespace.clone());
         let connector = Arc::new(MysqlConnector::new(config));
         let [sessions, leases, admin] =

@@ -1,18 +1,7 @@
 //! The configuration of a store.
 
-use std::fmt;
-
 use simba_backend::Namespace;
-use simba_store::{CertificateCheck, Endpoint, TlsFiles};
-
-/// Whether connections are encrypted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Tls {
-    Off,
-    /// If the server can, and without a check of its certificate.
-    Preferred,
-    On(CertificateCheck),
-}
+use simba_store::{Endpoint, Password, Tls};
 
 /// The configuration of a MySQL or MariaDB store. Its `Debug` output shows no password.
 ///
@@ -23,33 +12,20 @@ pub(crate) enum Tls {
 /// assert!(!format!("{config:?}").contains("secret"));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 #[must_use = "pass it to MysqlBackend::new"]
 pub struct MysqlConfig {
     pub(crate) server: Endpoint,
     /// Further hosts, one of which may accept writes instead.
     pub(crate) others: Vec<Endpoint>,
     pub(crate) user: String,
-    pub(crate) password: Option<String>,
+    pub(crate) password: Option<Password>,
     pub(crate) database: String,
-    pub(crate) tls: Tls,
-    pub(crate) files: TlsFiles,
+    pub(crate) tls: Option<Tls>,
+    /// Whether a server without TLS is accepted too.
+    pub(crate) tls_is_optional: bool,
     pub(crate) namespace: Option<Namespace>,
     pub(crate) create: bool,
-}
-
-impl fmt::Debug for MysqlConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("MysqlConfig")
-            .field("server", &self.shown())
-            .field("user", &self.user)
-            .field("password", &self.password.as_ref().map(|_| "hidden"))
-            .field("tls", &self.tls)
-            .field("files", &self.files)
-            .field("namespace", &self.namespace)
-            .field("create", &self.create)
-            .finish()
-    }
 }
 
 impl MysqlConfig {

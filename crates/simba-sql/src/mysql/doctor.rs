@@ -6,7 +6,7 @@ use simba_backend::{Examination, Failure, Finding, Level, Survives, TokenPromise
 use simba_store::{CertificateCheck, Deadline, Endpoint, Need, round_trip};
 
 use super::{
-    config::{MysqlConfig, Tls},
+    config::MysqlConfig,
     connection::{Access, ConnectionSlot, run},
     identity::{find_schema, split},
     schema,
@@ -100,8 +100,8 @@ fn judge(facts: &Facts, config: &MysqlConfig) -> Vec<Finding> {
 }
 
 fn judge_encryption(facts: &Facts, config: &MysqlConfig) -> Option<Finding> {
-    let text = match (&config.server, config.tls) {
-        (Endpoint::Socket(_), _) | (_, Tls::On(CertificateCheck::Identity)) => return None,
+    let text = match (&config.server, config.tls.as_ref().map(|tls| tls.check)) {
+        (Endpoint::Socket(_), _) | (_, Some(CertificateCheck::Identity)) => return None,
         _ if facts.get("ssl_cipher").is_empty() => "the connection is not encrypted",
         _ => "the connection is encrypted, but an attacker between the hosts could stand for the server",
     };

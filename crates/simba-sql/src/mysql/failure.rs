@@ -1,9 +1,6 @@
 //! Translates errors of the server and the connection: what they prove, and what to do.
 
-use std::io;
-
-use mysql_async::{DriverError, Error, IoError, ServerError};
-use rustls::CertificateError;
+use mysql_async::{DriverError, Error, ServerError};
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::Endpoint;
 
@@ -26,13 +23,11 @@ pub(crate) fn during(config: &MysqlConfig, error: &Error) -> Failure {
     {
         return Failure::new(FailureKind::Denied, Effect::None, format!("{at}: {why}"));
     }
-    // The driver says this once for each of its layers.
-    let text = error.to_string().replace("Input/output error: ", "");
-    Failure::new(
-        FailureKind::Unreachable,
-        Effect::Unknown,
-        format!("{at}: {text}; {}", advice(config, error)),
-    )
+    let why = config.tls.as_ref().and_then(|tls| tls.explain(error)).unwrap_or_else(|| {
+        // The driver says this once for each of its layers.
+        format!("{}; {}", error.to_string().replace("Input/output error: ", ""), advice(config, error))
+    });
+    Failure::new(FailureKind::Unreachable, Effect::Unknown, format!("{at}: {why}"))
 }
 
 /// What to do about an error of the connection.
@@ -41,30 +36,12 @@ fn advice(config: &MysqlConfig, error: &Error) -> &'static str {
         (Error::Driver(DriverError::NoClientSslFlagFromServer), _) => {
             "the server has no TLS: leave out ssl-mode"
         }
-        (Error::Io(IoError::Io(inner)), _) if let Some(fault) = certificate_fault(inner) => match fault {
-            CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
-                "give the server a certificate that names its host, or use ssl-mode=required, which checks nothing"
-            }
-            CertificateError::NotValidForNameContext { .. } => {
-                "use a host that the certificate names, or ssl-mode=verify_ca, which does not check the name"
-            }
-            CertificateError::UnknownIssuer => "name the file of its authority: ssl-ca=FILE",
-            _ => "give the server another certificate",
-        },
         (_, Endpoint::Socket(_)) => "check that it runs, and that this user may use its socket",
         // Clients in C use the server's socket for this name.
         (Error::Io(_), Endpoint::Tcp(at)) if at.host.eq_ignore_ascii_case("localhost") => {
             "check that it runs and listens on this port; for its socket add ?socket=FILE, such as /run/mysqld/mysqld.sock"
         }
         _ => "check that it runs, that this host reaches it, and that it accepts the ssl-mode of the URL",
-    }
-}
-
-/// What is wrong with the server's certificate, if a connection failed for that.
-pub(crate) fn certificate_fault(error: &io::Error) -> Option<&CertificateError> {
-    match error.get_ref()?.downcast_ref()? {
-        rustls::Error::InvalidCertificate(fault) => Some(fault),
-        _ => None,
     }
 }
 

@@ -1,13 +1,14 @@
 //! Opens one connection, with the encryption that the URL wants.
 
-use mysql_async::{ClientIdentity, Conn, DriverError, Error, IoError, OptsBuilder, SslOpts};
-use rustls::CertificateError;
-use simba_store::{Address, CertificateCheck, Endpoint, SIGNS_OF_LIFE};
+use mysql_async::{ClientIdentity, Conn, DriverError, Error, OptsBuilder, SslOpts};
+use rustls::{CertificateError::NotValidForNameContext, Error::InvalidCertificate};
+use simba_store::{Address, CertificateCheck, Endpoint, SIGNS_OF_LIFE, Tls, cryptography, tls_error};
 
-use super::{
-    config::{MysqlConfig, Tls},
-    failure::certificate_fault,
-};
+use super::config::MysqlConfig;
+
+/// The driver 0.37.1 should skip the check of the host name for `verify_ca`. It forgives only an error whose text contains this word,
+/// which rustls no longer writes. But that error quotes the expected name, and comes only after the CA has been verified.
+const ANY_HOST: &str = "NotValidForName";
 
 const ACCESS_DENIED: u16 = 1045;
 
@@ -21,52 +22,32 @@ pub(crate) async fn open(config: &MysqlConfig) -> Result<Conn, Error> {
 }
 
 async fn open_once(config: &MysqlConfig) -> Result<Conn, Error> {
-    let error = match Conn::new(options(config, config.tls, None)).await {
-        Err(error) => error,
+    let Some(tls) = &config.tls else { return Conn::new(options(config, None)).await };
+    let ssl = ssl(tls)?;
+    let is_wrong_name =
+        |error: &Error| matches!(tls_error(error), Some(InvalidCertificate(NotValidForNameContext { .. })));
+    let second = match Conn::new(options(config, Some(ssl.clone()))).await {
+        Err(Error::Driver(DriverError::NoClientSslFlagFromServer)) if config.tls_is_optional => None,
+        Err(error) if tls.check == CertificateCheck::Authority && is_wrong_name(&error) => {
+            Some(ssl.with_danger_tls_hostname_override(Some(ANY_HOST)))
+        }
         opened => return opened,
     };
-    if config.tls == Tls::Preferred && matches!(error, Error::Driver(DriverError::NoClientSslFlagFromServer))
-    {
-        return Conn::new(options(config, Tls::Off, None)).await;
-    }
-    // The driver 0.37.1 checks the name even where it should not. So it gets one that the certificate has.
-    match named_by_certificate(&error) {
-        Some(name) if config.tls == Tls::On(CertificateCheck::Authority) => {
-            Conn::new(options(config, config.tls, Some(name))).await
-        }
-        _ => Err(error),
-    }
+    Conn::new(options(config, second)).await
 }
 
-/// A name in the server's certificate, if only the name of the host is wrong.
-fn named_by_certificate(error: &Error) -> Option<String> {
-    let Error::Io(IoError::Io(error)) = error else { return None };
-    match certificate_fault(error)? {
-        CertificateError::NotValidForNameContext { presented, .. } => {
-            presented.iter().find_map(|name| host_in(name))
-        }
-        _ => None,
-    }
-}
-
-/// The host in a name as the library shows it, such as `DnsName("*.example")`.
-fn host_in(shown: &str) -> Option<String> {
-    let (kind, name) = shown.strip_suffix(')')?.split_once('(')?;
-    matches!(kind, "DnsName" | "IpAddress").then(|| name.trim_matches('"').replace('*', "any"))
-}
-
-fn options(config: &MysqlConfig, tls: Tls, name: Option<String>) -> OptsBuilder {
+fn options(config: &MysqlConfig, ssl: Option<SslOpts>) -> OptsBuilder {
     let options = OptsBuilder::default()
         .user(Some(config.user.clone()))
-        .pass(config.password.clone())
+        .pass(config.password.clone().map(|password| password.0))
         .db_name(Some(config.database.clone()))
         // A socket may belong to another server. The next two settings save the driver its first queries.
         .prefer_socket(false)
         .max_allowed_packet(Some(64 << 20))
         .wait_timeout(Some(28_800))
         .stmt_cache_size(0)
-        .enable_cleartext_plugin(hides_a_password(config, tls))
-        .ssl_opts(ssl(config, tls).map(|ssl| ssl.with_danger_tls_hostname_override(name)));
+        .enable_cleartext_plugin(hides_a_password(config))
+        .ssl_opts(ssl);
     match &config.server {
         Endpoint::Socket(path) => options.socket(Some(path.display().to_string())),
         Endpoint::Tcp(Address { host, port }) => options
@@ -78,40 +59,22 @@ fn options(config: &MysqlConfig, tls: Tls, name: Option<String>) -> OptsBuilder 
 }
 
 /// Whether only the right server can read a password in clear text. Logins by PAM, by LDAP or by a cloud's tokens need that.
-const fn hides_a_password(config: &MysqlConfig, tls: Tls) -> bool {
+fn hides_a_password(config: &MysqlConfig) -> bool {
     matches!(config.server, Endpoint::Socket(_))
-        || matches!(tls, Tls::On(CertificateCheck::Identity | CertificateCheck::Authority))
+        || config.tls.as_ref().is_some_and(|tls| tls.check != CertificateCheck::Nothing)
 }
 
-fn ssl(config: &MysqlConfig, tls: Tls) -> Option<SslOpts> {
-    let check = match tls {
-        Tls::Off => return None,
-        Tls::Preferred => CertificateCheck::Nothing,
-        Tls::On(check) => check,
-    };
-    let identity = config
-        .files
-        .identity
-        .as_ref()
-        .map(|(cert, key)| ClientIdentity::new(cert.clone().into(), key.clone().into()));
-    let ssl = SslOpts::default()
+/// The driver accepts no verifier, only the contents of the files.
+fn ssl(tls: &Tls) -> Result<SslOpts, Error> {
+    // The driver panics in a program with two providers and no default. An existing default stays.
+    drop(cryptography().install_default());
+    let loaded = tls.load().map_err(|failure| Error::Other(failure.message.into()))?;
+    let identity = loaded.identity.clone().map(|(cert, key)| ClientIdentity::new(cert.into(), key.into()));
+    Ok(SslOpts::default()
         .with_client_identity(identity)
-        .with_danger_accept_invalid_certs(check == CertificateCheck::Nothing)
-        .with_danger_skip_domain_validation(check != CertificateCheck::Identity);
-    Some(match &config.files.ca {
-        Some(path) => ssl.with_root_certs(vec![path.clone().into()]).with_disable_built_in_roots(true),
-        None => ssl,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_name_of_a_certificate_is_one_for_a_host() {
-        assert_eq!(host_in("DnsName(\"*.db.example\")").as_deref(), Some("any.db.example"));
-        assert_eq!(host_in("IpAddress(10.0.0.1)").as_deref(), Some("10.0.0.1"));
-        assert_eq!(host_in("DirectoryName"), None);
-    }
+        .with_root_certs(loaded.cas.iter().map(|ca| ca.to_vec().into()).collect())
+        // The driver's list of public CAs serves a system that has none.
+        .with_disable_built_in_roots(!loaded.cas.is_empty())
+        .with_danger_accept_invalid_certs(tls.check == CertificateCheck::Nothing)
+        .with_danger_skip_domain_validation(tls.check != CertificateCheck::Identity))
 }

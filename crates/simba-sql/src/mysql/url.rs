@@ -4,14 +4,22 @@
 
 use std::path::PathBuf;
 
-use simba_store::{CertificateCheck, Endpoint, StoreKind, StoreUrl, TlsFiles, UrlError};
+use simba_store::{CertificateCheck, Endpoint, Password, StoreKind, StoreUrl, Tls, TlsParameters, UrlError};
 
-use super::config::{MysqlConfig, Tls};
+use super::config::MysqlConfig;
 
 const KIND: StoreKind = StoreKind { name: "MySQL", example: "mysql://user@host:3306/database" };
 
-fn refuse(fault: &str) -> UrlError {
-    KIND.refuse(fault)
+const TLS: TlsParameters =
+    TlsParameters { files: ["ssl-ca", "ssl-cert", "ssl-key"], ca_only: Some("ssl-mode=verify_ca") };
+
+/// Whether connections are encrypted, from the weakest to the strictest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Mode {
+    Off,
+    /// If the server can, and without a check of its certificate.
+    Preferred,
+    On(CertificateCheck),
 }
 
 /// The parameters of the `mysql` client, of its library, of Connector/J and of drivers for Python, Ruby and Go, with our names.
@@ -35,70 +43,59 @@ fn servers(url: &mut StoreUrl<'_>) -> Result<(Endpoint, Vec<Endpoint>), UrlError
     let hosts = if socket.is_some() && url.has_no_host() { Vec::new() } else { url.addresses(3306)? };
     let Some(path) = socket else {
         let mut hosts = hosts.into_iter().map(Endpoint::Tcp);
-        let first = hosts.next().ok_or_else(|| refuse("the host is missing"))?;
+        let first = hosts.next().ok_or_else(|| KIND.refuse("the host is missing"))?;
         return Ok((first, hosts.collect()));
     };
     if !path.is_absolute() {
-        return Err(refuse(
+        return Err(KIND.refuse(
             "the path of the socket must begin with a slash, as in ?socket=/run/mysqld/mysqld.sock",
         ));
     }
     if hosts.iter().any(|host| !host.host.eq_ignore_ascii_case("localhost")) {
-        return Err(refuse("a socket is on this host: write localhost as the host"));
+        return Err(KIND.refuse("a socket is on this host: write localhost as the host"));
     }
     Ok((Endpoint::Socket(path), Vec::new()))
 }
 
-fn read_tls(url: &mut StoreUrl<'_>, server: &Endpoint) -> Result<(Tls, TlsFiles), UrlError> {
-    let mode = url.take_parameter("ssl-mode").map(|mode| mode_of(&mode)).transpose()?;
-    let use_ssl = url.take_parameter("useSSL").map(|value| match &*value.to_ascii_lowercase() {
-        // As Connector/J documents it.
-        "true" => Ok(Tls::Preferred),
-        "false" => Ok(Tls::Off),
-        _ => Err(refuse("useSSL must be true or false; better write ssl-mode=verify_identity")),
-    });
-    let go = url.take_parameter("tls").map(|value| match &*value.to_ascii_lowercase() {
-        "true" => Ok(Tls::On(CertificateCheck::Identity)),
-        "skip-verify" => Ok(Tls::On(CertificateCheck::Nothing)),
-        "preferred" => Ok(Tls::Preferred),
-        "false" => Ok(Tls::Off),
-        _ => Err(refuse(
-            "tls must be true, skip-verify, preferred or false; better write ssl-mode=verify_identity",
-        )),
-    });
-    let wanted = mode.or(use_ssl.transpose()?).or(go.transpose()?);
-    let files = url.take_tls_files(wanted != Some(Tls::Off));
-    let files = files.map_err(|_| {
-        refuse("ssl-ca, ssl-cert and ssl-key need ssl-mode=verify_identity, and the last two go together")
+/// The TLS settings, and whether a server without TLS is accepted too. Of several parameters the strictest counts.
+fn read_tls(url: &mut StoreUrl<'_>, server: &Endpoint) -> Result<(Option<Tls>, bool), UrlError> {
+    let mut wanted = None;
+    for name in ["ssl-mode", "useSSL", "tls"] {
+        wanted = wanted.max(url.take_parameter(name).map(|value| mode_of(name, &value)).transpose()?);
+    }
+    let files = url.take_tls_files(wanted != Some(Mode::Off)).map_err(|_| {
+        KIND.refuse(
+            "ssl-ca, ssl-cert and ssl-key need ssl-mode=verify_identity, and the last two go together",
+        )
     })?;
-    let tls = match (wanted, files.ca.is_some()) {
-        // Who names an authority wants it to be checked. The `mysql` client does the same without a mode.
-        (None | Some(Tls::Preferred | Tls::On(CertificateCheck::Nothing)), true) => {
-            Tls::On(CertificateCheck::Authority)
-        }
-        (None, false) if files.identity.is_some() => Tls::On(CertificateCheck::Identity),
-        (wanted, _) => wanted.unwrap_or(Tls::Off),
+    let mode = match wanted {
+        // The `mysql` client does the same without a mode.
+        _ if files.ca.is_some() => wanted.unwrap_or(Mode::Off).max(Mode::On(CertificateCheck::Authority)),
+        None if files.identity.is_some() => Mode::On(CertificateCheck::Identity),
+        _ => wanted.unwrap_or(Mode::Off),
     };
-    match (server, tls) {
-        (Endpoint::Socket(_), Tls::On(_)) => {
-            Err(refuse("a socket stays on this host and has no TLS: leave out ssl-mode"))
+    match (server, mode) {
+        (Endpoint::Socket(_), Mode::On(_)) => {
+            Err(KIND.refuse("a socket stays on this host and has no TLS: leave out ssl-mode"))
         }
-        (Endpoint::Socket(_), Tls::Preferred) => Ok((Tls::Off, files)),
-        _ => Ok((tls, files)),
+        (Endpoint::Socket(_), _) | (_, Mode::Off) => Ok((None, true)),
+        (_, Mode::Preferred) => Ok((Some(Tls::new(files, CertificateCheck::Nothing, TLS)), true)),
+        (_, Mode::On(check)) => Ok((Some(Tls::new(files, check, TLS)), false)),
     }
 }
 
-fn mode_of(text: &str) -> Result<Tls, UrlError> {
-    Ok(match &*text.to_ascii_lowercase().replace('-', "_") {
-        "disabled" | "disable" => Tls::Off,
-        "preferred" | "prefer" => Tls::Preferred,
-        "required" | "require" | "trust" => Tls::On(CertificateCheck::Nothing),
-        "verify_ca" => Tls::On(CertificateCheck::Authority),
-        "verify_identity" | "verify_full" => Tls::On(CertificateCheck::Identity),
+fn mode_of(name: &str, value: &str) -> Result<Mode, UrlError> {
+    Ok(match (name, &*value.to_ascii_lowercase().replace('-', "_")) {
+        (_, "disabled" | "disable" | "false") => Mode::Off,
+        (_, "preferred" | "prefer") => Mode::Preferred,
+        (_, "required" | "require" | "trust" | "skip_verify") | ("useSSL", "true") => {
+            Mode::On(CertificateCheck::Nothing)
+        }
+        (_, "verify_ca") => Mode::On(CertificateCheck::Authority),
+        (_, "verify_identity" | "verify_full") | ("tls", "true") => Mode::On(CertificateCheck::Identity),
         _ => {
-            return Err(refuse(
-                "ssl-mode must be disabled, preferred, required, verify_ca or verify_identity",
-            ));
+            let modes = "disabled, preferred, required, verify_ca or verify_identity";
+            return Err(KIND.refuse(format!("{name} has an unknown value; set ssl-mode to {modes}")));
         }
     })
 }
@@ -110,7 +107,7 @@ impl MysqlConfig {
     /// | parameter | values |
     /// |---|---|
     /// | `ssl-mode` | `disabled` (the default), `preferred`, `required`, `verify_ca`, or `verify_identity`, which checks the certificate and the host name |
-    /// | `ssl-ca` | a PEM file of the authorities to trust instead of the common ones |
+    /// | `ssl-ca` | a PEM file of the CAs to trust instead of the system's; `verify_ca` needs it |
     /// | `ssl-cert`, `ssl-key` | PEM files of the client certificate and its key |
     /// | `socket` | the path of the server's socket, with `localhost` as the host |
     ///
@@ -122,24 +119,34 @@ impl MysqlConfig {
         let mut url = StoreUrl::read(KIND, url)?;
         // The last one is that of Ruby's driver.
         if !matches!(url.scheme, "mysql" | "mariadb" | "mysql2") {
-            return Err(refuse("it must begin with mysql or mariadb"));
+            return Err(KIND.refuse("it must begin with mysql or mariadb"));
         }
         url.respell(&SPELLINGS)?;
         let (server, others) = servers(&mut url)?;
-        let (tls, files) = read_tls(&mut url, &server)?;
+        let (tls, tls_is_optional) = read_tls(&mut url, &server)?;
         // Each connection has its own character set, so those of other clients change nothing.
         url.parameters.retain(|(name, _)| !matches!(&**name, "charset" | "encoding" | "collation"));
         if let Some((name, _)) = url.parameters.first() {
             return Err(KIND.unknown(name, KNOWN));
         }
         let database = Some(url.decoded_path()).filter(|path| !path.is_empty());
-        let database = database.ok_or_else(|| refuse("the database is missing"))?;
+        let database = database.ok_or_else(|| KIND.refuse("the database is missing"))?;
         if database.contains('/') {
-            return Err(refuse("use one database only"));
+            return Err(KIND.refuse("use one database only"));
         }
-        let user = url.user.ok_or_else(|| refuse("the user is missing"))?;
-        let password = url.password;
-        Ok(Self { server, others, user, password, database, tls, files, namespace: None, create: true })
+        let user = url.user.ok_or_else(|| KIND.refuse("the user is missing"))?;
+        let password = url.password.map(Password);
+        Ok(Self {
+            server,
+            others,
+            user,
+            password,
+            database,
+            tls,
+            tls_is_optional,
+            namespace: None,
+            create: true,
+        })
     }
 
     /// The shortest URL of the same tables, without the login and without TLS. It is the same for every URL of them with this server.
@@ -173,39 +180,50 @@ mod tests {
         MysqlConfig::from_url(url).unwrap_or_else(|error| panic!("{url}: {error}"))
     }
 
+    fn mode(config: &MysqlConfig) -> Mode {
+        match &config.tls {
+            None => Mode::Off,
+            Some(_) if config.tls_is_optional => Mode::Preferred,
+            Some(tls) => Mode::On(tls.check),
+        }
+    }
+
     #[test]
     fn own_urls() {
         let one = config("mariadb://app:p%40s+s@[::1]:7000/leases?ssl-mode=VERIFY_IDENTITY&ssl-ca=/ca.pem");
         assert_eq!(one.shown(), "MySQL at [::1]:7000/leases");
-        assert_eq!((one.user.as_str(), one.password.as_deref()), ("app", Some("p@s+s")));
-        assert_eq!(one.tls, Tls::On(CertificateCheck::Identity));
-        assert!(one.files.ca.is_some());
+        assert_eq!((one.user.as_str(), one.password.as_ref().map(|one| &*one.0)), ("app", Some("p@s+s")));
+        assert_eq!(mode(&one), Mode::On(CertificateCheck::Identity));
+        assert!(one.tls.unwrap().files.ca.is_some());
         let plain = config("mysql://app@h/x");
-        assert_eq!((plain.tls, plain.password.as_deref()), (Tls::Off, None));
+        assert_eq!((mode(&plain), plain.password.as_ref()), (Mode::Off, None));
         assert_eq!(plain.shown(), "MySQL at h:3306/x");
     }
 
     #[test]
     fn tls_as_each_client_spells_it() {
-        let nothing = Tls::On(CertificateCheck::Nothing);
+        let nothing = Mode::On(CertificateCheck::Nothing);
         let (authority, identity) =
-            (Tls::On(CertificateCheck::Authority), Tls::On(CertificateCheck::Identity));
+            (Mode::On(CertificateCheck::Authority), Mode::On(CertificateCheck::Identity));
         for (parameters, tls) in [
             ("ssl-mode=REQUIRED", nothing),
             ("sslmode=require", nothing),
-            ("ssl_mode=PREFERRED", Tls::Preferred),
+            ("ssl_mode=PREFERRED", Mode::Preferred),
             ("sslMode=VERIFY_CA", authority),
             ("sslmode=verify-full", identity),
-            ("ssl-mode=DISABLED", Tls::Off),
+            ("ssl-mode=DISABLED", Mode::Off),
             ("ssl_ca=/ca", authority),
             ("ssl-mode=required&ssl-ca=/ca", authority),
             ("ssl-mode=verify_identity&ssl_ca=/ca&ssl_cert=/c&ssl_key=/k", identity),
-            ("useSSL=true", Tls::Preferred),
-            ("useSSL=false", Tls::Off),
+            ("useSSL=true", nothing),
+            ("useSSL=false&tls=true", identity),
+            ("ssl-mode=required&tls=true", identity),
+            ("sslMode=VERIFY_IDENTITY&useSSL=true", identity),
+            ("useSSL=false", Mode::Off),
             ("tls=true", identity),
             ("tls=skip-verify", nothing),
         ] {
-            assert_eq!(config(&format!("mysql://a@h/x?{parameters}")).tls, tls, "{parameters}");
+            assert_eq!(mode(&config(&format!("mysql://a@h/x?{parameters}"))), tls, "{parameters}");
         }
     }
 

@@ -1,32 +1,13 @@
 //! The configuration of a store.
 
-use std::{fmt, path::PathBuf};
+use std::path::PathBuf;
 
-use simba_backend::Namespace;
-use simba_store::CertificateCheck;
+use simba_backend::{Failure, Namespace};
+use simba_store::Tls;
 use tokio_postgres::config::{Config, Host, SslMode};
+use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::passfile::{self, Login};
-
-/// The CAs to trust.
-#[derive(Clone, Debug)]
-pub(crate) enum Roots {
-    /// Those of the system, and of a file.
-    System {
-        more: Option<PathBuf>,
-    },
-    File(PathBuf),
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct Tls {
-    /// Whether to encrypt after the server has refused a plain connection.
-    pub(crate) if_refused: bool,
-    pub(crate) check: CertificateCheck,
-    pub(crate) roots: Roots,
-    /// The client's certificate and its key.
-    pub(crate) identity: Option<(PathBuf, PathBuf)>,
-}
 
 /// The configuration of a PostgreSQL store. Its `Debug` output shows no password.
 ///
@@ -37,31 +18,20 @@ pub(crate) struct Tls {
 /// assert!(!format!("{config:?}").contains("secret"));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 #[must_use = "pass it to PostgresBackend::new"]
 pub struct PostgresConfig {
     pub(crate) server: Config,
     pub(crate) tls: Tls,
+    /// Whether to encrypt after the server has refused a plain connection.
+    pub(crate) encrypts_if_refused: bool,
+    /// Whether the TLS handshake names the host (SNI).
+    pub(crate) sends_host_name: bool,
     /// The password file.
     pub(crate) passwords: Option<PathBuf>,
     pub(crate) broadcast: bool,
     pub(crate) namespace: Option<Namespace>,
     pub(crate) create: bool,
-}
-
-impl fmt::Debug for PostgresConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PostgresConfig")
-            .field("server", &self.shown())
-            .field("user", &self.server.get_user())
-            .field("password", &self.server.get_password().map(|_| "hidden"))
-            .field("encrypts", &self.encrypts())
-            .field("tls", &self.tls)
-            .field("broadcast", &self.broadcast)
-            .field("namespace", &self.namespace)
-            .field("create", &self.create)
-            .finish()
-    }
 }
 
 impl PostgresConfig {
@@ -85,6 +55,13 @@ impl PostgresConfig {
 
     pub(crate) fn encrypts(&self) -> bool {
         self.server.get_ssl_mode() != SslMode::Disable
+    }
+
+    /// The driver's TLS, with the files as they are now.
+    pub(crate) fn tls_connector(&self) -> Result<MakeRustlsConnect, Failure> {
+        let mut client = (*self.tls.load()?.client).clone();
+        client.enable_sni = self.sends_host_name;
+        Ok(MakeRustlsConnect::new(client))
     }
 
     /// The servers, as messages name them.

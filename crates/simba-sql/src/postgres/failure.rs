@@ -1,6 +1,7 @@
 //! Translates errors of the server and the connection: what they prove, and what to do.
 
 use simba_backend::{Effect, Failure, FailureKind};
+use simba_store::with_sources;
 use tokio_postgres::{
     Error,
     error::{DbError, SqlState},
@@ -16,8 +17,11 @@ pub(crate) fn before(config: &PostgresConfig, error: &Error) -> Failure {
 /// An error of a call.
 pub(crate) fn during(config: &PostgresConfig, error: &Error) -> Failure {
     let at = config.shown();
+    if let Some(why) = config.tls.explain(error) {
+        return Failure::new(FailureKind::Unreachable, Effect::Unknown, format!("{at}: {why}"));
+    }
     let Some(server) = error.as_db_error() else {
-        let causes = causes(error);
+        let causes = with_sources(error.to_string(), error);
         let (kind, effect, advice) = of_connection(&causes);
         return Failure::new(kind, effect, format!("{at}: {causes}; {advice}"));
     };
@@ -31,28 +35,8 @@ fn of_connection(causes: &str) -> (FailureKind, Effect, &'static str) {
         let advice = "the server wants a password: write it into the URL, PGPASSWORD or ~/.pgpass, a file that only its owner may read";
         return (FailureKind::Denied, Effect::None, advice);
     }
-    let advice = if causes.contains("not valid for name") {
-        "write the host as its certificate names it, or sslmode=verify-ca, which does not check the host's name"
-    } else if causes.contains("invalid peer certificate") {
-        "name the file of its authority with sslrootcert=FILE, or write sslmode=require to encrypt without a check"
-    } else {
-        "check that it runs, that this host reaches it, and that it accepts the sslmode of the URL"
-    };
+    let advice = "check that it runs, that this host reaches it, and that it accepts the sslmode of the URL";
     (FailureKind::Unreachable, Effect::Unknown, advice)
-}
-
-/// The error and its causes, without repetitions.
-fn causes(error: &Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = std::error::Error::source(error);
-    while let Some(inner) = cause {
-        let inner_text = inner.to_string();
-        if !text.contains(&inner_text) {
-            text = format!("{text}: {inner_text}");
-        }
-        cause = inner.source();
-    }
-    text
 }
 
 /// Each statement is a transaction, so after an error nothing has changed. But if the server ends the connection, it may have committed

@@ -34,7 +34,6 @@ use super::{
     config::PostgresConfig,
     failure::before,
     role,
-    tls::ReloadingTls,
 };
 
 /// Makes transactions read committed, whatever the role's default is.
@@ -43,7 +42,6 @@ const OPTIONS: &str = r"-c default_transaction_isolation=read\ committed";
 pub(crate) struct Logins {
     pub(crate) config: PostgresConfig,
     pub(crate) link: Link,
-    tls: ReloadingTls,
     /// What each host accepted last.
     manners: Vec<Mutex<Manner>>,
     /// Held while a call is cancelled: a server that answers late may have too many connections.
@@ -64,9 +62,9 @@ type Found = (Client, Wire, Manner);
 
 impl Logins {
     pub(crate) fn new(config: PostgresConfig) -> Result<Self, Failure> {
-        let tls = ReloadingTls::new(&config)?;
+        config.tls.load()?;
         let manners = config.server.get_hosts().iter().map(|_| Mutex::default()).collect();
-        Ok(Self { config, link: Link::default(), tls, manners, cancelling: tokio::sync::Mutex::default() })
+        Ok(Self { config, link: Link::default(), manners, cancelling: tokio::sync::Mutex::default() })
     }
 
     /// A connection that belongs to no slot.
@@ -100,7 +98,8 @@ impl Logins {
             server.password(password);
         }
         let last = || self.manners[host].lock().unwrap_or_else(PoisonError::into_inner);
-        let way = Way { manner: *last(), if_refused: config.tls.if_refused, tls: self.tls.now(config) };
+        let way =
+            Way { manner: *last(), if_refused: config.encrypts_if_refused, tls: config.tls_connector()? };
         let (client, wire, manner) = way.connect(server).await.map_err(|error| self.not_connected(&error))?;
         *last() = manner;
         let mut open = OpenConnection::new(MarkedClient::new(client)?, wire, host);

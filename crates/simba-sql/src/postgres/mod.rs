@@ -52,7 +52,6 @@ mod replies;
 mod role;
 pub mod schema;
 mod tables;
-mod tls;
 mod watch;
 
 pub use backend::PostgresBackend;

@@ -12,19 +12,25 @@ use std::{
 };
 
 use form_urlencoded::{Serializer, byte_serialize};
-use simba_store::{CertificateCheck, SIGNS_OF_LIFE, StoreKind, StoreUrl, UrlError};
-use tokio_postgres::config::SslMode;
+use simba_store::{
+    CertificateCheck, SIGNS_OF_LIFE, StoreKind, StoreUrl, Tls, TlsFiles, TlsParameters, UrlError,
+};
+use tokio_postgres::config::{ChannelBinding, Host, SslMode};
 
-use super::config::{PostgresConfig, Roots, Tls};
+use super::config::PostgresConfig;
 
 const KIND: StoreKind = StoreKind { name: "PostgreSQL", example: "postgres://user@host:5432/database" };
 
+const TLS: TlsParameters =
+    TlsParameters { files: ["sslrootcert", "sslcert", "sslkey"], ca_only: Some("sslmode=verify-ca") };
+
 /// Parameters for the driver.
-const DRIVERS: [&str; 5] = ["application_name", "channel_binding", "connect_timeout", "dbname", "options"];
+const DRIVERS: [&str; 4] = ["application_name", "connect_timeout", "dbname", "options"];
 
 /// Further parameters that are used.
 const USED: [&str; 14] = [
     "broadcast",
+    "channel_binding",
     "host",
     "hostaddr",
     "passfile",
@@ -35,13 +41,12 @@ const USED: [&str; 14] = [
     "sslkey",
     "sslmode",
     "sslrootcert",
-    "target_session_attrs",
+    "sslsni",
     "user",
-    "gssencmode",
 ];
 
-/// Parameters of libpq that change nothing here.
-const IDLE: [&str; 12] = [
+/// Parameters of libpq that change nothing here. None of them adds security.
+const IDLE: [&str; 10] = [
     "client_encoding",
     "fallback_application_name",
     "keepalives",
@@ -49,32 +54,40 @@ const IDLE: [&str; 12] = [
     "keepalives_idle",
     "keepalives_interval",
     "load_balance_hosts",
-    "sslcertmode",
     "sslcompression",
     "ssl_max_protocol_version",
-    "sslsni",
     "tcp_user_timeout",
 ];
 
-/// Parameters that are refused, and what to do.
-const REFUSED: [(&str, &str); 12] = [
-    ("currentSchema", "write options=-csearch_path%3DSCHEMA instead"),
-    ("gssdelegation", "Kerberos is not supported; use a password or a certificate"),
-    ("gsslib", "Kerberos is not supported; use a password or a certificate"),
-    ("krbsrvname", "Kerberos is not supported; use a password or a certificate"),
-    ("replication", "remove it"),
-    ("require_auth", "remove it, and use sslmode=verify-full, which proves who asks for the password"),
-    ("schema", "write options=-csearch_path%3DSCHEMA instead"),
-    ("service", "write its host, port, user and database into the URL"),
-    ("ssl_min_protocol_version", "remove it: Simba speaks TLS 1.2 and 1.3 alone"),
-    ("sslcrl", "remove it: Simba reads no lists of revoked certificates"),
-    ("sslnegotiation", "remove it: Simba asks the server for TLS as older clients do"),
-    ("sslpassword", "name a key file without a password"),
+const NO_CRL: &str = "remove it: Simba reads no certificate revocation lists";
+const NO_KERBEROS: &str = "Kerberos is not supported; use a password or a certificate";
+const SEARCH_PATH: &str = "write options=-csearch_path%3DSCHEMA instead";
+const VERIFY: &str = "remove it, and authenticate the server with sslmode=verify-full";
+
+/// Parameters of which Simba honours only some values or none: the name, the environment variable if it can ask for security, those
+/// values, and what to do about the others.
+const LIMITED: [(&str, &str, &[&str], &str); 17] = [
+    ("currentSchema", "", &[], SEARCH_PATH),
+    ("gssdelegation", "", &[], NO_KERBEROS),
+    ("gssencmode", "PGGSSENCMODE", &["disable", "prefer"], VERIFY),
+    ("gsslib", "", &[], NO_KERBEROS),
+    ("krbsrvname", "", &[], NO_KERBEROS),
+    ("replication", "", &[], "remove it"),
+    ("require_auth", "PGREQUIREAUTH", &[], VERIFY),
+    ("requirepeer", "PGREQUIREPEER", &[], "remove it, and protect the socket's directory"),
+    ("schema", "", &[], SEARCH_PATH),
+    ("service", "", &[], "write its host, port, user and database into the URL"),
+    ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION", &["TLSv1", "TLSv1.1", "TLSv1.2"], "use TLSv1.2"),
+    ("sslcertmode", "PGSSLCERTMODE", &["allow", "disable"], VERIFY),
+    ("sslcrl", "PGSSLCRL", &[], NO_CRL),
+    ("sslcrldir", "PGSSLCRLDIR", &[], NO_CRL),
+    ("sslnegotiation", "", &["postgres"], "remove it: Simba asks the server for TLS as older clients do"),
+    ("sslpassword", "", &[], "name a key file without a password"),
+    ("target_session_attrs", "", &["any", "read-write", "primary"], "leases need the primary"),
 ];
 
-fn refuse(fault: impl Into<String>) -> UrlError {
-    KIND.refuse(fault)
-}
+/// The values of `sslmode`, from the weakest to the strictest.
+const MODES: [&str; 6] = ["disable", "allow", "prefer", "require", "verify-ca", "verify-full"];
 
 /// The parameters of a URL, and the variables that stand for missing ones.
 struct Given<'a> {
@@ -84,16 +97,18 @@ struct Given<'a> {
 
 impl Given<'_> {
     fn check(&self) -> Result<(), UrlError> {
-        for name in self.parameters.keys() {
-            if let Some((_, instead)) = REFUSED.iter().find(|(refused, _)| refused == name) {
-                return Err(refuse(format!("the parameter {name} is not supported: {instead}")));
-            }
-            let known = [&DRIVERS[..], &USED, &IDLE];
-            if !known.iter().any(|names| names.contains(&name.as_str())) {
-                return Err(KIND.unknown(name, &[&DRIVERS[..], &USED].concat().join(", ")));
+        for (name, variable, honoured, instead) in LIMITED {
+            if self.either(name, variable).is_some_and(|value| !honoured.contains(&&*value)) {
+                let source = if self.get(name).is_some() { name } else { variable };
+                let except = if honoured.is_empty() { "" } else { " with this value" };
+                return Err(KIND.refuse(format!("{source} is not supported{except}: {instead}")));
             }
         }
-        Ok(())
+        let known = [&DRIVERS[..], &USED, &IDLE, &LIMITED.map(|(name, ..)| name)].concat();
+        match self.parameters.keys().find(|name| !known.contains(&name.as_str())) {
+            Some(name) => Err(KIND.unknown(name, &[&DRIVERS[..], &USED].concat().join(", "))),
+            None => Ok(()),
+        }
     }
 
     fn get(&self, name: &str) -> Option<&str> {
@@ -114,6 +129,11 @@ impl Given<'_> {
         let home = self.variable("HOME")?;
         Some(Path::new(&home).join(".postgresql").join(name)).filter(|path| path.is_file())
     }
+
+    /// The file that a parameter or a variable names, or else the usual one.
+    fn file(&self, parameter: &str, variable: &str, usual: &str) -> Option<PathBuf> {
+        self.either(parameter, variable).map(PathBuf::from).or_else(|| self.usual_file(usual))
+    }
 }
 
 impl PostgresConfig {
@@ -129,7 +149,7 @@ impl PostgresConfig {
     /// | `broadcast` | `on` (the default), or `off` behind a pooler: whether waiting clients learn of a release at once |
     ///
     /// It reads `PGHOST`, `PGPORT`, `PGDATABASE` and `PGUSER` if the URL names no host or no user, and `PGPASSWORD`, `PGPASSFILE`,
-    /// `PGSSLMODE`, `PGSSLROOTCERT`, `PGSSLCERT` and `PGSSLKEY` for what it leaves out.
+    /// `PGCHANNELBINDING` and libpq's `PGSSL..` variables for what it leaves out. It refuses a security setting that it cannot honour.
     ///
     /// # Errors
     /// [`UrlError`] says what is wrong with the URL. It does not show the URL, which may hold a password.
@@ -142,32 +162,37 @@ impl PostgresConfig {
 fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<PostgresConfig, UrlError> {
     let url = StoreUrl::read(KIND, text)?;
     if !matches!(url.scheme, "postgres" | "postgresql") {
-        return Err(refuse("it must begin with postgres or postgresql"));
+        return Err(KIND.refuse("it must begin with postgres or postgresql"));
     }
     let broadcast = url.parameters.iter().rfind(|(name, _)| name == "broadcast");
     let broadcast = broadcast.map_or(Ok(true), |(name, value)| KIND.switch(name, value))?;
     // libpq takes an empty value for a missing one.
-    let parameters = url.parameters.iter().filter(|(_, value)| !value.is_empty()).cloned().collect();
-    let given = Given { parameters, variable };
+    let parameters = url.parameters.iter().filter(|(name, value)| !value.is_empty() || name == "ssl");
+    let mut given = Given { parameters: parameters.cloned().collect(), variable };
+    // A plus sign in a password is not a space.
+    let password = StoreUrl::read(KIND, &text.replace('+', "%2B"))?.take_parameter("password");
+    given.parameters.extend(password.filter(|one| !one.is_empty()).map(|one| ("password".to_owned(), one)));
     given.check()?;
 
     let mut server = place(&url, &given)?;
-    match given.get("target_session_attrs") {
-        None | Some("any" | "read-write" | "primary") => {}
-        Some(_) => return Err(refuse("target_session_attrs must be read-write: leases need the primary")),
-    }
-    if given.get("gssencmode") == Some("require") {
-        return Err(refuse("gssencmode=require is not supported: write sslmode=verify-full instead"));
-    }
-    let (mode, tls) = tls(&given)?;
-    server.ssl_mode(mode);
+    let (tls, encrypts_if_refused) = tls(&given, &mut server)?;
+    let sends_host_name = given.either("sslsni", "PGSSLSNI").is_none_or(|value| value.starts_with('1'));
     server.keepalives_idle(SIGNS_OF_LIFE);
     if server.get_application_name().is_none() {
         server.application_name("simba");
     }
     let passwords = given.either("passfile", "PGPASSFILE").map(PathBuf::from);
     let passwords = passwords.or_else(|| given.variable("HOME").map(|home| Path::new(&home).join(".pgpass")));
-    Ok(PostgresConfig { server, tls, passwords, broadcast, namespace: None, create: true })
+    Ok(PostgresConfig {
+        server,
+        tls,
+        encrypts_if_refused,
+        sends_host_name,
+        passwords,
+        broadcast,
+        namespace: None,
+        create: true,
+    })
 }
 
 /// The hosts, the database and the login, and what the driver parses by itself.
@@ -192,7 +217,7 @@ fn place(url: &StoreUrl<'_>, given: &Given<'_>) -> Result<tokio_postgres::Config
     // The driver decodes %20, but not a plus sign.
     let text = format!("postgres://{login}{hosts}/{path}?{}", pairs.replace('+', "%20"));
     let mut server: tokio_postgres::Config = text.parse().map_err(|_| {
-        refuse(
+        KIND.refuse(
             "the user, password, host, port, database or a parameter cannot be read; write special characters as %XX, and a number for \
              connect_timeout",
         )
@@ -201,8 +226,9 @@ fn place(url: &StoreUrl<'_>, given: &Given<'_>) -> Result<tokio_postgres::Config
         Some(user) => server.user(user),
         None => {
             let found = given.variable("PGUSER").or_else(|| whoami::username().ok());
-            server
-                .user(found.ok_or_else(|| refuse("the user is missing, and this process has no user name"))?)
+            server.user(
+                found.ok_or_else(|| KIND.refuse("the user is missing, and this process has no user name"))?,
+            )
         }
     };
     let password = given.get("password").map(str::to_owned).or_else(|| match &url.password {
@@ -219,7 +245,7 @@ fn place(url: &StoreUrl<'_>, given: &Given<'_>) -> Result<tokio_postgres::Config
 fn hosts(written: &str, given: &Given<'_>, gap: &dyn Fn(&str) -> Option<String>) -> Result<String, UrlError> {
     let escaped = |list: &str| list.split(',').map(escape).collect::<Vec<_>>().join(",");
     let list = match (given.get("host"), given.get("hostaddr")) {
-        (Some(_), Some(_)) => return Err(refuse("write only one of host and hostaddr")),
+        (Some(_), Some(_)) => return Err(KIND.refuse("write only one of host and hostaddr")),
         (Some(list), None) | (None, Some(list)) => escaped(list),
         (None, None) if written.is_empty() || written.starts_with(':') => {
             let usual = || escape(usual_folder());
@@ -231,14 +257,14 @@ fn hosts(written: &str, given: &Given<'_>, gap: &dyn Fn(&str) -> Option<String>)
     };
     let hosts: Vec<(&str, Option<&str>)> = list.split(',').map(split_port).collect();
     if hosts.iter().any(|(host, _)| host.is_empty()) {
-        return Err(refuse("a host is missing"));
+        return Err(KIND.refuse("a host is missing"));
     }
     let has_ports = hosts.iter().any(|(_, port)| port.is_some());
     let ports = given.get("port").map(str::to_owned).or_else(|| if has_ports { None } else { gap("PGPORT") });
     let Some(ports) = ports else { return Ok(list) };
     let ports: Vec<&str> = ports.split(',').collect();
     if ports.len() != 1 && ports.len() != hosts.len() {
-        return Err(refuse("there must be one port, or one for each host"));
+        return Err(KIND.refuse("there must be one port, or one for each host"));
     }
     let port = |index: usize| ports.get(index).or(ports.first()).copied().unwrap_or_default();
     let with_ports = hosts.iter().enumerate().map(|(index, (host, _))| format!("{host}:{}", port(index)));
@@ -266,60 +292,91 @@ fn usual_folder() -> &'static str {
     if Path::new(packaged).is_dir() { packaged } else { "/tmp" }
 }
 
-/// Whether to encrypt, and what to check.
-fn tls(given: &Given<'_>) -> Result<(SslMode, Tls), UrlError> {
+/// The stricter one of `sslmode` and `ssl`, which drivers for other languages use.
+fn ssl_mode(given: &Given<'_>) -> Result<Option<&'static str>, UrlError> {
+    let old =
+        given.variable("PGREQUIRESSL").filter(|value| value.starts_with('1')).map(|_| "require".to_owned());
+    let own = given.either("sslmode", "PGSSLMODE").or(old);
+    let foreign = match given.get("ssl") {
+        Some("true" | "1") => Some("require"),
+        Some("false" | "0") => None,
+        other => other,
+    };
+    let mut strictest = None;
+    for wanted in own.as_deref().into_iter().chain(foreign) {
+        let rank = MODES.iter().position(|mode| *mode == wanted);
+        let unknown = || KIND.refuse(format!("sslmode and ssl must be one of {}", MODES.join(", ")));
+        strictest = strictest.max(Some(rank.ok_or_else(unknown)?));
+    }
+    if strictest.is_none() && given.variable("PGSERVICE").is_some() {
+        return Err(KIND
+            .refuse("Simba does not read the service of PGSERVICE, which may demand TLS: add its sslmode"));
+    }
+    Ok(strictest.map(|rank| MODES[rank]))
+}
+
+/// Sets whether `server` encrypts. Returns what to verify, and whether to encrypt after the server has refused a plain connection.
+fn tls(given: &Given<'_>, server: &mut tokio_postgres::Config) -> Result<(Tls, bool), UrlError> {
+    let binding = match given.either("channel_binding", "PGCHANNELBINDING").as_deref() {
+        Some("disable") => ChannelBinding::Disable,
+        Some("prefer") | None => ChannelBinding::Prefer,
+        Some("require") => ChannelBinding::Require,
+        Some(_) => return Err(KIND.refuse("channel_binding must be disable, prefer or require")),
+    };
     let named = given.either("sslrootcert", "PGSSLROOTCERT");
-    let usual = given.usual_file("root.crt");
-    let mode = given.either("sslmode", "PGSSLMODE");
-    let mode = mode.or_else(|| (given.get("ssl") == Some("true")).then(|| "require".to_owned()));
     let is_system = named.as_deref() == Some("system");
-    // A server that wants encryption says so before it asks for a password.
-    let if_refused = matches!(mode.as_deref(), None | Some("allow"));
-    let (mode, check) = match mode.as_deref() {
-        None if is_system => (SslMode::Require, CertificateCheck::Identity),
+    let has_certificate = given.either("sslcert", "PGSSLCERT").is_some();
+    let mode = match ssl_mode(given)? {
+        None | Some("verify-full") if is_system => "verify-full",
         None | Some("disable") if given.get("sslrootcert").is_some() => {
-            return Err(refuse("sslrootcert needs sslmode=verify-full"));
+            return Err(KIND.refuse("sslrootcert needs sslmode=verify-full"));
         }
-        None | Some("disable") => (SslMode::Disable, CertificateCheck::Nothing),
-        Some("verify-full") => (SslMode::Require, CertificateCheck::Identity),
-        Some("allow" | "prefer" | "require" | "verify-ca") if is_system => {
-            return Err(refuse(
+        Some(mode) if is_system && mode != "disable" => {
+            return Err(KIND.refuse(
                 "sslrootcert=system needs sslmode=verify-full, since everybody can get such a certificate",
             ));
         }
-        Some("allow") => (SslMode::Disable, CertificateCheck::Nothing),
-        Some("prefer") => (SslMode::Prefer, CertificateCheck::Nothing),
-        // libpq checks the authority if it finds one.
-        Some("require") if named.is_none() && usual.is_none() => {
-            (SslMode::Require, CertificateCheck::Nothing)
+        Some(mode) => mode,
+        None if named.is_some() || has_certificate || binding == ChannelBinding::Require => "prefer",
+        None => "allow",
+    };
+    let (encryption, check) = match mode {
+        // libpq never encrypts a socket.
+        _ if server.get_hosts().iter().all(|host| matches!(host, Host::Unix(_))) => {
+            (SslMode::Disable, CertificateCheck::Nothing)
         }
-        Some("require" | "verify-ca") => (SslMode::Require, CertificateCheck::Authority),
-        Some(_) => {
-            return Err(refuse("sslmode must be disable, prefer, require, verify-ca or verify-full"));
-        }
+        "disable" | "allow" => (SslMode::Disable, CertificateCheck::Nothing),
+        "prefer" => (SslMode::Prefer, CertificateCheck::Nothing),
+        "require" => (SslMode::Require, CertificateCheck::Nothing),
+        "verify-ca" => (SslMode::Require, CertificateCheck::Authority),
+        _ => (SslMode::Require, CertificateCheck::Identity),
     };
-    let roots = match named {
-        Some(path) if !is_system => Roots::File(path.into()),
-        _ => Roots::System { more: usual.filter(|_| !is_system) },
+    server.ssl_mode(encryption).channel_binding(binding);
+    let ca = match encryption {
+        _ if is_system => None,
+        SslMode::Require => given.file("sslrootcert", "PGSSLROOTCERT", "root.crt"),
+        // The environment's CA may be that of another server. libpq then connects without TLS, so it protects nothing.
+        _ => given.get("sslrootcert").map(PathBuf::from),
     };
-    let file = |parameter, variable, usual| {
-        given.either(parameter, variable).map(PathBuf::from).or_else(|| given.usual_file(usual))
-    };
-    let identity = match (
-        file("sslcert", "PGSSLCERT", "postgresql.crt"),
-        file("sslkey", "PGSSLKEY", "postgresql.key"),
-    ) {
-        (Some(cert), Some(key)) => Some((cert, key)),
-        (Some(_), None) => return Err(refuse("sslcert needs sslkey, the file of its key")),
-        (None, _) => None,
-    };
-    Ok((mode, Tls { if_refused, check, roots, identity }))
+    if ca.is_some() && given.usual_file("root.crl").is_some() {
+        return Err(KIND.refuse(format!("~/.postgresql/root.crl is not supported: {NO_CRL}")));
+    }
+    Ok((Tls::new(TlsFiles { ca, identity: identity(given)? }, check, TLS), mode == "allow"))
+}
+
+/// The client certificate and its key.
+fn identity(given: &Given<'_>) -> Result<Option<(PathBuf, PathBuf)>, UrlError> {
+    let cert = given.file("sslcert", "PGSSLCERT", "postgresql.crt");
+    match (cert, given.file("sslkey", "PGSSLKEY", "postgresql.key")) {
+        _ if given.either("sslcertmode", "PGSSLCERTMODE").as_deref() == Some("disable") => Ok(None),
+        (Some(cert), Some(key)) => Ok(Some((cert, key))),
+        (None, _) if given.get("sslkey").is_none() => Ok(None),
+        _ => Err(KIND.refuse("sslcert and sslkey go together: one of them is missing")),
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio_postgres::config::Host;
-
     use super::*;
 
     fn with(variables: &[(&str, &str)], url: &str) -> Result<PostgresConfig, String> {
@@ -392,6 +449,13 @@ mod tests {
             ("sslmode=prefer", SslMode::Prefer, CertificateCheck::Nothing),
             ("sslmode=require", SslMode::Require, CertificateCheck::Nothing),
             ("ssl=true", SslMode::Require, CertificateCheck::Nothing),
+            ("ssl=1&sslmode=disable", SslMode::Require, CertificateCheck::Nothing),
+            ("ssl=verify-full&sslmode=require", SslMode::Require, CertificateCheck::Identity),
+            ("ssl=true&sslmode=verify-full", SslMode::Require, CertificateCheck::Identity),
+            ("ssl=false", SslMode::Disable, CertificateCheck::Nothing),
+            ("channel_binding=require", SslMode::Prefer, CertificateCheck::Nothing),
+            ("sslcert=/c&sslkey=/k", SslMode::Prefer, CertificateCheck::Nothing),
+            ("sslmode=prefer&sslrootcert=/ca", SslMode::Prefer, CertificateCheck::Authority),
             ("sslmode=require&sslrootcert=/ca", SslMode::Require, CertificateCheck::Authority),
             ("sslmode=verify-ca", SslMode::Require, CertificateCheck::Authority),
             ("sslmode=verify-full", SslMode::Require, CertificateCheck::Identity),
@@ -403,6 +467,30 @@ mod tests {
         }
         let wanted = with(&[("PGSSLMODE", "verify-full")], "postgres://app@h").unwrap();
         assert_eq!(wanted.tls.check, CertificateCheck::Identity);
+    }
+
+    #[test]
+    fn a_security_setting_is_honoured_or_refused() {
+        for (parameter, variable, value) in [
+            ("gssencmode", "PGGSSENCMODE", "require"),
+            ("gssencmode", "PGGSSENCMODE", "REQUIRE"),
+            ("require_auth", "PGREQUIREAUTH", "scram-sha-256"),
+            ("requirepeer", "PGREQUIREPEER", "postgres"),
+            ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION", "TLSv1.3"),
+            ("sslcertmode", "PGSSLCERTMODE", "require"),
+            ("sslcrl", "PGSSLCRL", "/crl"),
+            ("sslcrldir", "PGSSLCRLDIR", "/crl"),
+            ("service", "PGSERVICE", "app"),
+        ] {
+            let error = with(&[], &format!("postgres://app@h?{parameter}={value}")).unwrap_err();
+            assert!(error.contains(parameter), "{error}");
+            let error = with(&[(variable, value)], "postgres://app@h").unwrap_err();
+            assert!(error.contains(variable), "{error}");
+        }
+        assert!(with(&[("PGSERVICE", "app")], "postgres://app@h?sslmode=require").is_ok());
+        let private =
+            with(&[("PGSSLSNI", "0")], "postgres://app@h?sslcert=/c&sslkey=/k&sslcertmode=disable").unwrap();
+        assert!(!private.sends_host_name && private.tls.files.identity.is_none());
     }
 
     #[test]

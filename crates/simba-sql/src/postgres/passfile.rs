@@ -1,6 +1,6 @@
 //! The password file, `~/.pgpass`: lines of `HOST:PORT:DATABASE:USER:PASSWORD`, of which the first that fits counts.
 
-use std::{fs, path::Path};
+use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 /// A login to which a line may fit.
 pub(crate) struct Login<'a> {
@@ -14,21 +14,10 @@ pub(crate) struct Login<'a> {
 /// The password for a login. The file is read for each connection, so a new password needs no restart.
 pub(crate) fn find(path: &Path, login: &Login<'_>) -> Option<String> {
     // libpq does not use a file that others may read either.
-    if is_open_to_others(path) {
+    if fs::metadata(path).ok()?.permissions().mode() & 0o077 != 0 {
         return None;
     }
     fs::read_to_string(path).ok()?.lines().find_map(|line| password(line, login))
-}
-
-#[cfg(unix)]
-fn is_open_to_others(path: &Path) -> bool {
-    use std::os::unix::fs::PermissionsExt;
-    fs::metadata(path).is_ok_and(|found| found.permissions().mode() & 0o077 != 0)
-}
-
-#[cfg(not(unix))]
-fn is_open_to_others(_path: &Path) -> bool {
-    false
 }
 
 fn password(line: &str, login: &Login<'_>) -> Option<String> {

@@ -25,7 +25,7 @@ pub(crate) fn connections_are_encrypted_as_the_url_says<B: Brand>() {
         (format!("ssl-mode=verify_ca&ssl-ca={ca}"), true),
         // The certificate names another host.
         (format!("ssl-mode=verify_identity&ssl-ca={ca}"), false),
-        ("ssl-mode=verify_ca".to_owned(), false),
+        ("ssl-mode=verify_identity".to_owned(), false),
         ("ssl-mode=disabled".to_owned(), false),
     ] {
         let opened = Node::open(store(&format!("{url}?{parameters}"))).map(|node| node.take("a", PLENTY));
@@ -38,8 +38,10 @@ pub(crate) fn a_preferred_encryption_is_left_out_where_the_server_has_none<B: Br
     let database = Database::<B>::alone(&["--skip-ssl"]);
     let url = database.url();
     assert_eq!(node(&format!("{url}?ssl-mode=preferred")).take("a", PLENTY), Ok(1));
-    let failure = Node::open(store(&format!("{url}?ssl-mode=required"))).expect_err("a server without TLS");
-    assert!(failure.message.contains("leave out ssl-mode"), "{failure}");
+    for parameters in ["ssl-mode=required", "useSSL=true", "ssl-mode=preferred&tls=skip-verify"] {
+        let failure = Node::open(store(&format!("{url}?{parameters}"))).expect_err("a server without TLS");
+        assert!(failure.message.contains("leave out ssl-mode"), "{failure}");
+    }
 }
 
 pub(crate) fn a_socket_leads_to_the_same_leases_and_needs_no_port<B: Brand>() {

@@ -1,6 +1,9 @@
 //! Where a server listens.
 
-use std::{fmt, path::PathBuf};
+use std::{fmt, io, path::PathBuf};
+
+use futures_util::future::select_ok;
+use tokio::net::{TcpStream, lookup_host};
 
 use super::store_url::Address;
 
@@ -27,5 +30,21 @@ impl fmt::Display for Endpoint {
             Self::Tcp(address) => address.fmt(f),
             Self::Socket(path) => path.display().fmt(f),
         }
+    }
+}
+
+impl Address {
+    /// Connects to all addresses of the host at once, because some may be silent, and keeps the first connection.
+    ///
+    /// # Errors
+    /// The host has no address, or all refuse.
+    pub async fn connect(&self) -> io::Result<TcpStream> {
+        let found = lookup_host((self.host.as_str(), self.port)).await?;
+        let attempts: Vec<_> = found.map(|address| Box::pin(TcpStream::connect(address))).collect();
+        if attempts.is_empty() {
+            return Err(io::ErrorKind::AddrNotAvailable.into());
+        }
+        let (stream, _) = select_ok(attempts).await?;
+        stream.set_nodelay(true).map(|()| stream)
     }
 }

@@ -1,6 +1,6 @@
 //! Failures that every server can cause.
 
-use std::fmt::Display;
+use std::{error::Error, fmt::Display, iter::successors};
 
 use simba_backend::{Effect, Failure, FailureKind};
 
@@ -28,4 +28,11 @@ pub fn unreadable(at: impl Display, what: impl Display) -> Failure {
         "{at}: cannot read the server's answer ({what}); check that every node runs the same version of Simba"
     );
     Failure::new(FailureKind::Unsuitable, Effect::Unknown, text)
+}
+
+/// Appends the sources of an error to `text`, except those that it already contains.
+#[must_use]
+pub fn with_sources(text: String, error: &dyn Error) -> String {
+    let sources = successors(error.source(), |error| (*error).source()).map(ToString::to_string);
+    sources.fold(text, |text, more| if text.contains(&more) { text } else { format!("{text}: {more}") })
 }

@@ -1,7 +1,6 @@
 //! Code for stores on servers: URLs, TLS, timeouts, connection health and client-side queues.
 
 mod call;
-mod cryptography;
 mod endpoint;
 mod failure;
 mod file;
@@ -16,11 +15,11 @@ mod slot;
 mod stalls;
 mod steps;
 mod store_url;
+mod tls;
 
 pub use call::{Deadline, again_if_cut, lease_micros, round_trip};
-pub use cryptography::cryptography;
 pub use endpoint::Endpoint;
-pub use failure::{no_answer, unreadable};
+pub use failure::{no_answer, unreadable, with_sources};
 pub use file::read_file;
 pub use hosts::{GRACE, Hosts, gather};
 pub use identity::{Need, Sighting, identity, other_store, survey};
@@ -31,4 +30,7 @@ pub use queues::{Followers, MOST_PLACES, PAUSES};
 pub use slot::{Checkout, Connector, Link, Slot};
 pub use stalls::{STALLED, end_stalls};
 pub use steps::Steps;
-pub use store_url::{Address, CertificateCheck, StoreKind, StoreKind as Kind, StoreUrl, TlsFiles, UrlError};
+pub use store_url::{
+    Address, CertificateCheck, Password, StoreKind, StoreKind as Kind, StoreUrl, TlsFiles, UrlError,
+};
+pub use tls::{LoadedTls, Tls, TlsParameters, cryptography, tls_error};

@@ -103,6 +103,16 @@ impl fmt::Display for Address {
     }
 }
 
+/// A password, which `Debug` does not show.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Password(pub String);
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("hidden")
+    }
+}
+
 /// PEM files for TLS.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsFiles {
@@ -112,15 +122,15 @@ pub struct TlsFiles {
     pub identity: Option<(PathBuf, PathBuf)>,
 }
 
-/// What a client checks of the certificate of a server that speaks TLS.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What a client verifies of a server's certificate, from the least to the most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CertificateCheck {
-    /// A trusted authority has signed it, and it names the host.
-    Identity,
-    /// A trusted authority has signed it.
-    Authority,
     /// Nothing: an attacker between the hosts can read the connection and change it.
     Nothing,
+    /// The user's CA has signed it.
+    Authority,
+    /// A trusted CA has signed it, and it names the host.
+    Identity,
 }
 
 /// The parts of a URL, with `%XX` decoded.

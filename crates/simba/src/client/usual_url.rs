@@ -38,14 +38,14 @@ fn usual(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<String,
     let etcdctl = etcdctl.as_deref().map(trim_url);
     if let Some(behind) = without_hosts(url) {
         return match etcdctl {
-            Some(endpoints) => of_etcdctl(endpoints, behind, variable),
+            Some(endpoints) => of_etcdctl(endpoints, behind, url.starts_with("etcds"), variable),
             None => Err(refuse(
                 "the URL of the etcd store has no host, and ETCDCTL_ENDPOINTS is not set; write etcd://host:2379",
             )),
         };
     }
     if etcdctl == Some(url) {
-        return of_etcdctl(url, "", variable);
+        return of_etcdctl(url, "", false, variable);
     }
     if url.starts_with("http://") || url.starts_with("https://") {
         let (hosts, is_encrypted) = endpoints(url)?;
@@ -71,11 +71,18 @@ fn without_hosts(url: &str) -> Option<&str> {
 }
 
 /// The URL for etcdctl's own variables. `behind` has the namespace and the parameters.
-fn of_etcdctl(hosts: &str, behind: &str, variable: impl Fn(&str) -> Option<String>) -> Result<String, Error> {
+fn of_etcdctl(
+    hosts: &str,
+    behind: &str,
+    needs_tls: bool,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<String, Error> {
     let (hosts, is_encrypted) = endpoints(hosts)?;
     let files = [("ca", "ETCDCTL_CACERT"), ("cert", "ETCDCTL_CERT"), ("key", "ETCDCTL_KEY")];
     let files: Vec<_> = files.into_iter().filter_map(|(name, from)| Some((name, variable(from)?))).collect();
-    let is_encrypted = is_encrypted.unwrap_or(!files.is_empty());
+    let is_secure =
+        variable("ETCDCTL_INSECURE_TRANSPORT").is_some_and(|value| value.starts_with(['f', 'F', '0']));
+    let is_encrypted = needs_tls || is_encrypted.unwrap_or(is_secure || !files.is_empty());
     let mut url = if is_encrypted { "etcds://" } else { "etcd://" }.to_owned();
     if let Some(user) = variable("ETCDCTL_USER") {
         let (user, password) = match (variable("ETCDCTL_PASSWORD"), user.split_once(':')) {
@@ -90,8 +97,9 @@ fn of_etcdctl(hosts: &str, behind: &str, variable: impl Fn(&str) -> Option<Strin
         url += &format!("{}:{}@", escaped(&user), escaped(&password));
     }
     url += &format!("{hosts}{behind}");
-    // etcdctl does not look at the files either if no endpoint speaks TLS.
-    for (name, path) in files.iter().filter(|_| is_encrypted) {
+    // etcdctl does not look at the files either if no endpoint speaks TLS. Those of the URL take precedence.
+    let is_given = |name: &str| behind.split(['?', '&']).any(|one| one.starts_with(&format!("{name}=")));
+    for (name, path) in files.iter().filter(|(name, _)| is_encrypted && !is_given(name)) {
         let before = if url.contains('?') { '&' } else { '?' };
         url += &format!("{before}{name}={}", escaped(path));
     }
@@ -235,6 +243,17 @@ mod tests {
             let error = with(written, &[]).unwrap_err();
             assert!(error.contains(word) && !error.contains("hunter2"), "{written}: {error}");
         }
+    }
+
+    #[test]
+    fn the_variables_of_etcdctl_never_weaken_tls() {
+        for endpoint in ["a:2379", "http://a:2379"] {
+            assert_eq!(with("etcds://", &[("ETCDCTL_ENDPOINTS", endpoint)]).as_deref(), Ok("etcds://a:2379"));
+        }
+        let secure = [("ETCDCTL_ENDPOINTS", "a:2379"), ("ETCDCTL_INSECURE_TRANSPORT", "false")];
+        assert_eq!(with("etcd://", &secure).as_deref(), Ok("etcds://a:2379"));
+        let own = with("etcd://?ca=/own", &ETCDCTL).unwrap();
+        assert!(own.ends_with("?ca=/own&cert=%2Fc&key=%2Fk"), "{own}");
     }
 
     #[test]

@@ -33,7 +33,17 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "simba-store",
         ours: &["simba-backend"],
-        outside: &["form_urlencoded", "futures-util", "getrandom", "rustls", "tokio"],
+        outside: &[
+            "getrandom",
+            "rustls",
+            "rustls-native-certs",
+            "rustls-webpki",
+            "tokio",
+            "tokio-rustls",
+            "x509-cert",
+            "form_urlencoded",
+            "futures-util",
+        ],
     },
     Allowed { name: "simba-memory", ours: &["simba-backend", "simba-store"], outside: &[] },
     Allowed {
@@ -47,8 +57,6 @@ const TABLE: &[Allowed] = &[
             "tokio-postgres-rustls",
             "mysql_async",
             "rustls",
-            "rustls-native-certs",
-            "rustls-pki-types",
             "form_urlencoded",
             "whoami",
         ],
@@ -68,15 +76,7 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "simba-zookeeper",
         ours: &["simba-backend", "simba-store"],
-        outside: &[
-            "zookeeper-client",
-            "rustix",
-            "rustls",
-            "rustls-native-certs",
-            "rustls-pki-types",
-            "tokio",
-            "tokio-rustls",
-        ],
+        outside: &["zookeeper-client", "rustix", "tokio"],
     },
     Allowed { name: "simba-tck", ours: &["simba-backend"], outside: &["libtest-mimic", "tokio"] },
     Allowed {
@@ -164,7 +164,7 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "simba-services",
         ours: &[],
-        outside: &["rcgen", "rustix", "serde", "serde_json", "tempfile"],
+        outside: &["base64", "x509-cert", "rcgen", "rustix", "serde", "serde_json", "tempfile"],
     },
     Allowed {
         name: "xtask",

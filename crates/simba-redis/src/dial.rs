@@ -1,0 +1,60 @@
+//! Opens the transport to one server. The driver could do that, but it accepts no TLS verifier.
+
+use std::{io, pin::Pin};
+
+use redis::{
+    AsyncConnectionConfig, RedisConnectionInfo,
+    aio::{AsyncStream, MultiplexedConnection},
+    io::tcp::socket2::{SockRef, TcpKeepalive},
+};
+use simba_backend::{Effect, Failure, FailureKind};
+use simba_store::{Address, Endpoint, SIGNS_OF_LIFE, Tls};
+use tokio::{
+    net::{TcpStream, UnixStream},
+    task::JoinSet,
+};
+
+use crate::{config::RedisConfig, failure::before};
+
+/// A connection to one server. Dropping it closes the socket, even while a request is unanswered.
+pub(crate) struct Dialed {
+    pub(crate) commands: MultiplexedConnection,
+    _driver: JoinSet<()>,
+}
+
+impl Dialed {
+    /// It never times out: the caller sets the limits.
+    pub(crate) async fn open(config: &RedisConfig, at: &Endpoint) -> Result<Self, Failure> {
+        let anonymous = RedisConnectionInfo::default().set_skip_set_lib_name();
+        let settings = AsyncConnectionConfig::new().set_response_timeout(None);
+        let opened =
+            MultiplexedConnection::new_with_config(&anonymous, dial(config, at).await?, settings).await;
+        let (commands, driver) = opened.map_err(|error| before(config, &error))?;
+        Ok(Self { commands, _driver: JoinSet::from_iter([driver]) })
+    }
+}
+
+pub(crate) async fn dial(
+    config: &RedisConfig,
+    at: &Endpoint,
+) -> Result<Pin<Box<dyn AsyncStream + Send>>, Failure> {
+    let failed = |error: io::Error| match config.tls.as_ref().and_then(|tls| tls.explain(&error)) {
+        Some(why) => {
+            Failure::new(FailureKind::Unreachable, Effect::None, format!("{}: {why}", config.shown()))
+        }
+        None => before(config, &error.into()),
+    };
+    Ok(match (at, config.tls.as_ref().map(Tls::load).transpose()?) {
+        (Endpoint::Socket(path), _) => Box::pin(UnixStream::connect(path).await.map_err(failed)?),
+        (Endpoint::Tcp(at), None) => Box::pin(tcp(at).await.map_err(failed)?),
+        (Endpoint::Tcp(at), Some(tls)) => {
+            Box::pin(tls.handshake(&at.host, tcp(at).await.map_err(failed)?).await.map_err(failed)?)
+        }
+    })
+}
+
+async fn tcp(at: &Address) -> io::Result<TcpStream> {
+    let stream = at.connect().await?;
+    let probes = TcpKeepalive::new().with_time(SIGNS_OF_LIFE).with_interval(SIGNS_OF_LIFE);
+    SockRef::from(&stream).set_tcp_keepalive(&probes).map(|()| stream)
+}

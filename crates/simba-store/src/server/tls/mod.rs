@@ -1,0 +1,177 @@
+//! TLS for all stores: loads the files that a URL names, verifies the server's certificate, and explains a failed handshake.
+
+mod advice;
+mod cryptography;
+mod legacy;
+mod verifier;
+
+use std::{
+    error::Error,
+    fmt, io,
+    path::Path,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use rustls::{
+    ClientConfig, RootCertStore,
+    client::danger::ServerCertVerifier,
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
+    sign::{CertifiedKey, SingleCertAndKey},
+};
+use simba_backend::{Effect, Failure, FailureKind};
+use tokio::net::TcpStream;
+use tokio_rustls::{TlsConnector, client::TlsStream};
+
+use self::verifier::{Verifier, public_key};
+pub use self::{advice::tls_error, cryptography::cryptography};
+use crate::{CertificateCheck, TlsFiles, read_file};
+
+/// The names of a store's URL parameters, for error messages.
+#[derive(Clone, Copy, Debug)]
+pub struct TlsParameters {
+    /// Those for the CA, the client certificate and its key.
+    pub files: [&'static str; 3],
+    /// The setting that verifies the CA but not the host name, if the store has one.
+    pub ca_only: Option<&'static str>,
+}
+
+impl TlsParameters {
+    /// Those of [`StoreUrl::take_tls_files`](crate::StoreUrl::take_tls_files).
+    pub const USUAL: Self = Self { files: ["ca", "cert", "key"], ca_only: None };
+}
+
+/// The TLS settings of a store.
+#[derive(Clone, Debug)]
+pub struct Tls {
+    /// The files that the URL names.
+    pub files: TlsFiles,
+    /// What the client verifies.
+    pub check: CertificateCheck,
+    parameters: TlsParameters,
+    last: Arc<Mutex<Option<Arc<LoadedTls>>>>,
+}
+
+/// The contents of the files. A driver takes the first of these forms that it accepts.
+pub struct LoadedTls {
+    /// The complete configuration.
+    pub client: Arc<ClientConfig>,
+    /// The verifier of that configuration.
+    pub verifier: Arc<dyn ServerCertVerifier>,
+    /// The trusted CAs.
+    pub cas: Vec<CertificateDer<'static>>,
+    /// The files of the client certificate and its key.
+    pub identity: Option<(Vec<u8>, Vec<u8>)>,
+}
+
+impl fmt::Debug for LoadedTls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LoadedTls").finish_non_exhaustive()
+    }
+}
+
+impl Tls {
+    /// Settings that verify at least `check`. A CA that the user names is always verified.
+    #[must_use]
+    pub fn new(files: TlsFiles, check: CertificateCheck, parameters: TlsParameters) -> Self {
+        let check = if files.ca.is_some() { check.max(CertificateCheck::Authority) } else { check };
+        Self { files, check, parameters, last: Arc::default() }
+    }
+
+    /// Reads the files. Call it for each connection, so that renewed files take effect. While a file is being replaced and cannot be
+    /// used, it returns the last usable contents.
+    ///
+    /// # Errors
+    /// The files have never been usable, or the settings would accept every certificate of a public CA.
+    pub fn load(&self) -> Result<Arc<LoadedTls>, Failure> {
+        let read = self.read();
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        match read {
+            Ok(read) => Ok(Arc::clone(last.insert(Arc::new(read)))),
+            Err(why) => last.clone().ok_or_else(|| Failure::new(FailureKind::Unsuitable, Effect::None, why)),
+        }
+    }
+
+    fn read(&self) -> Result<LoadedTls, String> {
+        let [ca, cert, key] = self.parameters.files;
+        let cas = match (&self.files.ca, self.check) {
+            (Some(path), _) => parse_file(ca, path, certificates)?.0,
+            (None, CertificateCheck::Nothing) => Vec::new(),
+            (None, CertificateCheck::Identity) => system_cas(),
+            (None, CertificateCheck::Authority) => {
+                let setting = self.parameters.ca_only.unwrap_or("this setting");
+                return Err(format!(
+                    "{setting} does not verify the host name, so it needs your own CA: anybody can get a certificate from a \
+                     public one; name the CA with ?{ca}=FILE, or verify the host name too"
+                ));
+            }
+        };
+        let verifier = Arc::new(Verifier::new(self.check, &cas));
+        let builder = ClientConfig::builder_with_provider(Arc::new(cryptography()))
+            .with_safe_default_protocol_versions()
+            .map_err(|error| format!("cannot set up TLS: {error}"))?
+            .dangerous()
+            .with_custom_certificate_verifier(verifier.clone());
+        let Some((cert_path, key_path)) = &self.files.identity else {
+            return Ok(LoadedTls {
+                client: builder.with_no_client_auth().into(),
+                verifier,
+                cas,
+                identity: None,
+            });
+        };
+        let (chain, cert_file) = parse_file(cert, cert_path, certificates)?;
+        let (pair, key_file) = parse_file(key, key_path, |file| key_pair(chain, file))?;
+        let client = builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(pair))).into();
+        Ok(LoadedTls { client, verifier, cas, identity: Some((cert_file, key_file)) })
+    }
+}
+
+impl LoadedTls {
+    /// Encrypts a connection to `host`.
+    ///
+    /// # Errors
+    /// The handshake failed; [`Tls::explain`] says why.
+    pub async fn handshake(&self, host: &str, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+        TlsConnector::from(Arc::clone(&self.client)).connect(name, stream).await
+    }
+}
+
+type Parsed<T> = Result<T, Box<dyn Error>>;
+
+/// Returns a file parsed, and as it is.
+fn parse_file<T>(
+    name: &str,
+    path: &Path,
+    parse: impl FnOnce(&[u8]) -> Parsed<T>,
+) -> Result<(T, Vec<u8>), String> {
+    let parsed = read_file(path).map_err(Box::<dyn Error>::from).and_then(|file| Ok((parse(&file)?, file)));
+    parsed.map_err(|error| format!("cannot use the {name} file {}: {error}", path.display()))
+}
+
+/// The certificates of a PEM file, or the one of a DER file.
+fn certificates(file: &[u8]) -> Parsed<Vec<CertificateDer<'static>>> {
+    let mut found = CertificateDer::pem_slice_iter(file).collect::<Result<Vec<_>, _>>()?;
+    if found.is_empty() {
+        found.push(file.to_vec().into());
+    }
+    let is_valid = found.iter().all(is_certificate);
+    if is_valid { Ok(found) } else { Err("it contains no certificate, or a damaged one".into()) }
+}
+
+fn is_certificate(der: &CertificateDer<'_>) -> bool {
+    RootCertStore::empty().add(der.clone()).is_ok()
+}
+
+fn system_cas() -> Vec<CertificateDer<'static>> {
+    rustls_native_certs::load_native_certs().certs.into_iter().filter(is_certificate).collect()
+}
+
+/// Joins a certificate and its key. rustls compares the two only for X.509 version 3, and refuses other versions.
+fn key_pair(chain: Vec<CertificateDer<'static>>, file: &[u8]) -> Parsed<CertifiedKey> {
+    let key = PrivateKeyDer::from_pem_slice(file).or_else(|_| PrivateKeyDer::try_from(file.to_vec()));
+    let key = key.map_err(|_| "it contains no private key, or one that needs a passphrase")?;
+    let pair = CertifiedKey::new(chain, cryptography().key_provider.load_private_key(key)?);
+    let matches = pair.key.public_key() == Some(public_key(pair.end_entity_cert()?)?);
+    if matches { Ok(pair) } else { Err("it is not the key of the client certificate".into()) }
+}
