@@ -98,9 +98,10 @@ impl Skips {
         !program.is_unit_tests() && self.programs.iter().any(|prefix| program.name().starts_with(prefix))
     }
 
-    /// The words for `--skip`. Unit tests start no server, whatever their modules are called.
-    pub(crate) fn words(&self, program: &Program) -> &[&'static str] {
-        if program.is_unit_tests() { &[] } else { &self.words }
+    /// The words for `--skip`. Modules have the names of stores, so a unit test that starts a server says `on_` before its word.
+    pub(crate) fn words(&self, program: &Program) -> Vec<String> {
+        let prefix = if program.is_unit_tests() { "on_" } else { "" };
+        self.words.iter().map(|word| format!("{prefix}{word}")).collect()
     }
 }
 
@@ -120,7 +121,7 @@ mod tests {
             assert!(!skips.whole(&program(runs.0, runs.1)), "{runs:?}");
         }
         assert_eq!(skips.words(&program("simba-cli", "it")), ["pgbouncer", "etcd"]);
-        assert!(skips.words(&program("simba-cli", "lib")).is_empty());
+        assert_eq!(skips.words(&program("simba-cli", "lib")), ["on_pgbouncer", "on_etcd"]);
         assert_eq!(
             skips.reasons,
             ["the tests on PgBouncer, etcd (not installed, and you are not root); \

@@ -137,7 +137,7 @@ fn job(program: &Program, extent: Extent, skips: &Skips) -> Job {
         command.args(["--skip", THOROUGH]);
     }
     for skipped in skips.words(program) {
-        command.args(["--skip", skipped]);
+        command.args(["--skip", &skipped]);
     }
     if std::env::var_os("RUST_TEST_THREADS").is_none() {
         command.env("RUST_TEST_THREADS", (2 * cores()).to_string());

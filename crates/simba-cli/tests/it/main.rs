@@ -12,6 +12,7 @@ mod escapes;
 mod every;
 mod foreign_urls;
 mod guard;
+mod guard_lead;
 mod hand_over;
 mod identity;
 mod jobs;
