@@ -89,3 +89,18 @@ fn other_isolation_is_refused_behind_a_pooler() {
     let pooler = PgBouncer::start(&server);
     assert_eq!(node(&format!("{}?broadcast=off", pooler.url("postgres"))).take("b", PLENTY), Ok(1));
 }
+
+#[test]
+fn a_search_path_that_pgbouncer_drops_is_refused() {
+    let database = Database::new();
+    assert_eq!(database.server.sql(&database.name, "create schema ops"), "");
+    let pooler = PgBouncer::start_dropping_options(database.server);
+    let url = format!("{}?options=-csearch_path%3Dops", pooler.url(&database.name));
+    let refused = Node::open(store(&url)).map(drop).unwrap_err();
+    assert_eq!(refused.kind, FailureKind::Unsuitable, "{refused}");
+    assert!(refused.message.contains("alter role ROLE set search_path = ops"), "{refused}");
+    assert_eq!(
+        database.server.sql(&database.name, "select count(*) from pg_class where relname = 'simba_meta'"),
+        "0"
+    );
+}

@@ -5,6 +5,9 @@ use crate::stage::Server;
 use crate::support::{LONG, name, secs};
 use simba::backend::{Acquired, DynBackend, IdentityState, KeepAlive, NodeLabel, Outcome, Owner, StoreId};
 use simba::{Simba, StoreOptions, open_store};
+use simba_services::Certificates;
+use std::any::Any;
+use std::fs;
 use std::net::TcpListener;
 use std::sync::Arc;
 
@@ -16,6 +19,9 @@ pub(crate) trait Host: Server {
     fn start_host() -> Self {
         Self::start()
     }
+
+    /// A server with TLS, and its URL, which names the file of the CA.
+    fn start_with_tls(certificates: &Certificates) -> (Box<dyn Any>, String);
 
     fn url_of(&self, ports: &[u16]) -> String {
         let hosts: Vec<String> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
@@ -87,6 +93,20 @@ pub(crate) fn two_proxies_in_front_of_one_server_are_one_store<S: Host>() {
     });
 }
 
+/// The server has its new certificate before the node has the new CA.
+pub(crate) fn a_renewed_ca_counts_without_a_restart<S: Host>() {
+    let (old, new) = (Certificates::new(), Certificates::new());
+    let (_server, url) = S::start_with_tls(&new);
+    let store = store(&url.replace(new.ca().to_str().unwrap(), old.ca().to_str().unwrap()));
+    let id = Some(StoreId::new(7));
+    wait(async {
+        let refused = store.identify(id, LONG).await.unwrap_err();
+        assert!(refused.message.contains("certificate"), "{refused}");
+        fs::copy(new.ca(), old.ca()).unwrap();
+        assert_eq!(store.identify(id, LONG).await.unwrap().id(), id);
+    });
+}
+
 /// Its connections were opened while it was the primary, and its user may write all the same.
 pub(crate) fn a_demoted_primary_neither_renews_nor_grants<S: Demotes>() {
     let server = S::start();
@@ -117,7 +137,7 @@ macro_rules! on {
     ($module:ident, $stage:ty $(, $more:ident)?) => {
         mod $module {
             on!(@ $stage: a_silent_host_does_not_stop_the_work, two_servers_that_accept_writes_are_refused_by_name,
-                two_proxies_in_front_of_one_server_are_one_store $(, $more)?);
+                two_proxies_in_front_of_one_server_are_one_store, a_renewed_ca_counts_without_a_restart $(, $more)?);
         }
     };
     (@ $stage:ty: $($case:ident),*) => {$(
@@ -142,6 +162,12 @@ on!(on_zookeeper, crate::stage::ZooKeeper);
 /// Only the URL of a Cluster or of Sentinels has several hosts. This is a Cluster of one node, which names no host for its slots.
 #[cfg(feature = "redis")]
 impl Host for crate::stage::Redis {
+    fn start_with_tls(certificates: &Certificates) -> (Box<dyn Any>, String) {
+        let server = simba_services::Redis::start_with_tls(certificates);
+        let url = server.url();
+        (Box::new(server), url)
+    }
+
     fn start_host() -> Self {
         let bus = simba_services::free_port().to_string();
         let endpoint = ["--cluster-preferred-endpoint-type", "unknown-endpoint"];
@@ -170,7 +196,17 @@ impl Demotes for crate::stage::Redis {
 }
 
 #[cfg(feature = "postgres")]
-impl Host for crate::stage::Postgres {}
+impl Host for crate::stage::Postgres {
+    fn start_with_tls(certificates: &Certificates) -> (Box<dyn Any>, String) {
+        let server = simba_services::Postgres::start_with_tls(certificates);
+        let url = format!(
+            "{}?sslmode=verify-full&sslrootcert={}",
+            server.url("postgres"),
+            certificates.ca().display()
+        );
+        (Box::new(server), url)
+    }
+}
 
 #[cfg(feature = "postgres")]
 impl Demotes for crate::stage::Postgres {
@@ -184,7 +220,20 @@ impl Demotes for crate::stage::Postgres {
 }
 
 #[cfg(feature = "mysql")]
-impl Host for crate::stage::MariaDb {}
+impl Host for crate::stage::MariaDb {
+    fn start_with_tls(certificates: &Certificates) -> (Box<dyn Any>, String) {
+        let cert = format!("--ssl-cert={}", certificates.cert().display());
+        let key = format!("--ssl-key={}", certificates.key().display());
+        let server = simba_services::MariaDb::start_with(&[&cert, &key]);
+        server.create_database("leases");
+        let url = format!(
+            "{}?ssl-mode=verify_identity&ssl-ca={}",
+            server.url("leases"),
+            certificates.ca().display()
+        );
+        (Box::new(server), url)
+    }
+}
 
 #[cfg(feature = "mysql")]
 impl Demotes for crate::stage::MariaDb {
@@ -201,9 +250,21 @@ impl Demotes for crate::stage::MariaDb {
 #[cfg(feature = "etcd")]
 impl Host for crate::stage::Etcd {
     const IS_A_PRIMARY: bool = false;
+
+    fn start_with_tls(certificates: &Certificates) -> (Box<dyn Any>, String) {
+        let server = simba_services::Etcd::start_with_tls(certificates);
+        let url = server.url();
+        (Box::new(server), url)
+    }
 }
 
 #[cfg(feature = "zookeeper")]
 impl Host for crate::stage::ZooKeeper {
     const IS_A_PRIMARY: bool = false;
+
+    fn start_with_tls(certificates: &Certificates) -> (Box<dyn Any>, String) {
+        let server = simba_services::ZooKeeper::start_with_tls(certificates);
+        let url = server.url();
+        (Box::new(server), url)
+    }
 }
