@@ -27,8 +27,8 @@ use crate::{
     failure::is_over,
     layout::{CHUNK, new_lease},
     rpc::{
-        Client, LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, RangeRequest, TxnRequest,
-        behind, exists, put,
+        Client, KeyValue, LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, RangeRequest,
+        TxnRequest, exists, put,
     },
 };
 
@@ -97,15 +97,9 @@ pub(crate) async fn must_be_over(context: &Context, client: &Client, session: i6
     Err(Status::unavailable("etcdserver: a lease has ended to which names should be attached"))
 }
 
-/// Ends the carriers of a session that is over.
-pub(crate) async fn free(context: &Context, client: &mut Client, session: i64) -> Result<(), Status> {
-    if !context.config.has_checked_user() {
-        return Ok(());
-    }
-    let prefix = context.layout.all_owned(session);
-    let range_end = behind(&prefix);
-    let read = RangeRequest { key: prefix.into(), range_end, keys_only: true, ..RangeRequest::default() };
-    let owned = client.call(read).await?.kvs;
+/// Revokes the carriers of a session that is over. `owned` are its keys `o/SESSION/NAME`, read with their values: etcd 3.7 omits the
+/// lease from a keys-only read.
+pub(crate) async fn free(client: &mut Client, owned: &[KeyValue]) -> Result<(), Status> {
     let carriers: BTreeSet<i64> = owned.iter().map(|key| key.lease).filter(|lease| *lease != 0).collect();
     for id in carriers {
         match client.call(LeaseRevokeRequest { id }).await {

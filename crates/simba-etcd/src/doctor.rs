@@ -10,6 +10,7 @@ use crate::{
     config::EtcdConfig,
     connection::{Connection, call, reach},
     context::Context,
+    failure::FULL,
     identity::split,
     relay::is_relayed,
     rpc::{
@@ -263,7 +264,7 @@ fn alarm(alarms: Option<&AlarmResponse>) -> Vec<Finding> {
     let raised = alarms.alarms.iter().map(|raised| match raised.alarm() {
         AlarmType::Nospace => Finding::fail(
             "the database is full (alarm NOSPACE): no session can be opened, and no run claimed",
-            "compact and defragment it, then disarm the alarm: etcdctl alarm disarm",
+            FULL,
         ),
         AlarmType::Corrupt => {
             Finding::fail("the members disagree (alarm CORRUPT)", "see etcd's page on corruption")
@@ -276,20 +277,15 @@ fn alarm(alarms: Option<&AlarmResponse>) -> Vec<Finding> {
 fn promise(members: usize) -> TokenPromise {
     let reason =
         "tokens are revisions of the cluster, and a majority writes each to disk before etcd returns it";
+    let restore = "a restored backup has its old revisions, so raise them: etcdutl snapshot restore FILE --bump-revision 1000000000 \
+                   --mark-compacted (etcd 3.5 or later)";
     if members > 1 {
-        return TokenPromise {
-            survives: Survives::Failover,
-            reason: reason.into(),
-            advice:
-                "a restored backup goes back to its old revisions; raise them when you restore it (etcdutl snapshot \
-                 restore --bump-revision)"
-                    .into(),
-        };
+        return TokenPromise { survives: Survives::Failover, reason: reason.into(), advice: restore.into() };
     }
     TokenPromise {
         survives: Survives::Crash,
         reason: "tokens are revisions, and etcd writes each to its only disk before it returns it".into(),
-        advice: "use three members".into(),
+        advice: format!("use three members; {restore}"),
     }
 }
 

@@ -84,6 +84,10 @@ pub(crate) fn is_over(error: &Status) -> bool {
 const REACH: &str =
     "check that it runs and that this host can reach it; write etcds:// if it speaks TLS, and etcd:// if not";
 
+/// The remedy for a full database. An eviction only deletes keys, so etcd accepts it.
+pub(crate) const FULL: &str = "compact and defragment it or raise --quota-backend-bytes, then run `etcdctl alarm disarm`; to free a lease \
+                               before that, run `simba evict` with the session that `simba who NAME` shows";
+
 /// Many errors of etcd share a code, so their texts tell them apart.
 fn judge(code: Code, text: &str) -> (FailureKind, Effect, &'static str) {
     const USER: &str = "check the user and the password in the URL";
@@ -106,11 +110,7 @@ fn judge(code: Code, text: &str) -> (FailureKind, Effect, &'static str) {
             FailureKind::Denied,
             "give the user the rights that `simba schema grants` lists",
         ),
-        (
-            "database space exceeded",
-            FailureKind::Busy,
-            "compact and defragment it, then disarm the alarm: etcdctl alarm disarm",
-        ),
+        ("database space exceeded", FailureKind::Busy, FULL),
         ("too many requests", FailureKind::Busy, PASSES),
         (
             "too many operations in txn request",

@@ -62,7 +62,7 @@ impl Kept {
     }
 }
 
-/// The first or the last places of a queue.
+/// The first or the last places of a queue: only their keys and revisions, and on etcd 3.7 not their leases.
 pub(crate) fn places(layout: &Layout, name: &LeaseName, order: SortOrder, limit: i64) -> RangeRequest {
     let queue = layout.queue(name);
     RangeRequest {

@@ -13,7 +13,7 @@ use crate::{
     relay,
     rpc::{
         Client, LeaseGrantRequest, LeaseRevokeRequest, MemberListRequest, StatusRequest, TxnRequest, delete,
-        exists, get, put, read_at,
+        exists, get, get_all, put, read_at,
     },
     versions,
 };
@@ -77,15 +77,17 @@ async fn unsafe_version(context: &Context, client: &mut Client) -> Option<Failur
 pub(crate) async fn end(context: &Context, mut client: Client, lease: i64) -> Result<bool, Fault> {
     let guard = context.layout.guard(lease);
     let unguard = vec![get(&guard), delete(&guard)];
+    // The keys that outlive the session are on carriers, whether or not this client's user needs any.
+    let last = [unguard.clone(), vec![get_all(&context.layout.all_owned(lease))]].concat();
     let request = TxnRequest {
         // Another program's lease may have this number.
         compare: vec![exists(&context.layout.session(lease))],
-        success: unguard.clone(),
-        failure: unguard.clone(),
+        success: unguard,
+        failure: last.clone(),
     };
     let first = client.call(request).await?;
     if !first.succeeded {
-        carrier::free(context, &mut client, lease).await?;
+        carrier::free(&mut client, read_at(&first.responses, 2)).await?;
         return Ok(!read_at(&first.responses, 0).is_empty());
     }
     let ended = match client.call(LeaseRevokeRequest { id: lease }).await {
@@ -93,7 +95,7 @@ pub(crate) async fn end(context: &Context, mut client: Client, lease: i64) -> Re
         Err(error) if is_over(&error) => false,
         Err(error) => return Err(error.into()),
     };
-    carrier::free(context, &mut client, lease).await?;
-    client.call(TxnRequest { success: unguard, ..TxnRequest::default() }).await?;
+    let last = client.call(TxnRequest { success: last, ..TxnRequest::default() }).await?;
+    carrier::free(&mut client, read_at(&last.responses, 2)).await?;
     Ok(ended)
 }

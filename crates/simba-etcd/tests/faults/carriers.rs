@@ -65,6 +65,17 @@ fn no_lease_carries_many_names_of_a_user_whose_rights_are_checked() {
     assert_eq!(won(&open(&url_of(&server, "root:rootpass")), &names()), 300, "all are free at once");
 }
 
+/// Root needs no carriers itself.
+#[test]
+fn an_eviction_by_any_user_frees_the_names_on_carriers() {
+    for user in ["simba:hunter2", "root:rootpass"] {
+        let (server, node) = owner_of_many(LEASE);
+        let operator = open(&url_of(&server, user));
+        assert_eq!(wait(operator.store.evict(node.session, PLENTY)), Ok(true));
+        assert_eq!(won(&operator, &names()), 300, "{user}");
+    }
+}
+
 /// Also by a process that did not acquire the names, or has lost its memory.
 #[test]
 fn a_renewal_renews_all_leases_of_a_session() {

@@ -181,6 +181,9 @@ fn an_examination_of_three_members_counts_them() {
     let cluster = stable();
     let found = wait(store(&cluster.url()).examine(PLENTY));
     assert_eq!(found.tokens.as_ref().map(|tokens| tokens.survives), Some(Survives::Failover), "{found:?}");
+    // etcdutl refuses the first flag without a number, and without the second.
+    let flags = "--bump-revision 1000000000 --mark-compacted";
+    assert!(found.tokens.as_ref().is_some_and(|tokens| tokens.advice.contains(flags)), "{found:?}");
     assert!(
         found.findings.iter().any(|finding| finding.text == "3 members, of which 1 may fail"),
         "{found:?}"

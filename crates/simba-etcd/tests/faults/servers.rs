@@ -137,6 +137,19 @@ fn a_full_member_is_busy_keeps_sessions_and_says_so() {
     again("an acquire", |limit| node.take("b", limit));
 }
 
+#[test]
+fn a_full_member_refuses_a_forced_release_and_names_the_eviction_that_works() {
+    let server = Etcd::start_with(&["--quota-backend-bytes", "1048576"]);
+    let node = open(&server.url());
+    let token = FencingToken::new(won(&node, "a")).unwrap();
+    fill(&server);
+    let operator = store(&server.url());
+    let failure = wait(operator.force_release(&name("a"), token, PLENTY)).unwrap_err();
+    assert!(failure.message.contains("`simba evict`"), "{failure}");
+    assert_eq!(wait(operator.evict(node.session, PLENTY)), Ok(true));
+    assert_eq!(server.ctl(&["get", "simba//h/a"]), "");
+}
+
 /// Revisions are thrown away under the watch, the known revision of the set and the claims: none of them is needed.
 #[test]
 fn a_compaction_harms_nothing() {
