@@ -5,6 +5,9 @@ use zookeeper_client::Error;
 
 use crate::config::ZooKeeperConfig;
 
+/// An error code of the servers for which the driver has no name.
+const EPHEMERAL_ON_LOCAL_SESSION: i32 = -120;
+
 /// Why a request failed.
 #[derive(Debug)]
 pub(crate) enum Fault {
@@ -78,6 +81,15 @@ fn failure(config: &ZooKeeperConfig, error: &Error) -> Failure {
         }
         Error::Timeout => (FailureKind::TimedOut, Effect::Unknown, "it may be overloaded or cut off"),
         Error::BadArguments(_) => (FailureKind::Unsuitable, Effect::None, "check the URL"),
+        Error::UnexpectedErrorCode(EPHEMERAL_ON_LOCAL_SESSION) => (
+            FailureKind::Unsuitable,
+            Effect::None,
+            "the servers use local sessions, which cannot own the ephemeral nodes of leases: set localSessionsUpgradingEnabled=true \
+             or localSessionsEnabled=false in each zoo.cfg",
+        ),
+        Error::UnexpectedErrorCode(_) | Error::UnexpectedError(_) => {
+            (FailureKind::Unreachable, Effect::Unknown, "see the server's log for the reason")
+        }
         _ => {
             (FailureKind::Unreachable, Effect::Unknown, "check that it runs and that this host can reach it")
         }
