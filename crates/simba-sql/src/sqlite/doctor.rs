@@ -10,7 +10,7 @@ use super::{
     config::SqliteConfig,
     connection::{ConnectionSlot, Create, Durability},
     failure::before,
-    file::{beside, check_file, wake_path},
+    file::{beside, check_access, check_file, wake_path},
     log::FileConnection,
     schema,
     statements::Statements,
@@ -101,6 +101,9 @@ fn counts(statements: &Statements, slot: &mut ConnectionSlot, limit: Limit) -> V
 
 fn wake_finding(config: &SqliteConfig) -> Finding {
     use rustix::fs::inotify;
+    if let Err(failure) = check_access(config.path(), "-wake") {
+        return Finding::new(Level::Warn, "releases may wake waiting processes late", failure.message);
+    }
     match inotify::init(inotify::CreateFlags::CLOEXEC) {
         Ok(_) => {
             let wake = wake_path(config.path());

@@ -1,10 +1,11 @@
 //! The database file and the files beside it. Explains an unfit file better than `SQLite` does.
 
 use std::{
-    fs::Metadata,
+    fs::{File, Metadata, OpenOptions},
+    io::{self, ErrorKind},
     os::unix::{
         ffi::OsStrExt,
-        fs::{FileTypeExt, MetadataExt},
+        fs::{FileTypeExt, MetadataExt, fchown},
     },
     path::{Path, PathBuf},
 };
@@ -38,12 +39,42 @@ pub(crate) fn wake_path(path: &Path) -> PathBuf {
     beside(path, "-wake")
 }
 
+/// Opens the wake file. A new one gets the owner and the permissions of the database, as `SQLite` does with its log.
+pub(crate) fn open_wake(path: &Path) -> io::Result<File> {
+    let open = |is_new| OpenOptions::new().append(true).create_new(is_new).open(wake_path(path));
+    let file = match open(true) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => return open(false),
+        created => created?,
+    };
+    if let Ok(database) = path.metadata() {
+        // Only root may change the owner, and only a member the group. The doctor reports a file that a user cannot write.
+        fchown(&file, None, Some(database.gid()))
+            .and_then(|()| fchown(&file, Some(database.uid()), None))
+            .ok();
+        file.set_permissions(database.permissions()).ok();
+    }
+    Ok(file)
+}
+
+/// Refuses the database (`suffix` is empty), or a file beside it, if it exists and this user cannot read and write it.
+pub(crate) fn check_access(path: &Path, suffix: &str) -> Result<(), Failure> {
+    let file = beside(path, suffix);
+    match accessat(CWD, &file, Access::READ_OK | Access::WRITE_OK, AtFlags::EACCESS) {
+        Ok(()) | Err(rustix::io::Errno::NOENT) => Ok(()),
+        Err(error) => Err(denied(format!(
+            "this user cannot read and write {} ({error}); give the user the rights to do both, on all of {}*",
+            file.display(),
+            path.display()
+        ))),
+    }
+}
+
 /// Refuses a file that cannot hold leases.
 pub(crate) fn check_file(path: &Path, create: bool) -> Result<(), Failure> {
     let shown = path.display();
     match path.metadata() {
         Ok(meta) => check_present(path, &meta),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+        Err(error) if error.kind() == ErrorKind::NotFound => {
             let folder = match path.parent() {
                 Some(folder) if !folder.as_os_str().is_empty() => folder,
                 _ => Path::new("."),
@@ -82,11 +113,7 @@ fn check_present(path: &Path, meta: &Metadata) -> Result<(), Failure> {
     }
     refuse_network(path)?;
     refuse_lone_mount(path)?;
-    if let Err(error) = accessat(CWD, path, Access::READ_OK | Access::WRITE_OK, AtFlags::EACCESS) {
-        return Err(denied(format!(
-            "this user cannot read and write {shown} ({error}); give the user the rights to do both"
-        )));
-    }
+    ["", "-wal", "-shm"].into_iter().try_for_each(|suffix| check_access(path, suffix))?;
     check_header(path)
 }
 

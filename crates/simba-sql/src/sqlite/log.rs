@@ -23,7 +23,7 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, File, OpenOptions},
+    fs::{self, File},
     io::{self, ErrorKind},
     ops::Deref,
     path::Path,
@@ -42,7 +42,7 @@ use super::{
     clock::Limit,
     config::SqliteConfig,
     failure::{before, denied, timed_out, unsuitable},
-    file::{FileId, beside, identity, wake_path},
+    file::{FileId, beside, identity, open_wake, wake_path},
     gate::{Gate, Inside},
     pauses::Pauses,
 };
@@ -225,15 +225,13 @@ pub(crate) fn clear(path: &Path, limit: Limit) -> Result<(), Failure> {
     if !is_left() {
         return Ok(());
     }
-    let wake = wake_path(path);
     let refused = |error: io::Error| {
         denied(format!(
             "{} was deleted, and its log cannot be removed ({error}); remove the files whose names begin with it",
             path.display()
         ))
     };
-    let gate = OpenOptions::new().create(true).append(true).open(&wake).or_else(|_| File::open(&wake));
-    let gate = gate.map_err(refused)?;
+    let gate = open_wake(path).or_else(|_| File::open(wake_path(path))).map_err(refused)?;
     let lock = || match flock(&gate, FlockOperation::NonBlockingLockExclusive) {
         Err(Errno::WOULDBLOCK) => None,
         done => Some(done),

@@ -3,7 +3,6 @@
 //! A missed touch costs only time, because a watch also reads the table once a second.
 
 use std::{
-    fs::{File, OpenOptions},
     io::Write,
     os::fd::{AsFd, OwnedFd},
     path::{Path, PathBuf},
@@ -23,7 +22,11 @@ use simba_store::read_turn;
 use tokio::sync::oneshot;
 
 use super::{
-    clock::Limit, config::SqliteConfig, file::wake_path, log::FileConnection, queues::newest,
+    clock::Limit,
+    config::SqliteConfig,
+    file::{open_wake, wake_path},
+    log::FileConnection,
+    queues::newest,
     statements::Statements,
 };
 use crate::names::StoredNames;
@@ -36,7 +39,7 @@ const OPENING: Duration = Duration::from_secs(5);
 
 /// Announces new rows in `simba_freed`. An error costs other processes only time, so the call succeeds all the same.
 pub(crate) fn touch(path: &Path) {
-    let touched = OpenOptions::new().create(true).append(true).open(wake_path(path)).and_then(|mut file| {
+    let touched = open_wake(path).and_then(|mut file| {
         // The file never grows beyond a page.
         if file.metadata()?.len() >= 4_096 {
             file.set_len(0)?;
@@ -105,8 +108,7 @@ impl<'a> ReleaseWatch<'a> {
             .map_err(|error| no_watch(&error))?;
         let followed = config.followed();
         let wake: PathBuf = wake_path(followed.path());
-        let made: Result<File, _> = OpenOptions::new().create(true).append(true).open(&wake);
-        made.map_err(|error| no_watch(&error))?;
+        open_wake(followed.path()).map_err(|error| no_watch(&format!("{}: {error}", wake.display())))?;
         let changes = inotify::WatchFlags::MODIFY
             | inotify::WatchFlags::ATTRIB
             | inotify::WatchFlags::DELETE_SELF
