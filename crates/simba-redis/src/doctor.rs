@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use redis::{RedisError, aio::MultiplexedConnection};
 use simba_backend::{Examination, Finding, Level, Survives, TokenPromise};
-use simba_store::{Deadline, Need, round_trip};
+use simba_store::{Deadline, Need, clock_findings, round_trip};
 
 use crate::{
     config::{RedisConfig, Tokens, Topology},
@@ -40,6 +40,10 @@ pub(crate) async fn examine(
     });
     if !facts.0.is_empty() {
         findings.extend(judge(config, &facts));
+    }
+    let time = |mut connection| async move { redis::cmd("TIME").query_async(&mut connection).await };
+    if let Ok::<(i64, i64), _>((seconds, micros)) = call(slot, deadline.left(), time).await {
+        findings.extend(clock_findings(seconds.saturating_mul(1_000_000).saturating_add(micros)));
     }
     findings.extend(split(config, Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(config, &facts)) }
@@ -153,11 +157,6 @@ fn judge(config: &RedisConfig, facts: &Facts) -> Vec<Finding> {
     } else {
         "waiting clients find released leases by polling"
     }));
-    findings.push(Finding::new(
-        Level::Note,
-        "the server's wall clock measures leases, so a step of it moves every expiry",
-        "configure the time service to slew the clock, not to step it",
-    ));
     findings
 }
 

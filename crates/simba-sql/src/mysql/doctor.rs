@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use simba_backend::{Examination, Failure, Finding, Level, Survives, TokenPromise};
-use simba_store::{CertificateCheck, Deadline, Endpoint, Need, round_trip};
+use simba_store::{CertificateCheck, Deadline, Endpoint, Need, clock_findings, round_trip};
 
 use super::{
     config::MysqlConfig,
@@ -11,7 +11,7 @@ use super::{
     identity::{find_schema, split},
     schema,
 };
-use crate::server::{Facts, clock_findings, examine_schema, reachable, unread_settings};
+use crate::server::{Facts, examine_schema, reachable, unread_settings};
 
 pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examination {
     let shown = slot.connector().config.shown();

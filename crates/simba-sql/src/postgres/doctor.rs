@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use simba_backend::{Effect, Examination, Failure, Finding, Level, Survives, TokenPromise};
-use simba_store::{CertificateCheck, Deadline, Need, no_answer, round_trip};
+use simba_store::{CertificateCheck, Deadline, Need, clock_findings, no_answer, round_trip};
 use tokio_postgres::config::Host;
 
 use super::{
@@ -18,7 +18,7 @@ use super::{
     tables::find_schema,
     watch::LISTEN,
 };
-use crate::server::{Facts, clock_findings, examine_schema, reachable, unread_settings};
+use crate::server::{Facts, examine_schema, reachable, unread_settings};
 
 /// How long the doctor waits for its own notification.
 const NOTIFICATION: Duration = Duration::from_secs(3);

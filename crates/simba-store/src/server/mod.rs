@@ -1,6 +1,7 @@
 //! Code for stores on servers: URLs, TLS, timeouts, connection health and client-side queues.
 
 mod call;
+mod clock;
 mod endpoint;
 mod failure;
 mod file;
@@ -18,6 +19,7 @@ mod store_url;
 mod tls;
 
 pub use call::{Deadline, again_if_cut, lease_micros, round_trip};
+pub use clock::clock_findings;
 pub use endpoint::Endpoint;
 pub use failure::{no_answer, unreadable, with_sources};
 pub use file::read_file;

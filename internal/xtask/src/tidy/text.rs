@@ -35,7 +35,7 @@ const CLOCKS: &[&str] = &[
     // The limits of calls to a server, on the runtime's clock; and the server's own beside this host's, for a person.
     "crates/simba-store/src/server/call.rs",
     "crates/simba-store/src/server/line.rs",
-    "crates/simba-sql/src/server.rs",
+    "crates/simba-store/src/server/clock.rs",
     // Its tests read the paused clock of their runtime.
     "crates/simba-store/src/server/hosts.rs",
     // Since when a lease is held, for people: etcd keeps no time of a key.
