@@ -112,16 +112,24 @@ impl Identity {
                      if the store was emptied or replaced on purpose"
                 ),
                 None if *state == IdentityState::Absent => format!(
-                    "there is no store at {place}, and store_id is {wanted}; check the URL; if the store was removed on purpose, create \
-                     a new one with `simba schema apply`, and set store_id to the identity that it prints"
+                    "there is no store at {place}, and store_id is {wanted}; check the URL; if the store was removed on purpose, unset \
+                     store_id, create a new one with `simba schema apply`, and set store_id to the identity that it prints"
                 ),
                 None => format!(
-                    "{place} has no identity, and store_id is {wanted}; run `simba schema apply` as the owner of the store and set \
-                     store_id to the identity that it prints, or leave store_id out"
+                    "{place} has no identity, and store_id is {wanted}; check the URL; if this is the right store, unset store_id, \
+                     run `simba schema apply` as its owner, and set store_id to the identity that it prints"
                 ),
             },
         };
         Err(Failure::new(FailureKind::Unsuitable, Effect::None, text))
+    }
+}
+
+impl Failure {
+    /// Whether [`Identity::check`] has refused the store because it is not the wanted one.
+    #[must_use]
+    pub fn is_other_store(&self) -> bool {
+        self.kind == FailureKind::Unsuitable && self.message.contains(", and store_id is ")
     }
 }
 

@@ -160,6 +160,7 @@ struct Outage {
     had_a_session: bool,
     no_session: bool,
     no_lease: bool,
+    other_store: bool,
 }
 
 /// The begin or the end of an outage, in words.
@@ -172,8 +173,15 @@ impl Outage {
     fn after(&mut self, event: &Event) -> Option<OutageChange> {
         match event {
             Event::SessionOpened { .. } | Event::SessionResumed { .. } => {
-                self.had_a_session = true;
+                (self.had_a_session, self.other_store) = (true, false);
                 std::mem::take(&mut self.no_session).then_some(OutageChange::Ends("the store answers again"))
+            }
+            // Also during an outage, which the replacement of a store usually begins with.
+            Event::OpenFailed { failure, .. }
+                if self.had_a_session && failure.is_other_store() && !self.other_store =>
+            {
+                (self.no_session, self.other_store) = (true, true);
+                Some(OutageChange::Begins(format!("cannot open a session; retrying: {failure}")))
             }
             Event::SessionSuspended { failure, .. } | Event::OpenFailed { failure, .. }
                 if self.had_a_session && !std::mem::replace(&mut self.no_session, true) =>

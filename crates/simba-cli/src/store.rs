@@ -8,10 +8,13 @@ use std::{
     thread,
 };
 
-use simba::{Builder, Inspector, Simba, StoreOptions, backend::DynBackend, control::location};
+use simba::{
+    Builder, Identity, IdentityState, Inspector, Simba, StoreOptions, backend::DynBackend, control::location,
+};
 use tokio::sync::oneshot;
 
 use crate::{
+    client::block_on,
     exit::{DENIED, Exit, UNAVAILABLE},
     log,
     settings::Settings,
@@ -28,8 +31,24 @@ pub(crate) enum Open {
     Check,
 }
 
-/// Opens the store that the settings name.
+/// Fails if the store is not the one that `store_id` names. Clients and inspectors check that themselves, and continually.
+pub(crate) fn check_id(settings: &Settings, must_answer: bool) -> Result<(), Exit> {
+    let Some(id) = settings.store_id else { return Ok(()) };
+    let inspector = inspector(settings)?;
+    match block_on(async { Ok(inspector.identity().await?) }) {
+        Err(_) if !must_answer => Ok(()),
+        found => found?.check(Some(id)).map_err(|failure| Exit::from(&failure)),
+    }
+}
+
+/// Opens the store that the settings name, for direct calls.
 pub(crate) fn open(settings: &Settings, how: Open) -> Result<Arc<dyn DynBackend>, Exit> {
+    check_id(settings, true)?;
+    open_unchecked(settings, how)
+}
+
+/// As [`open`], for a caller that compares `store_id` itself or does not connect.
+pub(crate) fn open_unchecked(settings: &Settings, how: Open) -> Result<Arc<dyn DynBackend>, Exit> {
     let options = options(settings, how)?;
     simba::open_store(&settings.url, &options).map_err(Exit::from)
 }
@@ -41,6 +60,11 @@ pub(crate) fn client(settings: &Settings) -> Result<Builder, Exit> {
 }
 
 fn options(settings: &Settings, how: Open) -> Result<StoreOptions, Exit> {
+    let missing = file_at(&settings.url).filter(|file| matches!(file.try_exists(), Ok(false)));
+    if let Some(file) = missing.filter(|_| how != Open::Check) {
+        let absent = Identity::new(format!("sqlite:{}", file.display()), IdentityState::Absent);
+        absent.check(settings.store_id).map_err(|failure| Exit::from(&failure))?;
+    }
     if how == Open::Create
         && settings.url_is_default
         && let Some(folder) = file_at(&settings.url).as_deref().and_then(Path::parent)
@@ -55,7 +79,7 @@ fn options(settings: &Settings, how: Open) -> Result<StoreOptions, Exit> {
 
 /// Opens the store to read its leases.
 pub(crate) fn inspector(settings: &Settings) -> Result<Inspector, Exit> {
-    let inspector = Inspector::new(open(settings, Open::Existing)?).limit(settings.connect_timeout);
+    let inspector = Inspector::new(open_unchecked(settings, Open::Existing)?).limit(settings.connect_timeout);
     Ok(match settings.store_id {
         Some(id) => inspector.store_id(id),
         None => inspector,
@@ -102,6 +126,7 @@ pub(crate) struct Retries {
 impl Retries {
     /// Returns the answer; `None` for a failure that may pass.
     pub(crate) fn take<T>(&mut self, answer: Result<T, simba::Error>) -> Result<Option<T>, Exit> {
+        let is_other = matches!(&answer, Err(simba::Error::Store(failure)) if failure.is_other_store());
         match answer.map_err(Exit::from) {
             Ok(answer) => {
                 self.answered = true;
@@ -110,7 +135,7 @@ impl Retries {
                 }
                 Ok(Some(answer))
             }
-            Err(exit) if self.answered && exit.code == UNAVAILABLE => {
+            Err(exit) if self.answered && !is_other && exit.code == UNAVAILABLE => {
                 if !std::mem::replace(&mut self.failing, true) {
                     log::warn(format!("cannot read the store; retrying: {}", exit.message));
                 }

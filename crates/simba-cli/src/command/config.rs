@@ -2,7 +2,7 @@
 
 use std::{process::ExitCode, time::Duration};
 
-use simba::{Identity, Inspector};
+use simba::Identity;
 
 use crate::{
     client::block_on,
@@ -15,6 +15,9 @@ use crate::{
 
 pub(crate) fn show(settings: &Settings, format: Format) -> Result<ExitCode, Exit> {
     let found = find_store(settings);
+    if let Ok(Err(failure)) = found.as_ref().map(|found| found.check(settings.store_id)) {
+        log::warn(failure.message);
+    }
     match format {
         Format::Json => {
             let store_id = identity::json(found.as_ref().ok());
@@ -47,8 +50,7 @@ pub(crate) fn show(settings: &Settings, format: Format) -> Result<ExitCode, Exit
 const PATIENCE: Duration = Duration::from_secs(2);
 
 fn find_store(settings: &Settings) -> Result<Identity, Exit> {
-    let inspector = Inspector::new(store::open(settings, store::Open::Existing)?);
-    let inspector = inspector.limit(settings.connect_timeout.min(PATIENCE));
+    let inspector = store::inspector(settings)?.limit(settings.connect_timeout.min(PATIENCE));
     block_on(async { Ok(inspector.identity().await?) })
 }
 
@@ -58,7 +60,7 @@ pub(crate) fn check(settings: &Settings) -> Result<ExitCode, Exit> {
     settings.timing.warnings().into_iter().for_each(log::warn);
     keeper::check_timing(&settings.timing)?;
     if !settings.url_is_default {
-        drop(store::open(settings, store::Open::Check)?);
+        drop(store::open_unchecked(settings, store::Open::Check)?);
     }
     let mut origins: Vec<&str> = settings.shown.iter().map(|setting| setting.origin.as_str()).collect();
     origins.sort_unstable();

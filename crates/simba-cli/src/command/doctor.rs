@@ -15,18 +15,23 @@ use crate::{
 };
 
 pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> Result<ExitCode, Exit> {
-    let store = store::open(settings, Open::Existing)?;
+    let store = store::open_unchecked(settings, Open::Existing)?;
     let (examined, found) = block_on(async {
         let mut examined = store.examine(settings.connect_timeout).await;
-        let found = match examined.worst() {
-            Level::Fail => None,
+        // Missing tables may be a sign of the wrong store.
+        let found = match (examined.worst(), settings.store_id) {
+            (Level::Fail, None) => None,
             _ => store.identify(None, settings.connect_timeout).await.ok(),
+        };
+        let unread = || {
+            settings.store_id.map(|_| Finding::fail("cannot read the store's identity to check store_id", ""))
         };
         examined
             .findings
-            .extend(found.as_ref().and_then(|found| identity::finding(found, settings.store_id)));
+            .extend(found.as_ref().map_or_else(unread, |found| identity::finding(found, settings.store_id)));
         if examined.worst() != Level::Fail {
-            examined.findings.push(trial(&*store, settings).await);
+            let is_absent = found.as_ref().is_some_and(|found| found.state == simba::IdentityState::Absent);
+            examined.findings.push(trial(&*store, settings, is_absent).await);
         }
         Ok((examined, found))
     })?;
@@ -61,7 +66,7 @@ pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> 
 }
 
 /// Opens and closes a session. A store may answer all reads and refuse this write, when it is full or has lost its replicas.
-async fn trial(store: &dyn DynBackend, settings: &Settings) -> Finding {
+async fn trial(store: &dyn DynBackend, settings: &Settings, is_absent: bool) -> Finding {
     let limit = settings.connect_timeout;
     let node = settings.node.clone();
     let owner = Owner {
@@ -77,12 +82,12 @@ async fn trial(store: &dyn DynBackend, settings: &Settings) -> Finding {
     match tried {
         Ok(()) => Finding::ok("a session opens and closes"),
         // The store is still empty, and the doctor creates nothing.
-        Err(failure) if failure.kind == FailureKind::Unsuitable => {
+        Err(failure) if is_absent && failure.kind == FailureKind::Unsuitable => {
             Finding::new(Level::Note, format!("no session was opened: {failure}"), "")
         }
         Err(failure) => Finding::fail(
             format!("cannot open and close a session: {failure}"),
-            "no process gets a lease until the store accepts writes of this user",
+            "no process gets a lease until the store accepts sessions of this user",
         ),
     }
 }

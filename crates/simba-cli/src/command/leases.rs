@@ -10,18 +10,19 @@ use crate::{
     store,
 };
 
-/// Whether the default store does not exist yet. Then no lease is held, and reading creates nothing.
+/// Whether the default store does not exist yet. Then no lease is held, and reading creates nothing. With a `store_id` it must exist.
 pub(super) fn store_is_missing(settings: &Settings) -> bool {
-    settings.url_is_default && store::file_at(&settings.url).is_some_and(|path| !path.exists())
+    let may_be_missing = settings.url_is_default && settings.store_id.is_none();
+    may_be_missing && store::file_at(&settings.url).is_some_and(|path| !path.exists())
 }
 
-/// Fails if there is nothing that a view of the whole store could show.
+/// Fails if there is nothing that a view of the whole store could show. A store that is down may come back.
 pub(super) fn check_that_there_is_a_store(settings: &Settings) -> Result<(), Exit> {
     if store_is_missing(settings) {
         let text = "there is nothing to show: no store is named, and no command of this user has run here yet; name the store with --url";
         return Err(Exit::new(USAGE, text));
     }
-    Ok(())
+    store::check_id(settings, false)
 }
 
 /// Reads all leases whose names begin with the prefix.

@@ -49,7 +49,9 @@ fn forget(settings: &Settings, args: &ForgetArgs, no_input: bool, format: Format
     let inspector = store::inspector(settings)?;
     let refused = |error: simba::Error| match &error {
         // Another time, or another URL, would do.
-        simba::Error::Store(failure) if failure.kind == FailureKind::Unsuitable => {
+        simba::Error::Store(failure)
+            if failure.kind == FailureKind::Unsuitable && !failure.is_other_store() =>
+        {
             Exit::new(USAGE, failure.message.clone())
         }
         _ => Exit::from(error),

@@ -1,12 +1,12 @@
 //! Looking at the store's leases, and freeing them in an incident.
 
 use simba_backend::{
-    DynBackend, FencingToken, Forced, ForgetQuery, Forgotten, Identity, InspectQuery, Inspection, LeaseName,
-    LeaseRecord, SessionId, StoreId,
+    DynBackend, FailureKind, FencingToken, Forced, ForgetQuery, Forgotten, Identity, InspectQuery,
+    Inspection, LeaseName, LeaseRecord, SessionId, StoreId,
 };
 use std::{
     fmt,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 use tokio::{runtime::Handle, sync::oneshot};
@@ -30,8 +30,8 @@ const FORGET_PAGE: u32 = 100;
 pub struct Inspector {
     access: Access,
     limit: Duration,
-    /// The only store to use, and whether this is the one.
-    wanted: Option<(StoreId, Arc<OnceLock<()>>)>,
+    /// The only store to use.
+    wanted: Option<StoreId>,
 }
 
 #[derive(Clone)]
@@ -78,9 +78,15 @@ impl OwnRuntime {
 }
 
 impl Simba {
-    /// Returns an inspector of the store's leases, whoever holds them. It uses this client's connections.
+    /// Returns an inspector of the store's leases, whoever holds them. It uses this client's connections, and its
+    /// [`store_id`](crate::Builder::store_id).
     #[must_use]
     pub fn inspect(&self) -> Inspector {
+        Inspector { wanted: self.shared().store.wanted, ..self.inspect_unchecked() }
+    }
+
+    /// For frequent reads on which the client acts only through its session, which it opens on no other store.
+    pub(crate) fn inspect_unchecked(&self) -> Inspector {
         Inspector { access: Access::Client(self.clone()), limit: self.timing().renew(), wanted: None }
     }
 }
@@ -110,10 +116,11 @@ impl Inspector {
         self
     }
 
-    /// Refuses every store but the one with this identity; see [`Builder::store_id`](crate::Builder::store_id).
+    /// Refuses every store but the one with this identity; see [`Builder::store_id`](crate::Builder::store_id). The store may be replaced
+    /// at any time, so each listing and each change then costs one more call.
     #[must_use]
-    pub fn store_id(mut self, id: StoreId) -> Self {
-        self.wanted = Some((id, Arc::default()));
+    pub const fn store_id(mut self, id: StoreId) -> Self {
+        self.wanted = Some(id);
         self
     }
 
@@ -129,7 +136,7 @@ impl Inspector {
     }
 
     /// Creates the store if its file or tables are missing, and gives it an identity if it has none. Clients do both by themselves
-    /// if they have the rights.
+    /// if they have the rights. With a [`store_id`](Self::store_id) it creates nothing, and refuses every other store.
     ///
     /// # Errors
     /// As for [`identity`](Self::identity).
@@ -137,6 +144,7 @@ impl Inspector {
     /// # Cancel safety
     /// You may drop the future at any time, and repeat the call.
     pub async fn create_store(&self) -> Result<Identity, Error> {
+        self.check_store().await?;
         self.identify(new_store_id()).await
     }
 
@@ -314,14 +322,23 @@ impl Inspector {
         }
     }
 
+    /// Checks the store before a change, and after a listing: so no lease of another store is changed or shown.
     pub(crate) async fn call(&self, call: AdminCall) -> Result<AdminReply, Error> {
-        if let Some((wanted, is_this)) = &self.wanted
-            && is_this.get().is_none()
-        {
-            self.identity().await?.check(Some(*wanted))?;
-            is_this.get_or_init(|| ());
+        let is_listing = matches!(call, AdminCall::List(_));
+        // A claim is read only for a schedule that a listing has just shown.
+        if !is_listing && !matches!(call, AdminCall::LastClaim(_)) {
+            self.check_store().await?;
         }
-        self.make(call).await
+        let reply = self.make(call).await;
+        let is_silent = |kind| matches!(kind, FailureKind::Unreachable | FailureKind::TimedOut);
+        if is_listing && !matches!(&reply, Err(Error::Store(failure)) if is_silent(failure.kind)) {
+            self.check_store().await?;
+        }
+        reply
+    }
+
+    async fn check_store(&self) -> Result<(), Error> {
+        if self.wanted.is_none() { Ok(()) } else { Ok(self.identity().await?.check(self.wanted)?) }
     }
 
     /// Calls a client's store on the client's own thread, because a connection belongs to the runtime that opened it.

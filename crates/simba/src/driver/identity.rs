@@ -15,7 +15,7 @@ use crate::wait::lock;
 #[derive(Debug)]
 pub(crate) struct KnownStore {
     /// The only store to use.
-    wanted: Option<StoreId>,
+    pub(crate) wanted: Option<StoreId>,
     memory: Mutex<Memory>,
     /// Held during a question, so that attempts side by side ask once.
     asking: tokio::sync::Mutex<()>,

@@ -79,7 +79,7 @@ impl Member {
         (start, admission): (Start, Admission),
         (assignment, membership): (watch::Sender<Assignment>, Arc<Membership>),
     ) -> Self {
-        let inspector = client.inspect();
+        let inspector = client.inspect_unchecked();
         let roster = Roster::new(grace, client.timing().renew());
         Self {
             client,

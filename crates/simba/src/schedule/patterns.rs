@@ -167,7 +167,7 @@ pub(super) async fn compare(
         Ok(register::read(client, lease).await?.map(LedBy::read))
     };
     let mut in_force = led_by(lease).await?.map(|term| (term, Compared::Same));
-    for other in client.inspect().leases(&prefix(schedule)).await? {
+    for other in client.inspect_unchecked().leases(&prefix(schedule)).await? {
         if other.name != *lease
             && let Some((_, pattern)) = read(&other.name)
             && let Some(term) = led_by(&other.name).await?

@@ -12,6 +12,34 @@ async fn is_not_ready(simba: &Simba, reason: &str) {
 }
 
 #[tokio::test]
+async fn an_inspector_with_a_store_id_refuses_a_store_that_was_replaced() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("simba.db");
+    let url = format!("sqlite:{}", path.display());
+    let open = || simba::Inspector::from_url(&url).unwrap().limit(LONG);
+    let id = open().create_store().await.unwrap().id().unwrap();
+    let timing = Timing::builder().lease(HOUR).build().unwrap();
+    let client = Simba::builder_from_url(&url).unwrap().timing(timing).store_id(id).build().unwrap();
+    client.ready(LONG).await.unwrap();
+    let inspectors = [open().store_id(id), client.inspect()];
+    for inspector in &inspectors {
+        assert_eq!(inspector.who("job").await, Ok(None));
+    }
+    let replace = "update simba_meta set value = '00000000000000000000000000000001' where key = 'store'";
+    assert_eq!(rusqlite::Connection::open(&path).unwrap().execute(replace, []), Ok(1));
+    let token = simba::FencingToken::new(5).unwrap();
+    for inspector in &inspectors {
+        let (read, raised) =
+            (inspector.who("job").await.err(), inspector.raise_token("job", token).await.err());
+        for error in [read, raised, inspector.create_store().await.err()] {
+            assert!(matches!(&error, Some(Error::Store(failure)) if failure.is_other_store()), "{error:?}");
+        }
+    }
+    assert_eq!(open().who("job").await, Ok(None), "no token was raised");
+    soon("closed", client.close()).await;
+}
+
+#[tokio::test]
 async fn two_clients_hand_a_lease_over_on_one_file() {
     let folder = tempfile::tempdir().unwrap();
     let url = format!("sqlite:{}", folder.path().join("simba.db").display());
