@@ -37,6 +37,8 @@ pub enum CertificateKind {
     Version1Expired,
     /// Signed by another CA with the same name.
     Version1OtherCa,
+    /// Signed by a CA that is limited to other names.
+    Version1ConstrainedCa,
     /// Signed by an intermediate CA.
     Intermediate,
     /// Signed by an intermediate CA that is past its validity period.
@@ -63,13 +65,14 @@ impl CertificateKind {
     ];
 
     /// The kinds that OpenSSL refuses, for a host that has a DNS name.
-    pub const INVALID: [Self; 11] = [
+    pub const INVALID: [Self; 12] = [
         Self::Expired,
         Self::ClientOnly,
         Self::UnknownExtension,
         Self::SelfSignedExpired,
         Self::Version1Expired,
         Self::Version1OtherCa,
+        Self::Version1ConstrainedCa,
         Self::IntermediateExpired,
         Self::IntermediateNoCa,
         Self::IntermediateWrongUsage,
@@ -98,6 +101,12 @@ impl Subject {
         self.fields.not_after = date_time_ymd(2000, 1, 1);
     }
 
+    fn constrain(&mut self) {
+        let permitted_subtrees = vec![GeneralSubtree::DnsName("other.example".to_owned())];
+        self.fields.name_constraints =
+            Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
+    }
+
     /// Its certificate, in PEM.
     fn signed_by(&self, ca: &Self, version: Version) -> String {
         let made = self
@@ -122,7 +131,7 @@ fn issue(kind: CertificateKind, names: &[&str]) -> [String; 3] {
     use CertificateKind as Kind;
     // Its name must differ from the server's, or the server's certificate would pass for one that signed itself.
     let root = || Subject::new("Simba's tests", CA);
-    let (ca, mut middle) = (root(), Subject::new("An intermediate CA", CA));
+    let (mut ca, mut middle) = (root(), Subject::new("An intermediate CA", CA));
     let has_alternative_names = matches!(kind, Kind::Usual | Kind::Expired | Kind::MarkedAsCa);
     let mut server =
         Subject::new(if has_alternative_names { Certificates::COMMON_NAME } else { names[0] }, IsCa::NoCa);
@@ -146,11 +155,8 @@ fn issue(kind: CertificateKind, names: &[&str]) -> [String; 3] {
         Kind::IntermediateExpired => middle.expire(),
         Kind::IntermediateNoCa => middle.fields.is_ca = IsCa::ExplicitNoCa,
         Kind::IntermediateWrongUsage => middle.fields.key_usages.push(KeyUsagePurpose::DigitalSignature),
-        Kind::IntermediateConstrained => {
-            let permitted_subtrees = vec![GeneralSubtree::DnsName("other.example".to_owned())];
-            middle.fields.name_constraints =
-                Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
-        }
+        Kind::IntermediateConstrained => middle.constrain(),
+        Kind::Version1ConstrainedCa => ca.constrain(),
         _ => {}
     }
     let below_middle = server.signed_by(&middle, Version::V1);
@@ -165,7 +171,9 @@ fn issue(kind: CertificateKind, names: &[&str]) -> [String; 3] {
         | Kind::CommonName
         | Kind::ClientOnly
         | Kind::UnknownExtension => server.signed_by(&ca, Version::V3),
-        Kind::Version1 | Kind::Version1Expired => server.signed_by(&ca, Version::V1),
+        Kind::Version1 | Kind::Version1Expired | Kind::Version1ConstrainedCa => {
+            server.signed_by(&ca, Version::V1)
+        }
         Kind::Version1OtherCa => server.signed_by(&root(), Version::V1),
         Kind::IntermediateTooDeep => {
             let upper = Subject::new("The last CA", IsCa::Ca(BasicConstraints::Constrained(0)));
