@@ -109,21 +109,22 @@ fn number_of(parameter: Option<String>, path: Option<String>) -> Result<i64, Url
         Ok(number) => Ok(i64::from(number)),
         Err(_) => Err(KIND.refuse("the database must be a number")),
     };
-    match (parameter.map(number).transpose()?, path.map(number).transpose()?) {
-        (Some(one), Some(other)) if one != other => Err(KIND.refuse("it names two databases; keep one")),
-        (one, other) => Ok(one.or(other).unwrap_or(0)),
+    Ok(one_of("databases", parameter.map(number).transpose()?, path.map(number).transpose()?)?.unwrap_or(0))
+}
+
+/// A value that may stand in two places of the URL.
+fn one_of<T: PartialEq>(what: &str, one: Option<T>, other: Option<T>) -> Result<Option<T>, UrlError> {
+    match (one, other) {
+        (Some(one), Some(other)) if one != other => Err(KIND.refuse(format!("it has two {what}; keep one"))),
+        (one, other) => Ok(one.or(other)),
     }
 }
 
 /// A part of the login, which may stand before the host and in a parameter.
 fn login(url: &mut StoreUrl<'_>, name: &str) -> Result<Option<String>, UrlError> {
     let before = if name == "user" { url.user.take() } else { url.password.take() };
-    match (before, url.take_parameter(name).filter(|text| !text.is_empty())) {
-        (Some(one), Some(other)) if one != other => {
-            Err(KIND.refuse(format!("it has two values for the {name}; keep one")))
-        }
-        (one, other) => Ok(one.or(other)),
-    }
+    let parameter = url.take_parameter(name).filter(|text| !text.is_empty());
+    one_of(&format!("values for the {name}"), before, parameter)
 }
 
 fn read_tls(url: &mut StoreUrl<'_>, tls: bool, insecure: bool) -> Result<Option<Tls>, UrlError> {

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use simba_backend::{Failure, Namespace};
-use simba_store::Tls;
-use tokio_postgres::config::{Config, Host, SslMode};
+use simba_store::{Address, Tls};
+use tokio_postgres::config::{Config, SslMode};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::passfile::{self, Login};
@@ -21,7 +21,10 @@ use super::passfile::{self, Login};
 #[derive(Clone, Debug)]
 #[must_use = "pass it to PostgresBackend::new"]
 pub struct PostgresConfig {
+    /// The driver's settings, without a host.
     pub(crate) server: Config,
+    /// A host that begins with a slash is the directory of a socket.
+    pub(crate) hosts: Vec<Address>,
     pub(crate) tls: Tls,
     /// Whether to encrypt after the server has refused a plain connection.
     pub(crate) encrypts_if_refused: bool,
@@ -69,30 +72,15 @@ impl PostgresConfig {
         format!("PostgreSQL at {}", self.place())
     }
 
-    /// The port of one of the hosts. A single port counts for all of them.
-    pub(crate) fn port(&self, index: usize) -> u16 {
-        let ports = self.server.get_ports();
-        ports.get(index).or(ports.first()).copied().unwrap_or(5432)
-    }
-
     /// One of the hosts, with its port.
     pub(crate) fn address(&self, index: usize) -> String {
-        format!("{}:{}", self.host(index), self.port(index))
+        format!("{}:{}", self.hosts[index].host, self.hosts[index].port)
     }
 
     /// The servers and the database.
     pub(crate) fn place(&self) -> String {
-        let hosts = (0..self.server.get_hosts().len()).map(|index| self.address(index));
+        let hosts = (0..self.hosts.len()).map(|index| self.address(index));
         format!("{}/{}", hosts.collect::<Vec<_>>().join(","), self.database())
-    }
-
-    /// The name of a host, or the folder of its socket.
-    fn host(&self, index: usize) -> String {
-        match self.server.get_hosts().get(index) {
-            Some(Host::Tcp(name)) => name.clone(),
-            Some(Host::Unix(path)) => path.display().to_string(),
-            None => String::new(),
-        }
     }
 
     fn database(&self) -> &str {
@@ -105,11 +93,15 @@ impl PostgresConfig {
             return None;
         }
         let login = Login {
-            host: &self.host(index),
-            port: self.port(index),
+            host: &self.hosts[index].host,
+            port: self.hosts[index].port,
             database: self.database(),
             user: self.server.get_user().unwrap_or_default(),
         };
         passfile::find(self.passwords.as_ref()?, &login)
     }
+}
+
+pub(super) fn is_socket(at: &Address) -> bool {
+    at.host.starts_with('/')
 }

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use simba_backend::{Effect, Examination, Failure, Finding, Level, Survives, TokenPromise};
 use simba_store::{CertificateCheck, Deadline, Need, clock_findings, no_answer, round_trip};
-use tokio_postgres::config::Host;
 
 use super::{
     calls::MarkedClient,
-    config::PostgresConfig,
+    config::{PostgresConfig, is_socket},
     connection::{ConnectionSlot, call},
     failure::before,
     identity::split,
@@ -203,9 +202,8 @@ fn connections(facts: &Facts) -> Vec<Finding> {
 }
 
 fn encryption(config: &PostgresConfig, is_encrypted: bool) -> Option<Finding> {
-    let is_socket = |host: &Host| matches!(host, Host::Unix(_));
     let text = match config.tls.check {
-        _ if config.server.get_hosts().iter().all(is_socket) => return None,
+        _ if config.hosts.iter().all(is_socket) => return None,
         _ if !config.encrypts() && !is_encrypted => "the connection is not encrypted",
         CertificateCheck::Nothing => {
             "the URL does not demand a check of the server's certificate, so another server could pass for it"

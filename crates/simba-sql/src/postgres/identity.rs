@@ -85,7 +85,7 @@ fn found(rows: &[Row], new: Option<StoreId>) -> Parsed<(IdentityState, String)> 
 
 /// Compares the hosts of the URL that accept writes.
 pub(crate) async fn split(logins: &Logins, need: Need, limit: Duration) -> Option<Finding> {
-    let hosts = 0..logins.config.server.get_hosts().len();
+    let hosts = 0..logins.config.hosts.len();
     survey(hosts.map(|host| (logins.config.address(host), of_host(logins, host))), need, limit).await
 }
 

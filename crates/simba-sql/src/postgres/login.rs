@@ -31,7 +31,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::{
     calls::{CANCELLING, MarkedClient},
-    config::PostgresConfig,
+    config::{PostgresConfig, is_socket},
     failure::before,
     role,
 };
@@ -63,7 +63,7 @@ type Found = (Client, Wire, Manner);
 impl Logins {
     pub(crate) fn new(config: PostgresConfig) -> Result<Self, Failure> {
         config.tls.load()?;
-        let manners = config.server.get_hosts().iter().map(|_| Mutex::default()).collect();
+        let manners = config.hosts.iter().map(|_| Mutex::default()).collect();
         Ok(Self { config, link: Link::default(), manners, cancelling: tokio::sync::Mutex::default() })
     }
 
@@ -80,11 +80,9 @@ impl Logins {
 
     /// Fails unless the host is a primary.
     pub(crate) async fn to_host(&self, host: usize) -> Result<OpenConnection, Failure> {
-        let server = &self.config.server;
-        let addresses = match server.get_hosts().get(host) {
-            Some(Host::Tcp(name)) => lookup_host((name.as_str(), self.config.port(host))).await.ok(),
-            _ => None,
-        };
+        let at = &self.config.hosts[host];
+        let addresses =
+            if is_socket(at) { None } else { lookup_host((at.host.as_str(), at.port)).await.ok() };
         let addresses: Vec<IpAddr> = addresses.into_iter().flatten().map(|address| address.ip()).collect();
         // Without an address it is a socket, or the driver says why the name has none.
         let attempt = |index: usize| self.to_address(host, addresses.get(index).copied());
@@ -265,46 +263,16 @@ fn may_refuse_plain(error: &Error) -> bool {
     error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION) || may_refuse_options(error)
 }
 
-/// The same configuration with one of its hosts.
+/// The driver's settings for one of the hosts.
 fn only(config: &PostgresConfig, index: usize, address: Option<IpAddr>) -> Config {
-    let server = &config.server;
-    let mut one = Config::new();
-    let is_socket = match server.get_hosts().get(index) {
-        Some(Host::Unix(path)) => {
-            one.host_path(path);
-            true
-        }
-        Some(Host::Tcp(name)) => {
-            one.host(name);
-            false
-        }
-        None => false,
-    };
+    let (at, mut one) = (&config.hosts[index], config.server.clone());
+    one.host(&at.host).port(at.port);
     if let Some(address) = address {
         one.hostaddr(address);
     }
-    one.port(config.port(index))
-        // A socket leads to this host, and knows no TLS.
-        .ssl_mode(if is_socket { SslMode::Disable } else { server.get_ssl_mode() })
-        .channel_binding(server.get_channel_binding())
-        .keepalives_idle(server.get_keepalives_idle());
-    if let Some(user) = server.get_user() {
-        one.user(user);
-    }
-    if let Some(password) = server.get_password() {
-        one.password(password);
-    }
-    if let Some(database) = server.get_dbname() {
-        one.dbname(database);
-    }
-    if let Some(options) = server.get_options() {
-        one.options(options);
-    }
-    if let Some(name) = server.get_application_name() {
-        one.application_name(name);
-    }
-    if let Some(limit) = server.get_connect_timeout() {
-        one.connect_timeout(*limit);
+    // A socket leads to this host, and knows no TLS.
+    if is_socket(at) {
+        one.ssl_mode(SslMode::Disable);
     }
     one
 }

@@ -13,11 +13,11 @@ use std::{
 
 use form_urlencoded::{Serializer, byte_serialize};
 use simba_store::{
-    CertificateCheck, SIGNS_OF_LIFE, StoreKind, StoreUrl, Tls, TlsFiles, TlsParameters, UrlError,
+    Address, CertificateCheck, SIGNS_OF_LIFE, StoreKind, StoreUrl, Tls, TlsFiles, TlsParameters, UrlError,
 };
-use tokio_postgres::config::{ChannelBinding, Host, SslMode};
+use tokio_postgres::config::{ChannelBinding, Config, Host, SslMode};
 
-use super::config::PostgresConfig;
+use super::config::{PostgresConfig, is_socket};
 
 const KIND: StoreKind = StoreKind { name: "PostgreSQL", example: "postgres://user@host:5432/database" };
 
@@ -174,8 +174,8 @@ fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Postgr
     given.parameters.extend(password.filter(|one| !one.is_empty()).map(|one| ("password".to_owned(), one)));
     given.check()?;
 
-    let mut server = place(&url, &given)?;
-    let (tls, encrypts_if_refused) = tls(&given, &mut server)?;
+    let (mut server, hosts) = place(&url, &given)?;
+    let (tls, encrypts_if_refused) = tls(&given, &hosts, &mut server)?;
     let sends_host_name = given.either("sslsni", "PGSSLSNI").is_none_or(|value| value.starts_with('1'));
     server.keepalives_idle(SIGNS_OF_LIFE);
     if server.get_application_name().is_none() {
@@ -185,6 +185,7 @@ fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Postgr
     let passwords = passwords.or_else(|| given.variable("HOME").map(|home| Path::new(&home).join(".pgpass")));
     Ok(PostgresConfig {
         server,
+        hosts,
         tls,
         encrypts_if_refused,
         sends_host_name,
@@ -196,41 +197,35 @@ fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Postgr
 }
 
 /// The hosts, the database and the login, and what the driver parses by itself.
-fn place(url: &StoreUrl<'_>, given: &Given<'_>) -> Result<tokio_postgres::Config, UrlError> {
+fn place(url: &StoreUrl<'_>, given: &Given<'_>) -> Result<(Config, Vec<Address>), UrlError> {
     let (authority, path) = url.place.split_once('/').unwrap_or((url.place, ""));
     let (login, written) = authority.rsplit_once('@').unwrap_or(("", authority));
     let user = given.get("user").or(url.user.as_deref());
     let is_complete = user.is_some() && (!written.is_empty() || given.get("host").is_some());
     let gap = |variable: &str| if is_complete { None } else { given.variable(variable) };
 
-    let hosts = hosts(written, given, &gap)?;
-    let mut pairs: Vec<(&str, &str)> =
-        DRIVERS.iter().filter_map(|name| given.get(name).map(|value| (*name, value))).collect();
-    let database = if path.is_empty() { gap("PGDATABASE") } else { None };
-    if let Some(database) = &database
-        && given.get("dbname").is_none()
-    {
-        pairs.push(("dbname", database));
-    }
-    let pairs = Serializer::new(String::new()).extend_pairs(pairs).finish();
-    let login = if login.is_empty() { String::new() } else { format!("{login}@") };
-    // The driver decodes %20, but not a plus sign.
-    let text = format!("postgres://{login}{hosts}/{path}?{}", pairs.replace('+', "%20"));
-    let mut server: tokio_postgres::Config = text.parse().map_err(|_| {
+    let unreadable = |_| {
         KIND.refuse(
             "the user, password, host, port, database or a parameter cannot be read; write special characters as %XX, and a number for \
              connect_timeout",
         )
-    })?;
-    match user {
-        Some(user) => server.user(user),
-        None => {
-            let found = given.variable("PGUSER").or_else(|| whoami::username().ok());
-            server.user(
-                found.ok_or_else(|| KIND.refuse("the user is missing, and this process has no user name"))?,
-            )
-        }
     };
+    let listed: Config =
+        format!("postgres://{}", hosts(written, given, &gap)?).parse().map_err(unreadable)?;
+    let hosts = listed.get_hosts().iter().zip(listed.get_ports()).map(|(host, &port)| match host {
+        Host::Tcp(name) => Address { host: name.clone(), port },
+        Host::Unix(path) => Address { host: path.display().to_string(), port },
+    });
+    let pairs = DRIVERS.iter().filter_map(|name| given.get(name).map(|value| (*name, value)));
+    // The driver decodes %20, but not a plus sign.
+    let pairs = Serializer::new(String::new()).extend_pairs(pairs).finish().replace('+', "%20");
+    let mut server: Config = format!("postgres://{login}@/{path}?{pairs}").parse().map_err(unreadable)?;
+    if let (None, Some(database)) = (server.get_dbname(), gap("PGDATABASE")) {
+        server.dbname(database);
+    }
+    let user = user.map(str::to_owned).or_else(|| given.variable("PGUSER"));
+    let user = user.or_else(|| whoami::username().ok());
+    server.user(user.ok_or_else(|| KIND.refuse("the user is missing, and this process has no user name"))?);
     let password = given.get("password").map(str::to_owned).or_else(|| match &url.password {
         None => given.variable("PGPASSWORD"),
         Some(_) => None,
@@ -238,7 +233,7 @@ fn place(url: &StoreUrl<'_>, given: &Given<'_>) -> Result<tokio_postgres::Config
     if let Some(password) = password {
         server.password(password);
     }
-    Ok(server)
+    Ok((server, hosts.collect()))
 }
 
 /// The hosts with their ports, as the driver parses them. `gap` returns a variable if the URL is not complete.
@@ -316,7 +311,7 @@ fn ssl_mode(given: &Given<'_>) -> Result<Option<&'static str>, UrlError> {
 }
 
 /// Sets whether `server` encrypts. Returns what to verify, and whether to encrypt after the server has refused a plain connection.
-fn tls(given: &Given<'_>, server: &mut tokio_postgres::Config) -> Result<(Tls, bool), UrlError> {
+fn tls(given: &Given<'_>, hosts: &[Address], server: &mut Config) -> Result<(Tls, bool), UrlError> {
     let binding = match given.either("channel_binding", "PGCHANNELBINDING").as_deref() {
         Some("disable") => ChannelBinding::Disable,
         Some("prefer") | None => ChannelBinding::Prefer,
@@ -342,9 +337,7 @@ fn tls(given: &Given<'_>, server: &mut tokio_postgres::Config) -> Result<(Tls, b
     };
     let (encryption, check) = match mode {
         // libpq never encrypts a socket.
-        _ if server.get_hosts().iter().all(|host| matches!(host, Host::Unix(_))) => {
-            (SslMode::Disable, CertificateCheck::Nothing)
-        }
+        _ if hosts.iter().all(is_socket) => (SslMode::Disable, CertificateCheck::Nothing),
         "disable" | "allow" => (SslMode::Disable, CertificateCheck::Nothing),
         "prefer" => (SslMode::Prefer, CertificateCheck::Nothing),
         "require" => (SslMode::Require, CertificateCheck::Nothing),
@@ -415,7 +408,7 @@ mod tests {
             assert_eq!(with(&[], url).map(|config| config.place()).as_deref(), Ok(place), "{url}");
         }
         let local = with(&[], "postgres:///db").unwrap();
-        assert!(matches!(local.server.get_hosts(), [Host::Unix(_)]), "{local:?}");
+        assert!(matches!(&local.hosts[..], [one] if is_socket(one)), "{local:?}");
         assert!(local.server.get_user().is_some_and(|user| !user.is_empty()));
     }
 
