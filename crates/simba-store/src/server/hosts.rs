@@ -177,7 +177,8 @@ mod tests {
             assert_eq!(dial(&hosts, &kinds.map(|kind| (1, Some(kind)))).await.0, Err(reported));
             assert_eq!(hosts.take_refusal(), None);
         }
-        let waiting = dial(&hosts, &[(SILENT, None), (1, Some(denied))]);
+        let answers = [(SILENT, None), (1, Some(denied))];
+        let waiting = dial(&hosts, &answers);
         assert!(timeout(Duration::from_secs(5), waiting).await.is_err());
         assert_eq!(hosts.take_refusal().map(|failure| failure.kind), Some(denied));
     }
