@@ -44,8 +44,6 @@ const CLOCKS: &[&str] = &[
     "crates/simba-zookeeper/src/clock.rs",
     // Bounds on how long a call to a real server takes.
     "crates/simba-tck/src/rig.rs",
-    // Whether the machine stood still beside a test.
-    "internal/simba-services/src/idle.rs",
     "internal/simba-bench/src/clock.rs",
 ];
 
