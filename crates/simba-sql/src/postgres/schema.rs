@@ -20,7 +20,6 @@ grant select, insert, update, delete on simba_session to simba;
 grant select, insert, update on simba_lease to simba;
 grant select, insert, update on simba_fire to simba;
 grant select, insert, update, delete on simba_queue to simba;
-grant execute on all functions in schema public to simba;
 ";
 
 /// The statements that create the tables and functions, for applying them by hand.
@@ -46,7 +45,17 @@ pub const fn queues() -> &'static str {
 }
 
 pub(crate) fn schema() -> Schema {
-    Schema { version: VERSION, sql: SQL.to_owned(), grants: Some(GRANTS.to_owned()) }
+    let function =
+        |line: &'static str| line.strip_prefix("create ")?.split_once("function ")?.1.split_once('(');
+    let functions = SQL
+        .lines()
+        .filter_map(function)
+        .map(|(name, _)| format!("grant execute on function {name} to simba;\n"));
+    Schema {
+        version: VERSION,
+        sql: SQL.to_owned(),
+        grants: Some(GRANTS.to_owned() + &functions.collect::<String>()),
+    }
 }
 
 /// Creates them in one transaction, if they are missing. An advisory lock orders several clients.

@@ -21,7 +21,10 @@ fn the_printed_grants_are_enough_and_not_too_much() {
         ""
     );
     let grants = owner.schema().expect("tables").grants.expect("rights");
+    database.sql("create function payroll() returns int language sql as 'select 1'; revoke all on function payroll from public");
     assert_eq!(database.sql(&grants), "");
+    let exceptions = "select proname from pg_proc where pronamespace = 'public'::regnamespace and not has_function_privilege('simba', oid, 'execute')";
+    assert_eq!(database.sql(exceptions), "payroll", "all of Simba's functions, and no other");
 
     let node = node(&as_user(&database, "simba"));
     assert_eq!(node.take("a", PLENTY), Ok(1));
