@@ -99,6 +99,9 @@ pub struct Lease {
     pub renewed_ms_ago: Option<u64>,
     /// The time until the lease is free if its owner dies now.
     pub remaining_ms: Option<u64>,
+    /// The transactions of former owners that block the lease or a fenced write. Only `simba who` looks for them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub blockers: Vec<String>,
 }
 
 impl Lease {
@@ -115,6 +118,7 @@ impl Lease {
             held_ms: held.map(|held| millis(held.held_for)),
             renewed_ms_ago: held.map(|held| millis(held.renewed_ago)),
             remaining_ms: held.map(|held| millis(held.remaining)),
+            blockers: Vec::new(),
         }
     }
 }

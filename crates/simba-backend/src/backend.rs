@@ -9,6 +9,9 @@ use crate::{
 use alloc::sync::Arc;
 use core::{fmt, future::Future, time::Duration};
 
+/// The reply of [`Backend::blockers`]: what blocks, and what to do.
+pub type Blockers = alloc::vec::Vec<crate::Finding>;
+
 /// A store for leases. The [crate's page](crate) lists the clauses C1 to C17 that every implementation must keep.
 ///
 /// Each call has a `limit`, after which the caller drops the future. An implementation also limits the work on the
@@ -185,6 +188,20 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     ) -> impl Future<Output = Result<FencingToken, Failure>> + Send {
         let _unused = (name, above, limit);
         core::future::ready(Err(cannot_raise()))
+    }
+
+    /// Describes the transactions of former owners that keep anybody from acquiring `lease`. Without a lease, describes those that keep
+    /// a later owner from writing a fenced row. Needs no session, and changes nothing.
+    ///
+    /// # Errors
+    /// A [`Failure`]. The default implementation finds none.
+    fn blockers(
+        &self,
+        lease: Option<&LeaseName>,
+        limit: Duration,
+    ) -> impl Future<Output = Result<Blockers, Failure>> + Send {
+        let _unused = (lease, limit);
+        core::future::ready(Ok(Blockers::new()))
     }
 
     /// Deletes the last tokens of names that are used once, for an operator. Needs no session.

@@ -19,6 +19,7 @@ macro_rules! with_calls {
             close(session: $crate::SessionId) -> ();
             inspect(query: &$a $crate::InspectQuery) -> $crate::Inspection;
             force_release(name: &$a $crate::LeaseName, token: $crate::FencingToken) -> $crate::Forced;
+            blockers(lease: Option<&$a $crate::LeaseName>) -> $crate::Blockers = Ok($crate::Blockers::new());
             evict(session: $crate::SessionId) -> bool;
             raise_token(name: &$a $crate::LeaseName, above: $crate::FencingToken) -> $crate::FencingToken
                 = Err($crate::backend::cannot_raise());

@@ -83,7 +83,7 @@ mod token;
 mod turnstile;
 mod url;
 
-pub use backend::Backend;
+pub use backend::{Backend, Blockers};
 pub use capability::{Capabilities, Profile};
 pub use doctor::{Examination, Finding, Level, Survives, TokenPromise};
 pub use duration::{Exactly, Roughly};

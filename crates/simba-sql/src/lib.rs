@@ -6,7 +6,11 @@
 //! | `mysql` | `mysql` | MariaDB 10.6 or later, MySQL 8.0 or later | every host that reaches the server |
 //! | `postgres` | `postgres` | PostgreSQL 14 or later | every host that reaches the server |
 
+#[cfg(any(feature = "postgres", feature = "mysql"))]
+mod blockers;
 pub mod fence;
+#[cfg(any(feature = "postgres", feature = "mysql"))]
+mod lock_wait;
 #[cfg(feature = "mysql")]
 pub mod mysql;
 #[cfg(any(feature = "sqlite", feature = "postgres", feature = "mysql"))]

@@ -20,6 +20,10 @@ pub(crate) fn not_made(failure: Failure) -> Failure {
     Failure { message, ..failure }
 }
 
+/// What to do if a transaction of a live owner keeps a lease from a forced release.
+pub(crate) const OWNER_IS_WORKING: &str = "try again when it has finished, or `simba evict` the owner, \
+    after which the next owner terminates a fenced transaction";
+
 /// A value, or what is wrong with the reply.
 pub(crate) type Parsed<T> = Result<T, String>;
 

@@ -82,9 +82,42 @@ fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
+/// What identifies a fence together with a key, in characters that need no escape. A row may have a token column for each of two leases.
+fn fence_prefix(names: &Names) -> String {
+    let Names { table, key, token } = names;
+    format!("{table}\0{key}\0{token}")
+        .bytes()
+        .map(|byte| format!("{byte:02x}"))
+        .chain([":".to_owned()])
+        .collect()
+}
+
 /// For PostgreSQL.
+///
+/// A transaction marks its fences with shared advisory locks, which end with it. They let the next owner terminate it.
 pub mod postgres {
-    use super::{FenceError, FencingToken, Names, Write, parsed, quoted};
+    use super::{FenceError, FencingToken, Names, Write, fence_prefix, parsed, quoted};
+
+    /// Counts a mark, and is true if it is one too many. All transactions share one lock table of a fixed size.
+    macro_rules! has_too_many_marks {
+        () => {
+            "length(set_config('simba.marks', left(concat(current_setting('simba.marks', true), 'x'), 33), true)) > 32"
+        };
+    }
+
+    /// The key of the advisory lock for the present term of the lease `l`.
+    macro_rules! lease_mark {
+        () => {
+            "hashtextextended(l.tableoid || l.name, l.token)"
+        };
+    }
+
+    #[cfg(feature = "postgres")]
+    pub(crate) const LEASE_MARK: &str = lease_mark!();
+
+    /// The mark of a row is two locks, each with a hash of the row and half of the token. The hashes differ by these bits, which tells them
+    /// from the locks of other programs.
+    pub(crate) const MARK_PAIR: i32 = 0x7369_6d62;
 
     /// Creates the row of the key `$1` if it is missing.
     #[must_use]
@@ -108,11 +141,17 @@ pub mod postgres {
             names.check(column, |one, other| one == other)?;
             write!(sql, ", {} = ${}", quoted(column), index + 3).unwrap_or_default();
         }
+        let row = format!("hashtext('{}' || same.{key}::text)", fence_prefix(names));
+        let mark = format!(
+            "case when {} then false else pg_try_advisory_xact_lock_shared({row}::bigint << 32 | ($1::bigint & 4294967295)) \
+             and pg_try_advisory_xact_lock_shared({row} # {MARK_PAIR}, ($1::bigint >> 32)::int) end",
+            has_too_many_marks!()
+        );
         write!(
             sql,
             " where fenced.{key} = $2 and pg_typeof(fenced.{token})::text in ('bigint', 'integer') \
              and coalesce(fenced.{token}, 0) <= $1::bigint \
-             and (select count(*) from {table} as same where same.{key} = $2) = 1"
+             and (select count({mark}) from {table} as same where same.{key} = $2) = 1"
         )
         .unwrap_or_default();
         Ok(sql)
@@ -142,13 +181,44 @@ pub mod postgres {
 
     /// Selects whether the term with the token `$2` owns the lease `$1`, and keeps the lease until the transaction ends. The leases of a
     /// session without a row are free.
-    pub const CHECK_LEASE: &str = "select l.token = $2 and exists (select from simba_session s where s.id = l.session) \
-                                   from simba_lease l where l.name = $1 for share of l";
+    pub const CHECK_LEASE: &str = concat!(
+        "select l.token = $2 and exists (select from simba_session s where s.id = l.session), case when ",
+        has_too_many_marks!(),
+        " then false else pg_try_advisory_xact_lock_shared(",
+        lease_mark!(),
+        ") end from simba_lease l where l.name = $1 for share of l"
+    );
 }
 
 /// For MariaDB and MySQL.
 pub mod mysql {
-    use super::{FenceError, FencingToken, Names, Write, parsed};
+    use super::{FenceError, FencingToken, Names, Write, fence_prefix, parsed};
+
+    /// The errors of a [`mark`] that change nothing: the database has no tables of Simba, or the connection may not write them. Go on
+    /// without the mark.
+    pub const CANNOT_MARK: [u16; 4] = [1100, 1142, 1143, 1146];
+
+    /// Microseconds since 1970, in any time zone.
+    pub(crate) const NOW: &str = "timestampdiff(microsecond, '1970-01-01', utc_timestamp(6))";
+
+    /// Marks the transaction, so that the next owner can terminate it. Send it before the statement that locks the fence. The values are
+    /// the token, and the key of a row of `table`, or without a table the name of a lease.
+    ///
+    /// The mark is a row of `simba_session` with a lease duration of 0. It owns nothing, and expires after a minute.
+    #[must_use]
+    pub fn mark(table: Option<&Names>) -> String {
+        let row =
+            |names| format!("concat('#', sha2(concat('{}', cast(? as binary)), 256))", fence_prefix(names));
+        let fence = table.map_or_else(|| "?".to_owned(), row);
+        format!(
+            "insert into simba_session (id, expires_us, renewed_us, lease_us, version, node, host, pid, client) \
+             select unhex(concat('ffffffff', left(sha2(concat_ws(' ', hex(@@hostname), @@port, connection_id(), hex(fence)), 256), 24))), \
+             instant + 60000000, instant, 0, token, substring_index(fence, '/', -1), left(fence, locate('/', fence) - 1), \
+             connection_id(), left(user(), 255) \
+             from (select cast(? as signed) as token, convert({fence} using ascii) as fence, {NOW} as instant) m \
+             on duplicate key update expires_us = m.instant + 60000000, renewed_us = m.instant, version = m.token"
+        )
+    }
 
     fn quoted(name: &str) -> String {
         format!("`{}`", name.replace('`', "``"))

@@ -38,6 +38,8 @@ pub mod mysql;
 pub mod postgres;
 #[cfg(feature = "sqlite")]
 pub mod sqlite;
+#[cfg(any(feature = "postgres", feature = "mysql", feature = "sqlite"))]
+mod table;
 
 pub use simba_sql::fence::{LeaseCheck, Written};
 use sqlx::{Arguments, Database, Encode, Type, error::BoxDynError};

@@ -2,41 +2,14 @@
 
 use simba_backend::{FencingToken, LeaseName, Namespace};
 use simba_sql::statements::{Names, mysql as statements};
-use sqlx::{AssertSqlSafe, MySql, MySqlConnection, Row, Transaction, query_with};
+use sqlx::{AssertSqlSafe, MySql, MySqlConnection, Row, Transaction, mysql::MySqlDatabaseError, query_with};
 
 pub use crate::FenceError;
-use crate::{LeaseCheck, Written, values};
+use crate::{LeaseCheck, Written, table::fenced_table, values};
 
-type Value<'v> = &'v dyn crate::Value<MySql>;
-
-/// A table with a column for the highest accepted token of each row.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FencedTable(Names);
+fenced_table!(MySql, MySqlConnection);
 
 impl FencedTable {
-    /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records the token. Names may have
-    /// any characters.
-    #[must_use]
-    pub fn new(table: &str, key: &str) -> Self {
-        Self(Names::new(table, key))
-    }
-
-    /// Records the token in another column.
-    #[must_use]
-    pub fn token_column(mut self, column: &str) -> Self {
-        column.clone_into(&mut self.0.token);
-        self
-    }
-
-    /// Creates the row of `key` if it is missing, with the other columns at their defaults.
-    ///
-    /// # Errors
-    /// [`FenceError`], for example if another column has no default and must not be null.
-    pub async fn ensure(&self, db: &mut MySqlConnection, key: Value<'_>) -> Result<(), FenceError> {
-        query_with(AssertSqlSafe(statements::ensure(&self.0)), values([key])?).execute(db).await?;
-        Ok(())
-    }
-
     /// Sets columns of the row of `key`, unless the row has accepted a higher token.
     ///
     /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the token.
@@ -53,6 +26,7 @@ impl FencedTable {
         token: FencingToken,
         set: &[(&str, Value<'_>)],
     ) -> Result<Written, FenceError> {
+        mark(db, Some(&self.0), token, key).await?;
         let _highest = self.look(db, key, true).await?;
         let sql = statements::update(&self.0, set.iter().map(|(column, _)| *column))?;
         let number = token.as_i64();
@@ -62,20 +36,6 @@ impl FencedTable {
             return Ok(Written::Accepted);
         }
         self.0.refusal(self.look(db, key, true).await?, token)
-    }
-
-    /// Records `token` for the row of `key`, to protect the other writes of the transaction. After [`Written::Stale`], roll the
-    /// transaction back. A later owner's write waits until the transaction ends.
-    ///
-    /// # Errors
-    /// As [`write`](Self::write).
-    pub async fn admit(
-        &self,
-        transaction: &mut Transaction<'_, MySql>,
-        key: Value<'_>,
-        token: FencingToken,
-    ) -> Result<Written, FenceError> {
-        self.write(transaction, key, token, &[]).await
     }
 
     /// The highest token that the row of `key` has accepted, if any.
@@ -106,7 +66,7 @@ impl FencedTable {
 
 /// Checks in the transaction of the work that the term with `token` owns the lease. No other client can acquire the lease before the
 /// transaction ends. The connection must use the database of the leases. Call this first, and keep the transaction short, because
-/// a release of the lease waits for it.
+/// a release of the lease waits for it. When the term is over, the next owner terminates the connection.
 ///
 /// # Errors
 /// Those of the database.
@@ -117,6 +77,7 @@ pub async fn check_lease(
     token: FencingToken,
 ) -> Result<LeaseCheck, sqlx::Error> {
     let key = namespace.map_or_else(|| name.to_string(), |namespace| format!("{namespace}/{name}"));
+    mark(transaction, None, token, &key).await?;
     let found = query_with(statements::LEASE, values([&key as Value<'_>])?);
     let Some(lease) = found.fetch_optional(&mut **transaction).await? else { return Ok(LeaseCheck::Over) };
     let Some(session) = lease.try_get_unchecked::<Option<Vec<u8>>, _>(1)? else {
@@ -126,4 +87,22 @@ pub async fn check_lease(
     let live: i64 = live.fetch_one(&mut **transaction).await?.try_get(0)?;
     let is_owned = lease.try_get::<i64, _>(0)? == token.as_i64() && live == 1;
     Ok(if is_owned { LeaseCheck::Owned } else { LeaseCheck::Over })
+}
+
+async fn mark(
+    db: &mut MySqlConnection,
+    table: Option<&Names>,
+    token: FencingToken,
+    key: Value<'_>,
+) -> Result<(), sqlx::Error> {
+    let values = values([&token.as_i64() as Value<'_>, key])?;
+    let Err(error) = query_with(AssertSqlSafe(statements::mark(table)), values).execute(db).await else {
+        return Ok(());
+    };
+    let server = error.as_database_error().and_then(|error| error.try_downcast_ref::<MySqlDatabaseError>());
+    if server.is_some_and(|server| statements::CANNOT_MARK.contains(&server.number())) {
+        Ok(())
+    } else {
+        Err(error)
+    }
 }

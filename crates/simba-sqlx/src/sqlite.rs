@@ -5,38 +5,11 @@ use simba_sql::statements::{Names, sqlite as statements};
 use sqlx::{AssertSqlSafe, Row, Sqlite, SqliteConnection, Transaction, query, query_with};
 
 pub use crate::FenceError;
-use crate::{Written, values};
+use crate::{Written, table::fenced_table, values};
 
-type Value<'v> = &'v dyn crate::Value<Sqlite>;
-
-/// A table with a column for the highest accepted token of each row.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FencedTable(Names);
+fenced_table!(Sqlite, SqliteConnection);
 
 impl FencedTable {
-    /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records the token. Names may have
-    /// any characters.
-    #[must_use]
-    pub fn new(table: &str, key: &str) -> Self {
-        Self(Names::new(table, key))
-    }
-
-    /// Records the token in another column.
-    #[must_use]
-    pub fn token_column(mut self, column: &str) -> Self {
-        column.clone_into(&mut self.0.token);
-        self
-    }
-
-    /// Creates the row of `key` if it is missing, with the other columns at their defaults.
-    ///
-    /// # Errors
-    /// [`FenceError`], for example if another column has no default and must not be null.
-    pub async fn ensure(&self, db: &mut SqliteConnection, key: Value<'_>) -> Result<(), FenceError> {
-        query_with(AssertSqlSafe(statements::ensure(&self.0)), values([key])?).execute(db).await?;
-        Ok(())
-    }
-
     /// Sets columns of the row of `key`, unless the row has accepted a higher token.
     ///
     /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the token.
@@ -68,20 +41,6 @@ impl FencedTable {
             }
             _ => self.0.refusal(highest, token),
         }
-    }
-
-    /// Records `token` for the row of `key`, to protect the other writes of the transaction. After [`Written::Stale`], roll the
-    /// transaction back. A later owner's write waits until the transaction ends.
-    ///
-    /// # Errors
-    /// As [`write`](Self::write).
-    pub async fn admit(
-        &self,
-        transaction: &mut Transaction<'_, Sqlite>,
-        key: Value<'_>,
-        token: FencingToken,
-    ) -> Result<Written, FenceError> {
-        self.write(transaction, key, token, &[]).await
     }
 
     /// The highest token that the row of `key` has accepted, if any.

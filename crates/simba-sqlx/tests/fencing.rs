@@ -6,7 +6,7 @@ use std::sync::{
 };
 
 use simba_backend::{FencingToken, LeaseName};
-use simba_services::{Mysqld, Postgres, brand::MariaDb};
+use simba_services::{Mysqld, Postgres, brand::MariaDb, wait_until};
 use simba_sqlx::{FenceError, LeaseCheck, Written, mysql, postgres, sqlite};
 use simba_tck::{
     failed,
@@ -189,3 +189,45 @@ fn a_transaction_learns_whether_its_term_owns_the_lease() {
         }
     });
 }
+
+/// A former owner is paused in one transaction after `check_lease`, and in another after `admit`.
+macro_rules! paused_on {
+    ($test:ident, $connection:ty, $fence:ident, $server:ty, $backend:ident, $config:ident) => {
+        #[test]
+        fn $test() {
+            let server = <$server>::new();
+            let url = server.new_database();
+            let [old, new] = [(); 2].map(|()| {
+                let config = simba_sql::$fence::$config::from_url(&url).expect("a URL");
+                let store = simba_sql::$fence::$backend::new(config).expect("a store");
+                Node::open(std::sync::Arc::new(store)).expect("a session")
+            });
+            let [mut checks, mut admits, mut next] =
+                [(); 3].map(|()| wait(<$connection>::connect(&url)).expect("a connection"));
+            wait(raw_sql(TABLE).execute(&mut next)).expect("a table");
+            let (table, name) = ($fence::FencedTable::new("ledger", "id"), "job".parse().expect("a name"));
+            assert_eq!(old.take("job", PLENTY), Ok(1));
+            std::thread::scope(|scope| {
+                let [mut checked, mut admitted] =
+                    [&mut checks, &mut admits].map(|db| wait(db.begin()).expect("a transaction"));
+                assert_eq!(
+                    wait($fence::check_lease(&mut checked, None, &name, token(1))).expect("an answer"),
+                    LeaseCheck::Owned
+                );
+                assert_eq!(
+                    wait(table.admit(&mut admitted, &"main", token(1))).expect("an answer"),
+                    Written::Accepted
+                );
+                assert_eq!(wait(old.store.evict(old.session, PLENTY)), Ok(true));
+                wait_until("the next term", || new.take("job", PLENTY) == Ok(2));
+                let write = scope.spawn(|| wait(table.write(&mut next, &"main", token(2), &[])));
+                wait_until("the write", || new.keep_alive(PLENTY).is_ok() && write.is_finished());
+                assert_eq!(write.join().expect("no panic").expect("an answer"), Written::Accepted);
+                assert!(wait(checked.commit()).is_err() && wait(admitted.commit()).is_err());
+            });
+        }
+    };
+}
+
+paused_on! { a_paused_owner_blocks_nobody_on_postgres, PgConnection, postgres, OnPostgres, PostgresBackend, PostgresConfig }
+paused_on! { a_paused_owner_blocks_nobody_on_mariadb, MySqlConnection, mysql, OnMariaDb, MysqlBackend, MysqlConfig }

@@ -25,7 +25,9 @@ pub(crate) fn force_release(
     let confirm = Confirm { yes: args.yes, no_input };
     confirm.allow_a_question()?;
     let inspector = store::inspector(settings)?;
+    let mut blocker = None;
     let forced = block_on(async {
+        blocker = inspector.blockers(Some(name.as_str())).await.unwrap_or_default().pop();
         if !confirm.yes {
             match inspector.who(name.as_str()).await?.and_then(|found| Some((found.token, found.held?))) {
                 Some((found, held)) if found == token => confirm.ask(&format!(
@@ -34,7 +36,10 @@ pub(crate) fn force_release(
                     held.owner
                 ))?,
                 Some((token, _)) => return Ok(Forced::Other { token }),
-                None => return Ok(Forced::Free),
+                None => match &blocker {
+                    Some(blocker) => confirm.ask(&format!("{}. Terminate it?", blocker.text))?,
+                    None => return Ok(Forced::Free),
+                },
             }
         }
         Ok(inspector.force_release(name.as_str(), token).await?)
@@ -43,6 +48,7 @@ pub(crate) fn force_release(
         let (state, shown) = match forced {
             Forced::Freed { token } => ("freed", Some(token)),
             Forced::Other { token } => ("other-term", Some(token)),
+            Forced::Free if blocker.is_some() => ("freed", None),
             Forced::Free => ("free", None),
         };
         let shown = shown.map(|token| token.to_string());
@@ -58,6 +64,10 @@ pub(crate) fn force_release(
                 "{name} is held with token {present}, not {token}; nothing was changed; see `simba who {name}`"
             );
             Err(Exit::new(NO, text))
+        }
+        Forced::Free if blocker.is_some() => {
+            log::info(format!("{name} is free; the transaction that blocked it is gone"));
+            Ok(ExitCode::SUCCESS)
         }
         Forced::Free => Err(Exit::new(NO, format!("{name} is free already; nothing was changed"))),
     }

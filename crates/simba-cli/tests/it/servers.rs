@@ -1,5 +1,6 @@
 //! The verbs on a server of each kind, and what happens to a command whose server stands still.
 
+mod blocked;
 mod redis_silence;
 
 use std::fs;

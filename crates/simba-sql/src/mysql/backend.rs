@@ -4,8 +4,8 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken,
-    Forced, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner,
-    PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
+    Finding, Forced, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened,
+    Owner, PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
 };
 use simba_store::{Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
 
@@ -13,12 +13,18 @@ use super::{
     admin,
     config::MysqlConfig,
     connection::{Access, ConnectionSlot, MysqlConnector, literal, run},
-    doctor, identity,
+    doctor, identity, locks,
     login::ResultSets,
     replies, schema,
     turnstile::NamedLocks,
 };
-use crate::{names::StoredNames, parts, server::Parsed};
+use crate::{
+    blockers::{self, Scope, Searches},
+    lock_wait::explained,
+    names::StoredNames,
+    parts,
+    server::Parsed,
+};
 
 /// Leases on MySQL or MariaDB. Clones share the connections, which belong to the Tokio runtime of the first call.
 #[derive(Clone)]
@@ -32,6 +38,7 @@ struct Inner {
     leases: ConnectionSlot,
     /// For calls that leases must not wait for.
     admin: ConnectionSlot,
+    searches: Searches,
     turnstile: Arc<dyn Turnstile>,
 }
 
@@ -53,7 +60,8 @@ impl MysqlBackend {
         let [sessions, leases, admin] =
             [Stays::Long, Stays::Briefly, Stays::Briefly].map(|stays| ConnectionSlot::new(&connector, stays));
         let turnstile: Arc<dyn Turnstile> = Arc::new(NamedLocks::new(&connector));
-        Ok(Self(Arc::new(Inner { connector, names, sessions, leases, admin, turnstile })))
+        let searches = Searches::default();
+        Ok(Self(Arc::new(Inner { connector, names, sessions, leases, admin, searches, turnstile })))
     }
 
     /// The configuration.
@@ -121,10 +129,16 @@ impl Backend for MysqlBackend {
         // No session has a version that the server cannot store, so it counts as unknown.
         let known = known.filter(|version| i64::try_from(version.0).is_ok());
         let known = known.map_or_else(|| "null".to_owned(), |version| version.0.to_string());
-        let text = format!("call simba_keep_alive(x'{session}', {known})");
+        let has_owned = self.0.searches.has_owned();
+        let marks = if has_owned { locks::notable_marks() } else { String::new() };
+        let text = format!("call simba_keep_alive(x'{session}', {known}){marks}");
         let text = &text;
         let renew = |slot, limit| async move { self.call(&slot, limit, text.clone()).await };
-        let results = self.0.sessions.hedged(limit, renew).await?;
+        let holders = |limit| locks::holders(&self.0.admin, limit);
+        let mut results = explained(limit, self.0.sessions.hedged(limit, renew), holders).await?;
+        if has_owned && results.pop().is_some_and(|rows| !rows.is_empty()) {
+            blockers::unblock_rows(&self.0.admin, limit);
+        }
         self.parsed(replies::keep_alive(&results, &self.0.names))
     }
 
@@ -134,7 +148,9 @@ impl Backend for MysqlBackend {
         names: &[LeaseName],
         limit: Duration,
     ) -> Result<Acquired, Failure> {
-        parts::acquire(names, limit, |part, limit| self.acquire_part(session, part, limit)).await
+        let call =
+            |limit| parts::acquire(names, limit, |part, limit| self.acquire_part(session, part, limit));
+        self.0.searches.acquire(&self.0.leases, (&self.0.names, names), limit, call).await
     }
 
     fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
@@ -169,8 +185,13 @@ impl Backend for MysqlBackend {
         limit: Duration,
     ) -> Result<Forced, Failure> {
         let text = format!("call simba_force_release('{}', {token})", self.key(name));
-        let results = self.call(&self.0.admin, limit, text).await?;
+        let call = |limit| self.call(&self.0.admin, limit, text.clone());
+        let results = blockers::force_release(&self.0.admin, self.key(name), limit, call).await?;
         self.parsed(admin::forced(&results))
+    }
+
+    async fn blockers(&self, lease: Option<&LeaseName>, limit: Duration) -> Result<Vec<Finding>, Failure> {
+        blockers::report(self.spare(), &Scope::new(&self.0.names, lease), limit).await
     }
 
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {

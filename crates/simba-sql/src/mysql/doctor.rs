@@ -11,7 +11,10 @@ use super::{
     identity::{find_schema, split},
     schema,
 };
-use crate::server::{Facts, examine_schema, reachable, unread_settings};
+use crate::{
+    blockers,
+    server::{Facts, examine_schema, reachable, unread_settings},
+};
 
 pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examination {
     let shown = slot.connector().config.shown();
@@ -40,6 +43,7 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
             Finding::new(Level::Note, text, "give this user the rights that `simba schema grants` lists")
         }
     });
+    findings.extend(blockers::examine(slot, deadline).await);
     findings.extend(split(slot.connector(), Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
 }
@@ -54,8 +58,8 @@ select 'clock_us', cast(unix_timestamp(sysdate(6)) * 1000000 as signed)";
 
 const COUNT: &str = "\
 select 'leases', count(*) from simba_lease \
-union all select 'sessions', count(*) from simba_session where expires_us > unix_timestamp(sysdate(6)) * 1000000 \
-union all select 'over', count(*) from simba_session where expires_us <= unix_timestamp(sysdate(6)) * 1000000";
+union all select 'sessions', count(*) from simba_session where lease_us > 0 and expires_us > unix_timestamp(sysdate(6)) * 1000000 \
+union all select 'over', count(*) from simba_session where lease_us > 0 and expires_us <= unix_timestamp(sysdate(6)) * 1000000";
 
 async fn facts(slot: &ConnectionSlot, limit: Duration) -> Result<Facts, Failure> {
     pairs(slot, ASK, limit).await

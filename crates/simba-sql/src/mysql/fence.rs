@@ -85,6 +85,7 @@ impl FencedTable {
         token: FencingToken,
         set: Vec<(&str, Value)>,
     ) -> Result<Written, FenceError> {
+        mark(db, Some(&self.0), token, key.clone()).await?;
         let _highest = self.look(db, key.clone(), true).await?;
         let sql = statements::update(&self.0, set.iter().map(|(column, _)| *column))?;
         let mut values = vec![Value::from(token.as_i64())];
@@ -100,7 +101,8 @@ impl FencedTable {
     }
 
     /// Records `token` for the row of `key`, to protect the other writes of the transaction. After [`Written::Stale`], roll the
-    /// transaction back. A later owner's write waits until the transaction ends.
+    /// transaction back. A later owner's write waits until the transaction ends. If the leases are in the same database, that
+    /// owner terminates the transaction's connection at its next renewal.
     ///
     /// # Errors
     /// As [`write`](Self::write).
@@ -142,7 +144,7 @@ impl FencedTable {
 
 /// Checks in the transaction of the work that the term with `token` owns the lease. No other client can acquire the lease before the
 /// transaction ends. The connection must use the database of the leases. Call this first, and keep the transaction short, because
-/// a release of the lease waits for it.
+/// a release of the lease waits for it. When the term is over, the next owner terminates the connection.
 ///
 /// # Errors
 /// Those of the database.
@@ -153,6 +155,7 @@ pub async fn check_lease(
     token: FencingToken,
 ) -> Result<LeaseCheck, mysql_async::Error> {
     let key = namespace.map_or_else(|| name.to_string(), |namespace| format!("{namespace}/{name}"));
+    mark(transaction, None, token, Value::from(&key)).await?;
     let sql = statements::LEASE;
     let values = Params::Positional(vec![Value::from(key)]);
     let Some((present, Some(session))): Option<(i64, Option<Vec<u8>>)> =
@@ -164,4 +167,16 @@ pub async fn check_lease(
     let values = Params::Positional(vec![Value::from(session)]);
     let live: Option<i64> = transaction.exec_first(sql, values).await?;
     Ok(if present == token.as_i64() && live == Some(1) { LeaseCheck::Owned } else { LeaseCheck::Over })
+}
+
+async fn mark(
+    db: &mut impl Queryable,
+    table: Option<&Names>,
+    token: FencingToken,
+    key: Value,
+) -> Result<(), mysql_async::Error> {
+    match db.exec_drop(statements::mark(table), (token.as_i64(), key)).await {
+        Err(mysql_async::Error::Server(error)) if statements::CANNOT_MARK.contains(&error.code) => Ok(()),
+        marked => marked,
+    }
 }

@@ -41,6 +41,7 @@ mod doctor;
 mod failure;
 pub mod fence;
 mod identity;
+mod locks;
 mod login;
 mod open;
 mod replies;

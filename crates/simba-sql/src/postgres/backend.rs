@@ -7,8 +7,8 @@ use std::{
 };
 
 use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Forced, Grant,
-    HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner,
+    Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Finding, Forced,
+    Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner,
     PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_store::{LastUse, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
@@ -19,13 +19,19 @@ use super::{
     calls::{Either, MarkedClient},
     config::PostgresConfig,
     connection::{self, ConnectionSlot, PostgresConnector},
-    doctor, identity,
+    doctor, identity, locks,
     replies::{self, Param},
     schema,
     tables::{apply, find_schema},
     watch::{self, NotifyChannel},
 };
-use crate::{names::StoredNames, parts, server::Parsed};
+use crate::{
+    blockers::{self, Scope, Searches},
+    lock_wait::explained,
+    names::StoredNames,
+    parts,
+    server::Parsed,
+};
 
 /// How long a connection keeps its plans, for calls with a few names.
 const PLAN_LASTS: Duration = Duration::from_secs(1);
@@ -53,6 +59,7 @@ struct Inner {
     planned: Mutex<Option<LastUse>>,
     /// For calls that leases must not wait for.
     admin: ConnectionSlot,
+    searches: Searches,
     /// The channel on which queues notify this client.
     channel: NotifyChannel,
 }
@@ -74,7 +81,8 @@ impl PostgresBackend {
         let [sessions, leases, admin] =
             [Stays::Long, Stays::Briefly, Stays::Briefly].map(|stays| ConnectionSlot::new(&connector, stays));
         let (planned, channel) = (Mutex::default(), NotifyChannel::default());
-        Ok(Self(Arc::new(Inner { connector, names, sessions, leases, planned, admin, channel })))
+        let searches = Searches::default();
+        Ok(Self(Arc::new(Inner { connector, names, sessions, leases, planned, admin, searches, channel })))
     }
 
     /// The configuration.
@@ -174,13 +182,26 @@ impl Backend for PostgresBackend {
             (&known, Type::INT8),
             (&self.config().broadcast, Type::BOOL),
             (&lock_wait(limit), Type::INT4),
+            (&self.0.searches.has_owned(), Type::BOOL),
         ];
         const RENEW: Either = Either(
-            "select * from simba_keep_alive($1::text::uuid, $2, $3, $4)",
-            "select * from simba_queue_keep_alive($1::text::uuid, $2, $4)",
+            concat!(
+                "select *, $5 and ",
+                locks::a_mark_waits!(),
+                " from simba_keep_alive($1::text::uuid, $2, $3, $4)"
+            ),
+            concat!(
+                "select *, $5 and ",
+                locks::a_mark_waits!(),
+                " from simba_queue_keep_alive($1::text::uuid, $2, $4)"
+            ),
         );
         let renew = |slot, limit| async move { self.query_either(&slot, limit, RENEW, params).await };
-        let rows = self.0.sessions.hedged(limit, renew).await?;
+        let holders = |limit| locks::holders(&self.0.connector, limit);
+        let rows = explained(limit, self.0.sessions.hedged(limit, renew), holders).await?;
+        if rows.first().is_some_and(|row| row.try_get(4).unwrap_or(false)) {
+            blockers::unblock_rows(&self.0.admin, limit);
+        }
         self.parsed(replies::keep_alive(&rows, &self.0.names))
     }
 
@@ -209,9 +230,10 @@ impl Backend for PostgresBackend {
         // A session that joins no queue need not say which names it tries once.
         let once = if listener.is_some() { self.keys(once.iter()) } else { Vec::new() };
         let queueing = QueueRequest { listener, once };
-        let acquired: Acquired =
+        let call = |limit| {
             parts::acquire(names, limit, |part, limit| self.acquire_part(session, part, &queueing, limit))
-                .await?;
+        };
+        let acquired = self.0.searches.acquire(&self.0.leases, (&self.0.names, names), limit, call).await?;
         if waits && has_refusal(&acquired) {
             // A candidate retries within a renew interval, which is also the limit of its calls. A crowd must not log in for that.
             self.0.leases.with_idle(limit, |_| ());
@@ -283,8 +305,13 @@ impl Backend for PostgresBackend {
             "select * from simba_force_release($1, $2, $3, $4)",
             "select * from simba_queue_force_release($1, $2, $4)",
         );
-        let rows = self.query_either(&self.0.admin, limit, FREE, params).await?;
+        let call = |limit| self.query_either(&self.0.admin, limit, FREE, params);
+        let rows = blockers::force_release(&self.0.admin, self.0.names.key(name), limit, call).await?;
         self.parsed(admin::forced(&rows))
+    }
+
+    async fn blockers(&self, lease: Option<&LeaseName>, limit: Duration) -> Result<Vec<Finding>, Failure> {
+        blockers::report(self.spare(), &Scope::new(&self.0.names, lease), limit).await
     }
 
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {

@@ -17,7 +17,10 @@ use super::{
     tables::find_schema,
     watch::LISTEN,
 };
-use crate::server::{Facts, examine_schema, reachable, unread_settings};
+use crate::{
+    blockers,
+    server::{Facts, examine_schema, reachable, unread_settings},
+};
 
 /// How long the doctor waits for its own notification.
 const NOTIFICATION: Duration = Duration::from_secs(3);
@@ -44,6 +47,7 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
         Ok(facts) => findings.extend(judge(facts, releases, config)),
         Err(failure) => findings.push(unread_settings(failure)),
     }
+    findings.extend(blockers::examine(slot, deadline).await);
     findings.extend(split(&slot.connector().logins, Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
 }

@@ -8,6 +8,7 @@ use tokio_postgres::{
 };
 
 use super::config::PostgresConfig;
+use crate::server::OWNER_IS_WORKING;
 
 /// An error before the call was sent: nothing has changed.
 pub(crate) fn before(config: &PostgresConfig, error: &Error) -> Failure {
@@ -58,6 +59,7 @@ fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
             Effect::None,
             "run: alter role .. set default_transaction_isolation = 'read committed'",
         ),
+        ("SB", "003") => (FailureKind::Busy, Effect::None, OWNER_IS_WORKING),
         ("SB", _) => (FailureKind::Busy, Effect::None, "retrying"),
         ("25", "006") => (
             FailureKind::Busy,

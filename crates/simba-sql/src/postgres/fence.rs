@@ -98,7 +98,8 @@ impl FencedTable {
     }
 
     /// Records `token` for the row of `key`, to protect the other writes of the transaction. After [`Written::Stale`], roll the
-    /// transaction back. A later owner's write waits until the transaction ends.
+    /// transaction back. A later owner's write waits until the transaction ends. If the leases are in the same database, that
+    /// owner terminates the transaction's connection at its next renewal.
     ///
     /// # Errors
     /// As [`write`](Self::write).
@@ -128,7 +129,7 @@ impl FencedTable {
 
 /// Checks in the transaction of the work that the term with `token` owns the lease. No other client can acquire the lease before the
 /// transaction ends. The connection must use the database of the leases. Call this first, and keep the transaction short, because
-/// a release of the lease waits for it.
+/// a release of the lease waits for it. When the term is over, the next owner terminates the connection.
 ///
 /// # Errors
 /// Those of the database. A transaction that is not read committed also fails if the lease has changed meanwhile.

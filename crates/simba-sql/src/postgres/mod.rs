@@ -44,6 +44,7 @@ mod doctor;
 mod failure;
 pub mod fence;
 mod identity;
+mod locks;
 mod login;
 mod parameters;
 mod passfile;

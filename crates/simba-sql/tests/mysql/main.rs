@@ -1,10 +1,13 @@
 //! MariaDB and MySQL as they are met: servers that fail, races at the instant of expiry, fenced writers, users with few rights.
 
+mod blockers;
 mod faults;
 mod fencing;
 mod logins;
 #[path = "../one_and_many/mod.rs"]
 mod one_and_many;
+#[path = "../paused/mod.rs"]
+mod paused;
 mod race;
 mod rights;
 mod turnstile;
@@ -108,6 +111,15 @@ macro_rules! on {
 }
 
 on! { on_mariadb, MariaDb,
+    blockers:
+        the_next_owner_terminates_a_transaction_that_checked_an_expired_lease
+        a_forced_release_terminates_a_transaction_that_checked_an_expired_lease
+        the_next_owner_terminates_a_transaction_that_was_admitted_with_a_lower_token
+        a_long_transaction_of_a_healthy_owner_is_never_terminated
+        a_connection_without_an_open_mark_is_never_terminated
+        a_user_who_may_not_terminate_a_blocker_is_told_the_remedy
+        a_renewal_that_waits_for_a_lock_names_its_holder
+        an_owner_deletes_expired_marks;
     faults:
         a_restart_that_keeps_everything_ends_no_term
         b19_connections_that_the_server_ends_are_replaced
@@ -163,6 +175,15 @@ mod thorough {
 
     // What a server's own locks, logs, passwords and statements decide. The others ask our code alone.
     on! { on_mysql, MySql,
+        blockers:
+            the_next_owner_terminates_a_transaction_that_checked_an_expired_lease
+            a_forced_release_terminates_a_transaction_that_checked_an_expired_lease
+            the_next_owner_terminates_a_transaction_that_was_admitted_with_a_lower_token
+            a_long_transaction_of_a_healthy_owner_is_never_terminated
+            a_connection_without_an_open_mark_is_never_terminated
+            a_user_who_may_not_terminate_a_blocker_is_told_the_remedy
+            a_renewal_that_waits_for_a_lock_names_its_holder
+            an_owner_deletes_expired_marks;
         faults:
             a_restart_that_keeps_everything_ends_no_term
             b08_rows_that_somebody_has_locked_hold_nobody_up

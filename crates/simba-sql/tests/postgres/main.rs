@@ -1,10 +1,13 @@
 //! PostgreSQL as it is met: servers that fail, races at the instant of expiry, fenced writers, users with few rights.
 
+mod blockers;
 mod connections;
 mod faults;
 mod fencing;
 #[path = "../one_and_many/mod.rs"]
 mod one_and_many;
+#[path = "../paused/mod.rs"]
+mod paused;
 mod pgbouncer;
 mod plans;
 mod poolers;

@@ -1,7 +1,7 @@
 //! Looking at the store's leases, and freeing them in an incident.
 
 use simba_backend::{
-    DynBackend, FailureKind, FencingToken, Forced, ForgetQuery, Forgotten, Identity, InspectQuery,
+    DynBackend, FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Identity, InspectQuery,
     Inspection, LeaseName, LeaseRecord, SessionId, StoreId,
 };
 use std::{
@@ -204,6 +204,21 @@ impl Inspector {
         let query = InspectQuery { prefix: name.as_str().to_owned(), after: None, limit: 1 };
         let page = self.page(query).await?;
         Ok(page.leases.into_iter().next().filter(|record| record.name == name))
+    }
+
+    /// Describes the open transactions of former owners that keep anybody from acquiring `lease`, and what to do about them. Without a
+    /// lease, describes those that keep a later owner from writing a fenced row. Only PostgreSQL, MariaDB and MySQL have any.
+    ///
+    /// # Errors
+    /// As for [`who`](Self::who).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn blockers(&self, lease: Option<&str>) -> Result<Vec<Finding>, Error> {
+        match self.call(AdminCall::Blockers(lease.map(LeaseName::new).transpose()?)).await? {
+            AdminReply::Blockers(found) => Ok(found),
+            _ => Err(Error::Closed),
+        }
     }
 }
 

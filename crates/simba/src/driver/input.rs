@@ -1,8 +1,8 @@
 //! What the handles of a client send to its driver, and how the driver reports back.
 
 use simba_backend::{
-    Claim, Claimed, DynBackend, Failure, FencingToken, Forced, ForgetQuery, Forgotten, Grant, Held, Hint,
-    Identity, InspectQuery, Inspection, LeaseName, PlannedInstant, Repeat, SessionId, StoreId, Turn,
+    Claim, Claimed, DynBackend, Failure, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Grant, Held,
+    Hint, Identity, InspectQuery, Inspection, LeaseName, PlannedInstant, Repeat, SessionId, StoreId, Turn,
 };
 use simba_core::{CallId, ElectionId, Reply, RevokeReason, Term, TermId};
 use std::{
@@ -117,6 +117,7 @@ pub(crate) enum AdminCall {
     ForceRelease(LeaseName, FencingToken),
     RaiseToken(LeaseName, FencingToken),
     Forget(ForgetQuery),
+    Blockers(Option<LeaseName>),
     Evict(SessionId),
     Identify(Option<StoreId>),
     LastClaim(LeaseName),
@@ -128,6 +129,7 @@ pub(crate) enum AdminReply {
     Forced(Forced),
     Raised(FencingToken),
     Forgotten(Forgotten),
+    Blockers(Vec<Finding>),
     Evicted(bool),
     Identified(Identity),
     LastClaim(Option<Claim>),
@@ -144,6 +146,7 @@ impl AdminCall {
                 AdminReply::Raised(store.raise_token(name, *above, limit).await?)
             }
             Self::Forget(query) => AdminReply::Forgotten(store.forget_tokens(query, limit).await?),
+            Self::Blockers(lease) => AdminReply::Blockers(store.blockers(lease.as_ref(), limit).await?),
             Self::Evict(session) => AdminReply::Evicted(store.evict(*session, limit).await?),
             Self::Identify(new) => AdminReply::Identified(store.identify(*new, limit).await?),
             Self::LastClaim(name) => AdminReply::LastClaim(store.last_claim(name, limit).await?),

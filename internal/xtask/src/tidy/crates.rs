@@ -52,6 +52,7 @@ const TABLE: &[Allowed] = &[
         outside: &[
             "rusqlite",
             "rustix",
+            "tracing",
             "tokio",
             "tokio-postgres",
             "tokio-postgres-rustls",

@@ -1,0 +1,115 @@
+//! Finds in `pg_locks` who blocks a lease, a fenced row or a renewal.
+
+use std::time::Duration;
+
+use simba_backend::Failure;
+use simba_store::Deadline;
+
+use super::connection::{ConnectionSlot, PostgresConnector, call};
+use crate::{
+    blockers::{Dialect, Scope, is_among},
+    statements::postgres::{LEASE_MARK, MARK_PAIR},
+};
+
+/// Whether a transaction that may have a mark waits for a lock. Renewals ask this, so it avoids the view, which some servers hide.
+macro_rules! a_mark_waits {
+    () => {
+        "exists (select from pg_lock_status() group by pid having bool_or(not granted) and bool_or(locktype = 'advisory'))"
+    };
+}
+pub(crate) use a_mark_waits;
+
+/// The user and the address of the connection `b.pid`.
+const CLIENT: &str = "coalesce((select concat_ws(', ', a.usename, nullif(a.application_name, ''), host(a.client_addr)) \
+                      from pg_stat_activity a where a.pid = b.pid), '')";
+
+/// Selects the blockers. A session counts as alive under the condition `is_alive`.
+fn blockers(scope: &Scope, is_alive: &str) -> String {
+    let locks = "locks as materialized (select *, classid::bigint as high, objid::bigint as low from pg_locks where granted and pid > 0)";
+    let Scope::Leases(leases) = scope else {
+        return format!(
+            "with {locks}, marks as materialized (
+                select a.pid, a.high as fence, min(b.low << 32 | a.low) as lowest, max(b.low << 32 | a.low) as highest
+                from locks a join locks b on (b.pid, b.locktype, b.mode, b.high) = (a.pid, a.locktype, a.mode, a.high # {MARK_PAIR})
+                where a.locktype = 'advisory' and a.mode = 'ShareLock' and a.objsubid = 1 and b.objsubid = 2 group by 1, 2
+            )
+            select distinct old.pid, '' as lease, old.highest as token, true as is_marked from marks old join marks new using (fence)
+            where case when old.highest < new.lowest then old.pid = any(pg_blocking_pids(new.pid)) end"
+        );
+    };
+    // The `xmax` of a row is the transaction that has locked it, or a multixact of several. Simba's own calls lock a session first.
+    // A released lease that is locked without a mark just counts as held.
+    format!(
+        "with {locks}, free as materialized (
+            select l.name, l.token, case when l.session is not null then l.xmax end as locker, {LEASE_MARK} as mark
+            from simba_lease l
+            where {} and l.xmax <> '0' and not exists (select from simba_session s where s.id = l.session and {is_alive})
+        ), lockers as (
+            select name, token, locker from free
+            union all select name, token, (pg_get_multixact_members(locker)).xid from free
+            where mxid_age(locker) between 1 and (select mxid_age(relminmxid) from pg_class where oid = 'simba_lease'::regclass)
+        )
+        select pid, name as lease, token, bool_or(is_marked) as is_marked from (
+            select pid, name, token, true as is_marked from free join locks on mark = (high << 32 | low)
+            where locktype = 'advisory' and objsubid = 1 and database = (select oid from pg_database where datname = current_database())
+            union all select pid, name, token, false from lockers join locks on transactionid = locker
+            where pid in (select pid from locks where relation = 'simba_lease'::regclass)
+                and pid not in (select pid from locks where relation = 'simba_session'::regclass and mode = 'RowShareLock')
+        ) found group by 1, 2, 3",
+        is_among(leases)
+    )
+}
+
+impl Dialect for PostgresConnector {
+    const PRIVILEGE: &str = "the role pg_signal_backend";
+
+    async fn query(slot: &ConnectionSlot, sql: String, limit: Duration) -> Result<Vec<Vec<String>>, Failure> {
+        call(slot, false, limit, |client| async move {
+            let rows = client.query_typed(&sql, &[]).await?;
+            rows.iter().map(|row| (0..row.len()).map(|column| row.try_get(column)).collect()).collect()
+        })
+        .await
+    }
+
+    fn find(scope: &Scope) -> String {
+        let blockers = blockers(scope, "s.expires_us > simba_now()");
+        format!(
+            "select pid::text, {CLIENT}, lease, token::text, case when is_marked then 'marked' else '' end from ({blockers}) b"
+        )
+    }
+
+    fn expire(lease: &str) -> String {
+        format!(
+            "delete from simba_session where id = (select id from simba_session \
+             where id = (select session from simba_lease where name = '{lease}') and expires_us <= simba_now() for update skip locked)"
+        )
+    }
+
+    fn terminate(scope: &Scope, connection: u64) -> String {
+        let blockers = blockers(scope, "true");
+        format!(
+            "select pg_terminate_backend(pid)::text from ({blockers}) b where pid = {connection} and is_marked limit 1"
+        )
+    }
+
+    fn remedy(connection: Option<u64>) -> String {
+        format!("`select pg_terminate_backend({})`", connection.unwrap_or_default())
+    }
+}
+
+/// Says who holds the locks for which calls on the sessions wait. A new connection asks, without a look at the tables, which may be locked.
+pub(crate) async fn holders(connector: &PostgresConnector, limit: Duration) -> Option<String> {
+    let sql = format!(
+        "select string_agg(format('connection %s (%s)', pid, {CLIENT}), ', ') from (
+            select distinct unnest(pg_blocking_pids(pid)) as pid from pg_locks where relation = to_regclass('simba_session')
+            except select pid from pg_stat_activity where starts_with(query, '/* simba ')
+        ) b"
+    );
+    let open = connector.logins.until(Deadline::after(limit)).await.ok()?;
+    let holders: String = open.client.query_typed(&sql, &[]).await.ok()?.first()?.try_get(0).ok()?;
+    Some(format!(
+        "{}: the renewal waits for a lock on simba_session, held by {holders}; finish that transaction or terminate it with \
+         pg_terminate_backend, and keep Simba's tables out of LOCK TABLE, VACUUM FULL and migrations",
+        connector.config().shown()
+    ))
+}
