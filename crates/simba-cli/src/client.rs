@@ -1,32 +1,22 @@
 //! The client of this process: connecting to the store, and the messages about outages.
 
-use std::{future::Future, time::Duration};
+use std::time::Duration;
 
 use simba::{
     Event, Simba,
     backend::{Failure, FailureKind},
     control::location,
 };
-use tokio::runtime::Builder;
 
 use crate::{
     duration::show,
-    exit::{Exit, INTERNAL, UNAVAILABLE},
+    exit::{Exit, UNAVAILABLE},
     http, identity, log, lost_data,
     lost_lease::LostLeases,
     output, sd_notify,
     settings::Settings,
     store, watchdog,
 };
-
-/// Runs a future to its end, on this thread.
-pub(crate) fn block_on<T>(act: impl Future<Output = Result<T, Exit>>) -> Result<T, Exit> {
-    // Looking up a host's name takes a thread, without which the runtime panics.
-    let trial = std::thread::Builder::new().spawn(|| ()).map_err(|error| Exit::no_thread(&error))?;
-    drop(trial.join());
-    let runtime = Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| Exit::new(INTERNAL, format!("cannot start a runtime: {error}")))?.block_on(act)
-}
 
 /// How long to wait for the first session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -34,6 +34,7 @@ mod lost_lease;
 mod output;
 mod panics;
 mod parse;
+mod runtime;
 mod screen;
 mod sd_notify;
 mod secret;

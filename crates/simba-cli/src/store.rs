@@ -14,9 +14,9 @@ use simba::{
 use tokio::sync::oneshot;
 
 use crate::{
-    client::block_on,
     exit::{DENIED, Exit, UNAVAILABLE},
     log,
+    runtime::block_on,
     settings::Settings,
 };
 

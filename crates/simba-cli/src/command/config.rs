@@ -5,10 +5,10 @@ use std::{process::ExitCode, time::Duration};
 use simba::Identity;
 
 use crate::{
-    client::block_on,
     exit::Exit,
     identity, keeper, log,
     output::{self, Format},
+    runtime::block_on,
     settings::{Settings, ShownSetting},
     store,
 };

@@ -6,10 +6,10 @@ use simba::backend::{DynBackend, Examination, FailureKind, Finding, Level, Owner
 
 use crate::{
     args::DoctorArgs,
-    client::block_on,
     exit::{Exit, NO, UNAVAILABLE},
     identity,
     output::{self, Format},
+    runtime::block_on,
     settings::Settings,
     store::{self, Open},
 };

@@ -12,13 +12,13 @@ use tokio::sync::mpsc;
 
 use crate::{
     args::EveryArgs,
-    client::block_on,
     clock::boot_nanos,
     exit::{Exit, LOST, USAGE},
     http,
     keeper::{self, Handoff, Keeper, Outcome, Plan},
     log,
     output::{self, Format},
+    runtime::block_on,
     sd_notify::ready,
     settings::Settings,
     signals::Signals,

@@ -5,10 +5,10 @@ use std::process::ExitCode;
 use super::confirm::Confirm;
 use crate::{
     args::EvictArgs,
-    client::block_on,
     exit::{Exit, NO},
     log,
     output::{self, Format},
+    runtime::block_on,
     settings::Settings,
     store,
 };

@@ -7,10 +7,10 @@ use simba::Forced;
 use super::confirm::Confirm;
 use crate::{
     args::ForceReleaseArgs,
-    client::block_on,
     exit::{Exit, NO},
     log,
     output::{self, Format},
+    runtime::block_on,
     settings::Settings,
     store,
 };

@@ -11,11 +11,12 @@ use simba_axum::view::Group;
 use super::leases::{owner, read};
 use crate::{
     args::{GroupsArgs, ResizeArgs},
-    client::{self, Drainable, Patience, block_on},
+    client::{self, Drainable, Patience},
     duration::show,
     exit::{BUSY, Exit},
     log,
     output::{self, Format},
+    runtime::block_on,
     settings::Settings,
 };
 

@@ -15,11 +15,11 @@ use super::{
 };
 use crate::{
     args::{DrainArgs, StepDownArgs},
-    client::block_on,
     duration::show,
     exit::{BUSY, DENIED, Exit, NO},
     log,
     output::{self, Format},
+    runtime::block_on,
     settings::Settings,
     store,
 };

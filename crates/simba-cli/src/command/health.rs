@@ -7,11 +7,11 @@ use simba::control::{self, Answer, Health, State};
 
 use crate::{
     args::HealthArgs,
-    client::block_on,
     duration::show,
     exit::{Exit, NO},
     log,
     output::{self, Format},
+    runtime::block_on,
     settings::Settings,
 };
 

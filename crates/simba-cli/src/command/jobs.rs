@@ -12,10 +12,10 @@ use simba_axum::view::{Job, next_run, result_in_words};
 use super::leases::{owner, store_is_missing};
 use crate::{
     args::JobsArgs,
-    client::block_on,
     exit::Exit,
     log,
     output::{self, Format},
+    runtime::block_on,
     settings::Settings,
     store,
 };

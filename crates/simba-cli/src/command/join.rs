@@ -17,13 +17,13 @@ use tokio::{
 use super::absence::Absences;
 use crate::{
     args::JoinArgs,
-    client::block_on,
     clock::boot_nanos,
     duration::show,
     exit::{Exit, INTERNAL},
     http,
     keeper::{self, Handoff, Keeper, Outcome, Plan},
     log,
+    runtime::block_on,
     sd_notify::ready,
     settings::Settings,
     signals::{Caught, Signals},

@@ -7,13 +7,13 @@ use tokio::sync::mpsc;
 
 use crate::{
     args::{LeadArgs, OnExit},
-    client::block_on,
     clock::boot_nanos,
     duration::show,
     exit::Exit,
     http,
     keeper::{self, FailureStreak, Handoff, Keeper, Outcome, Plan},
     log,
+    runtime::block_on,
     sd_notify::{ready, status},
     settings::Settings,
     signals::Signals,

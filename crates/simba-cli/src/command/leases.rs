@@ -3,9 +3,9 @@
 use simba::{HeldRecord, LeaseRecord};
 
 use crate::{
-    client::block_on,
     duration::show,
     exit::{Exit, USAGE},
+    runtime::block_on,
     settings::Settings,
     store,
 };

@@ -9,11 +9,12 @@ use simba::{
 use super::result_file::{FinishedRun, ResultFile, RunResult};
 use crate::{
     args::{RunArgs, Wait},
-    client::{Patience, block_on},
+    client::Patience,
     duration::show,
     exit::{BUSY, Exit, INTERNAL, LOST, TIMED_OUT},
     keeper::{Keeper, Outcome, Plan, handle_signals, loss},
     log,
+    runtime::block_on,
     settings::Settings,
     signals::Signals,
 };

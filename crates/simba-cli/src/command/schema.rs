@@ -11,10 +11,10 @@ use simba::{
 use super::confirm::Confirm;
 use crate::{
     args::SchemaCommand,
-    client::block_on,
     exit::{Exit, NO},
     identity, log,
     output::{self, Format},
+    runtime::block_on,
     secret::hide_in_url,
     settings::Settings,
     store::{self, Open},

@@ -7,10 +7,10 @@ use simba::{InspectQuery, plain_url};
 use super::leases::check_that_there_is_a_store;
 use crate::{
     args::ServeArgs,
-    client::block_on,
     exit::{Exit, UNAVAILABLE},
     http::Server,
     log,
+    runtime::block_on,
     sd_notify::ready,
     settings::Settings,
     signals::stop_signal,

@@ -8,11 +8,11 @@ use simba_axum::view::{Lease, is_idle};
 use super::leases::{owner, store_is_missing};
 use crate::{
     args::StatusArgs,
-    client::block_on,
     duration::show,
     exit::Exit,
     identity, log,
     output::{self, Format},
+    runtime::block_on,
     secret::hide_in_url,
     settings::Settings,
     store,

@@ -7,11 +7,11 @@ use simba::backend::FailureKind;
 use super::confirm::Confirm;
 use crate::{
     args::{ForgetArgs, RaiseArgs, TokensCommand},
-    client::block_on,
     duration::show,
     exit::{Exit, USAGE},
     log,
     output::{self, Format},
+    runtime::block_on,
     settings::Settings,
     store,
 };

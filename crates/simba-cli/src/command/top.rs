@@ -8,9 +8,9 @@ use tokio::time::sleep;
 
 use super::leases::check_that_there_is_a_store;
 use crate::{
-    client::block_on,
     exit::{Exit, INTERNAL, USAGE},
     output::{self, Format},
+    runtime::block_on,
     screen::{Input, Piece, Terminal, View, frame, whole},
     settings::Settings,
     signals::stop_signal,

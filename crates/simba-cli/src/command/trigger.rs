@@ -11,11 +11,12 @@ use simba::{
 use super::leases::store_is_missing;
 use crate::{
     args::TriggerArgs,
-    client::{self, Drainable, Patience, block_on},
+    client::{self, Drainable, Patience},
     duration::show,
     exit::{BUSY, Exit, LOST, NO},
     log,
     output::{self, Format},
+    runtime::block_on,
     settings::Settings,
     signals::Signals,
     store,

@@ -7,11 +7,11 @@ use simba_axum::view::Lease;
 use super::leases::{describe, store_is_missing};
 use crate::{
     args::WaitArgs,
-    client::block_on,
     duration::show,
     exit::{Exit, TIMED_OUT, USAGE},
     log,
     output::{self, Format},
+    runtime::block_on,
     settings::Settings,
     signals::stop_signal,
     store,

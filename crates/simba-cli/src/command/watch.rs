@@ -8,10 +8,10 @@ use simba_axum::view::is_idle;
 
 use crate::{
     args::WatchArgs,
-    client::block_on,
     clock::boot_nanos,
     exit::{Exit, USAGE},
     output::{self, Format},
+    runtime::block_on,
     settings::Settings,
     signals::stop_signal,
     store,

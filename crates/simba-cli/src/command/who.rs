@@ -8,10 +8,10 @@ use simba_axum::view::Lease;
 use super::leases::{describe, owner, store_is_missing};
 use crate::{
     args::{Field, WhoArgs},
-    client::block_on,
     duration::millis,
     exit::{Exit, NO},
     output::{self, Format},
+    runtime::block_on,
     settings::Settings,
     store,
 };

@@ -24,11 +24,11 @@ use tokio::{
 
 use crate::{
     args::DemoArgs,
-    client::block_on,
     clock::boot_nanos,
     exit::{Exit, INTERNAL, USAGE},
     log,
     output::{self, Format},
+    runtime::block_on,
     signals::stop_signal,
 };
 use history::{Record, Verdict, What, judge};

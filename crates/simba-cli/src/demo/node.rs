@@ -13,9 +13,10 @@ use super::{
 };
 use crate::{
     args::NodeArgs,
-    client::{self, Drainable, Patience, block_on},
+    client::{self, Drainable, Patience},
     exit::{Exit, INTERNAL},
     output,
+    runtime::block_on,
     settings::Settings,
     signals::stop_signal,
 };

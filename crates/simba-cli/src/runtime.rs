@@ -1,0 +1,16 @@
+//! The runtime of a command.
+
+use std::future::Future;
+
+use tokio::runtime::Builder;
+
+use crate::exit::{Exit, INTERNAL};
+
+/// Runs a future to its end, on this thread.
+pub(crate) fn block_on<T>(act: impl Future<Output = Result<T, Exit>>) -> Result<T, Exit> {
+    // Looking up a host's name takes a thread, without which the runtime panics.
+    let trial = std::thread::Builder::new().spawn(|| ()).map_err(|error| Exit::no_thread(&error))?;
+    drop(trial.join());
+    let runtime = Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| Exit::new(INTERNAL, format!("cannot start a runtime: {error}")))?.block_on(act)
+}
