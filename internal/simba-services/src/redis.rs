@@ -282,7 +282,11 @@ impl Cluster {
         run(&create, None);
         let whole = Self { servers };
         wait_until("the Cluster is whole", || {
-            let state = |server: &Redis| server.cli(&["cluster", "info"]).contains("cluster_state:ok");
+            // A master votes only for a node that it knows as a replica, which it learns by gossip.
+            let state = |server: &Redis| {
+                server.cli(&["cluster", "info"]).contains("cluster_state:ok")
+                    && server.cli(&["cluster", "nodes"]).matches("slave").count() == 3
+            };
             let roles: Vec<String> = whole.servers.iter().map(|s| s.cli(&["info", "replication"])).collect();
             let following = roles.iter().filter(|role| role.contains("master_link_status:up")).count();
             whole.servers.iter().all(state) && following == 3

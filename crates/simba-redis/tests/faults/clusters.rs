@@ -139,9 +139,14 @@ fn a_cluster_that_fails_over_is_followed() {
     let old = cluster.master_of("{simba}:").expect("a master");
     let new = follower(&cluster, old);
     replicated(old, new);
-    assert_eq!(new.cli(&["cluster", "failover"]), "OK");
-    eventually("the replica is master", || {
-        cluster.master_of("{simba}:").is_some_and(|master| master.port() == new.port())
+    // Redis abandons an order that is not done within 5 s, and holds no second election for four times the node timeout. A takeover
+    // needs no election, and the replica has everything.
+    assert_eq!(new.cli(&["cluster", "failover", "takeover"]), "OK");
+    eventually("every node knows the new master", || {
+        cluster.servers().iter().all(|server| {
+            let is_new = |line: &&str| line.contains(&format!(":{}@", new.port()));
+            server.cli(&["cluster", "nodes"]).lines().find(is_new).is_some_and(|line| line.contains("master"))
+        })
     });
     let token = goes_on("after an ordered failover", &node, token);
 
@@ -150,6 +155,9 @@ fn a_cluster_that_fails_over_is_followed() {
         old.cli(&["info", "replication"]).contains("master_link_status:up")
     });
     replicated(new, old);
+    eventually("every node knows the new replica", || {
+        cluster.servers().iter().all(|server| server.cli(&["cluster", "nodes"]).matches("slave").count() == 3)
+    });
     cluster.fail_over_after(SOON);
     new.kill();
     let token = goes_on("after the master's end", &node, token);
