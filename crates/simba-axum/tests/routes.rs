@@ -150,6 +150,9 @@ async fn the_json_and_the_page_show_the_whole_store() -> Tested {
 
 /// The events that a reader gets who has seen this one last, up to the one that contains the text.
 async fn events_until(app: &Router, last: Option<&str>, text: &str) -> Vec<(String, Value)> {
+    // A thread writes the journal. A blocking task freezes virtual time meanwhile, so the stream does not reach its time limit first.
+    let (_reading, finished) = std::sync::mpsc::channel::<()>();
+    tokio::task::spawn_blocking(move || finished.recv_timeout(Duration::from_secs(60)));
     let mut request = Request::get("/ops/simba/api/v1/events");
     if let Some(last) = last {
         request = request.header("last-event-id", last);
