@@ -3,20 +3,19 @@
 use std::{
     collections::hash_map::RandomState,
     hash::BuildHasher,
-    net::{Ipv4Addr, TcpListener},
-    sync::{
-        LazyLock,
-        atomic::{AtomicU64, Ordering},
-    },
+    net::{Ipv4Addr, TcpListener, UdpSocket},
+    ops::Range,
+    sync::{Mutex, PoisonError},
 };
 
 const FIRST: u16 = 16_000;
-const COUNT: u16 = 16_000;
+const BLOCKS: u64 = 400;
+const BLOCK: u16 = 40;
 
-/// Where this process looks next. Another process begins elsewhere, as a rule.
-static NEXT: LazyLock<AtomicU64> = LazyLock::new(|| AtomicU64::new(RandomState::new().hash_one(FIRST) >> 32));
+/// The rest of this process's current block of ports, and the reservations of all its blocks.
+static RESERVED: Mutex<(Range<u16>, Vec<UdpSocket>)> = Mutex::new((0..0, Vec::new()));
 
-/// A loopback port that is free now, and is given to nobody else in this process, also while no server listens there: one
+/// A loopback port that is free now, and is given to no other test of any process, also while no server listens there: one
 /// that was killed gets it back, and a member of an ensemble may need its own only when it leads. It lies below the ports
 /// that the kernel gives to outgoing connections.
 ///
@@ -24,11 +23,20 @@ static NEXT: LazyLock<AtomicU64> = LazyLock::new(|| AtomicU64::new(RandomState::
 /// If a thousand ports in a row are taken.
 #[must_use]
 pub fn free_port() -> u16 {
-    for _ in 0..1_000 {
-        let turn = NEXT.fetch_add(1, Ordering::Relaxed) % u64::from(COUNT);
-        let port = FIRST + u16::try_from(turn).unwrap_or_default();
-        if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-            return port;
+    let (block, reservations) = &mut *RESERVED.lock().unwrap_or_else(PoisonError::into_inner);
+    for attempt in 0..1_000 {
+        match block.next() {
+            Some(port) if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() => return port,
+            Some(_) => {}
+            None => {
+                let number = RandomState::new().hash_one(attempt) % BLOCKS;
+                let first = FIRST + BLOCK * u16::try_from(number).unwrap_or_default();
+                // No server uses UDP, so a socket on the first port reserves the block until this process exits.
+                if let Ok(reservation) = UdpSocket::bind((Ipv4Addr::LOCALHOST, first)) {
+                    reservations.push(reservation);
+                    *block = first..first + BLOCK;
+                }
+            }
         }
     }
     panic!("no port from {FIRST} on is free")
@@ -42,5 +50,8 @@ mod tests {
         ports.sort_unstable();
         ports.dedup();
         assert_eq!(ports.len(), 500);
+        let is_reserved =
+            |port: &u16| std::net::UdpSocket::bind(("127.0.0.1", port - port % super::BLOCK)).is_err();
+        assert!(ports.iter().all(is_reserved), "other processes could take them");
     }
 }
