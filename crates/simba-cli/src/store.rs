@@ -80,6 +80,7 @@ fn options(settings: &Settings, how: Open) -> Result<StoreOptions, Exit> {
 /// Opens the store to read its leases.
 pub(crate) fn inspector(settings: &Settings) -> Result<Inspector, Exit> {
     let inspector = Inspector::new(open_unchecked(settings, Open::Existing)?).limit(settings.connect_timeout);
+    let inspector = inspector.compare_hosts(settings.url.contains(','));
     Ok(match settings.store_id {
         Some(id) => inspector.store_id(id),
         None => inspector,

@@ -47,7 +47,8 @@ fn read(settings: &Settings, prefix: &str) -> Result<(Vec<LeaseRecord>, Option<I
     if store_is_missing(settings) {
         return Ok((Vec::new(), None));
     }
-    let inspector = store::inspector(settings)?;
+    // Two primaries are a warning here.
+    let inspector = store::inspector(settings)?.compare_hosts(false);
     block_on(async { Ok((inspector.leases(prefix).await?, inspector.identity().await.ok())) })
 }
 

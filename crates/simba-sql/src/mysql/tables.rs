@@ -37,7 +37,10 @@ pub(crate) async fn find(
                 schema::VERSION
             ),
         )),
-        None => Err(unsuitable(host, "the tables of Simba are missing; run `simba schema apply`")),
+        None => Err(unsuitable(
+            host,
+            "the tables of Simba are missing; run `simba schema apply`, or if they exist, grant this user `execute` on their procedures",
+        )),
     }
 }
 

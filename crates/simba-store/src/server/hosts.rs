@@ -10,17 +10,17 @@
 //! Together they spend less than a second on a silent host.
 
 use std::{
-    future::Future,
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicUsize, Ordering},
-    },
+    future::{Future, pending},
+    sync::atomic::{AtomicUsize, Ordering},
     time::Duration,
 };
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use simba_backend::{Effect, Failure, FailureKind};
-use tokio::time::{timeout, timeout_at};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout, timeout_at},
+};
 
 use super::call::Deadline;
 
@@ -36,7 +36,7 @@ pub struct Hosts {
     /// The host that answered last. The next connection tries it first.
     preferred: AtomicUsize,
     /// How a server refused the latest dial, while that still waits for other hosts.
-    refusal: Mutex<Option<Failure>>,
+    refusal: watch::Sender<Option<Failure>>,
 }
 
 impl Hosts {
@@ -90,18 +90,33 @@ impl Hosts {
         self.replace_refusal(None)
     }
 
+    /// Returns a refusal that other hosts would repeat, once they have had a grace period to answer.
+    pub(crate) async fn final_refusal(&self) -> Failure {
+        let mut refusals = self.refusal.subscribe();
+        let seen = refusals
+            .wait_for(|seen| seen.as_ref().is_some_and(is_final))
+            .await
+            .ok()
+            .and_then(|seen| seen.clone());
+        let Some(refusal) = seen else { return pending().await };
+        sleep(GRACE).await;
+        refusal
+    }
+
     fn replace_refusal(&self, new: Option<Failure>) -> Option<Failure> {
-        std::mem::replace(&mut self.refusal.lock().unwrap_or_else(PoisonError::into_inner), new)
+        self.refusal.send_replace(new)
     }
 }
 
+/// Whether a server has answered, and another attempt would end the same way. A rejected certificate counts as unreachable.
+pub(crate) fn is_final(failure: &Failure) -> bool {
+    matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable)
+        || failure.message.contains("'s certificate")
+}
+
 /// A refused login says more than a standby, and a standby more than no server.
-const fn weight(failure: &Failure) -> u8 {
-    match failure.kind {
-        FailureKind::Denied | FailureKind::Unsuitable => 2,
-        FailureKind::Busy => 1,
-        FailureKind::Unreachable | FailureKind::TimedOut => 0,
-    }
+fn weight(failure: &Failure) -> u8 {
+    if is_final(failure) { 2 } else { u8::from(failure.kind == FailureKind::Busy) }
 }
 
 /// Runs all `questions` at once, and returns their answers: as soon as they are `enough`, and within `limit`.
@@ -131,7 +146,7 @@ pub async fn gather<T>(
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::{Instant, sleep};
+    use tokio::time::Instant;
 
     use super::*;
 

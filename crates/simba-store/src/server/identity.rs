@@ -7,7 +7,7 @@ use std::{future::Future, time::Duration};
 
 use simba_backend::{Failure, Finding, Identity, IdentityState, StoreId};
 
-use super::hosts::{GRACE, gather};
+use super::hosts::{GRACE, gather, is_final};
 
 /// How long the doctor waits for the other servers after the first one has answered.
 const DOCTORS_GRACE: Duration = Duration::from_secs(3);
@@ -88,13 +88,22 @@ impl Sighting {
     }
 }
 
+/// A server and what it says, unless it has refused the login.
+type Answer = Option<(String, Sighting)>;
+
 /// As [`other_store`], and also returns a finding if two different servers accept writes. The question fails for a replica.
 pub async fn survey(
     servers: impl Iterator<Item = (String, impl Future<Output = Result<Sighting, Failure>>)>,
     need: Need,
     limit: Duration,
 ) -> Option<Finding> {
-    let asks: Vec<_> = servers.map(async |(server, ask)| Some((server, ask.await.ok()?))).collect();
+    // A refused login is an answer too, after which silent servers get only the grace period.
+    let asks: Vec<_> = servers
+        .map(async |(server, ask)| match ask.await {
+            Ok(seen) => Some(Some((server, seen))),
+            Err(failure) => is_final(&failure).then_some(None),
+        })
+        .collect();
     let listed = asks.len();
     if listed < 2 {
         return None;
@@ -104,15 +113,14 @@ pub async fn survey(
         need == Need::Most { own: seen.store } && (seen.store.is_some() || seen.primary.is_none())
     };
     let has_majority =
-        |answers: &[(String, Sighting)]| answers.iter().filter(|(_, seen)| is_own(seen)).count() * 2 > listed;
-    let has_quorum = |answers: &[(String, Sighting)]| {
-        has_majority(answers) && answers.iter().all(|(_, seen)| seen.primary.is_none())
+        |answers: &[Answer]| answers.iter().flatten().filter(|(_, seen)| is_own(seen)).count() * 2 > listed;
+    let has_quorum = |answers: &[Answer]| {
+        has_majority(answers) && answers.iter().flatten().all(|(_, seen)| seen.primary.is_none())
     };
     let grace = if need == Need::All { DOCTORS_GRACE } else { GRACE };
-    let mut answers = gather(asks.into_iter(), has_quorum, grace, limit).await;
-    if has_majority(&answers) {
-        answers.retain(|(_, seen)| is_own(seen));
-    }
+    let answers = gather(asks.into_iter(), has_quorum, grace, limit).await;
+    let is_outvoted = |seen: &Sighting| has_majority(&answers) && !is_own(seen);
+    let mut answers: Vec<_> = answers.iter().flatten().filter(|(_, seen)| !is_outvoted(seen)).collect();
     answers.sort_unstable();
     let mut pairs = answers.iter().flat_map(|one| answers.iter().map(move |other| (one, other)));
     pairs.find_map(|((one, seen), (other, other_seen))| {

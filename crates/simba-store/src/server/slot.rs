@@ -144,7 +144,12 @@ impl<C: Connector> Slot<C> {
         let epoch = primary.epoch();
         let login = Box::pin(async move { Ok(Open { connection: own.connect().await?, epoch }) });
         let late = |_| hosts.take_refusal().unwrap_or_else(|| connector.timed_out(Effect::None));
-        let mut open = timeout_at(deadline.0, self.0.late_login.or(login)).await.map_err(late)??;
+        let mut open = tokio::select! {
+            biased;
+            open = timeout_at(deadline.0, self.0.late_login.or(login)) => open.map_err(late)??,
+            // A silent host must not hide a wrong password. If it is only slow, the next call gets its login.
+            refusal = hosts.final_refusal() => return Err(refusal),
+        };
         if let Some(server) = C::primary(&open.connection) {
             open.epoch = primary.found(open.epoch, server).ok_or_else(|| {
                 let text =

@@ -4,6 +4,7 @@ use simba_backend::{
     DynBackend, FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Identity, InspectQuery,
     Inspection, LeaseName, LeaseRecord, SessionId, StoreId,
 };
+use simba_core::Instant;
 use std::{
     fmt,
     sync::{Arc, Mutex},
@@ -13,6 +14,7 @@ use tokio::{runtime::Handle, sync::oneshot};
 
 use super::{handle::Simba, store};
 use crate::{
+    clock::{BootClock, Clock},
     driver::{AdminCall, AdminReply, Input, new_store_id},
     error::Error,
     runtime,
@@ -25,6 +27,9 @@ const PAGE: u32 = 1_000;
 /// The number of names that a store forgets at once. Redis serves nobody else for these one or two milliseconds.
 const FORGET_PAGE: u32 = 100;
 
+/// A comparison of the hosts needs a login on each.
+const COMPARISON_LASTS: Duration = Duration::from_secs(5);
+
 /// Lists the leases of a store: who holds them, with which token, and for how long. In an incident it frees them too.
 #[derive(Clone)]
 pub struct Inspector {
@@ -32,6 +37,8 @@ pub struct Inspector {
     limit: Duration,
     /// The only store to use.
     wanted: Option<StoreId>,
+    /// When the hosts were last found to have one primary; `None` if they are not compared.
+    compared: Option<Arc<Mutex<Option<Instant>>>>,
 }
 
 #[derive(Clone)]
@@ -87,7 +94,12 @@ impl Simba {
 
     /// For frequent reads on which the client acts only through its session, which it opens on no other store.
     pub(crate) fn inspect_unchecked(&self) -> Inspector {
-        Inspector { access: Access::Client(self.clone()), limit: self.timing().renew(), wanted: None }
+        Inspector {
+            access: Access::Client(self.clone()),
+            limit: self.timing().renew(),
+            wanted: None,
+            compared: None,
+        }
     }
 }
 
@@ -98,7 +110,12 @@ impl Inspector {
     /// a thread of the inspector.
     #[must_use]
     pub fn new(store: Arc<dyn DynBackend>) -> Self {
-        Self { access: Access::Store(store, Arc::default()), limit: Duration::from_secs(5), wanted: None }
+        Self {
+            access: Access::Store(store, Arc::default()),
+            limit: Duration::from_secs(5),
+            wanted: None,
+            compared: None,
+        }
     }
 
     /// Like [`new`](Self::new), for the store at a URL; see [`Simba::connect`].
@@ -106,7 +123,7 @@ impl Inspector {
     /// # Errors
     /// [`Error::Url`].
     pub fn from_url(url: &str) -> Result<Self, Error> {
-        store::open(url).map(Self::new)
+        Ok(Self::new(store::open(url)?).compare_hosts(url.contains(',')))
     }
 
     /// Sets the time limit of each call to the store. The default is 5 seconds, or the renew interval of the client.
@@ -121,6 +138,14 @@ impl Inspector {
     #[must_use]
     pub const fn store_id(mut self, id: StoreId) -> Self {
         self.wanted = Some(id);
+        self
+    }
+
+    /// Whether calls fail while two hosts of the store's URL accept writes. The inspector then connects to all of them, at most every
+    /// five seconds. The default is `false`, except for [`from_url`](Self::from_url) with several hosts.
+    #[must_use]
+    pub fn compare_hosts(mut self, compares: bool) -> Self {
+        self.compared = compares.then(Arc::default);
         self
     }
 
@@ -353,7 +378,16 @@ impl Inspector {
     }
 
     async fn check_store(&self) -> Result<(), Error> {
-        if self.wanted.is_none() { Ok(()) } else { Ok(self.identity().await?.check(self.wanted)?) }
+        if self.wanted.is_some() {
+            return Ok(self.identity().await?.check(self.wanted)?);
+        }
+        let is_recent = |at: Instant| BootClock.now().saturating_since(at) < COMPARISON_LASTS;
+        if let Some(compared) = self.compared.as_ref().filter(|at| !lock(at).is_some_and(is_recent)) {
+            // As for a client, a store that does not say which one it is may be used.
+            self.identity().await.map_or(Ok(()), |found| found.check(None))?;
+            *lock(compared) = Some(BootClock.now());
+        }
+        Ok(())
     }
 
     /// Calls a client's store on the client's own thread, because a connection belongs to the runtime that opened it.

@@ -79,6 +79,10 @@ pub(crate) fn two_servers_that_accept_writes_are_refused_by_name<S: Host>() {
         })
     });
     assert!(ports.iter().all(|port| refusal.contains(&format!("127.0.0.1:{port}"))), "{refusal}");
+    found("a refusal of an operator's call", || {
+        let inspector = simba::Inspector::from_url(&servers[0].url_of(&ports)).unwrap();
+        wait(inspector.who("job")).err().filter(|error| error.to_string().contains("two owners"))
+    });
 }
 
 pub(crate) fn two_proxies_in_front_of_one_server_are_one_store<S: Host>() {
@@ -97,9 +101,18 @@ pub(crate) fn two_proxies_in_front_of_one_server_are_one_store<S: Host>() {
 pub(crate) fn a_renewed_ca_counts_without_a_restart<S: Host>() {
     let (old, new) = (Certificates::new(), Certificates::new());
     let (_server, url) = S::start_with_tls(&new);
-    let store = store(&url.replace(new.ca().to_str().unwrap(), old.ca().to_str().unwrap()));
+    let stale = url.replace(new.ca().to_str().unwrap(), old.ca().to_str().unwrap());
+    let store = store(&stale);
     let id = Some(StoreId::new(7));
     wait(async {
+        // A silent host does not hide the cause. A plain Redis URL has one host, and ZooKeeper leaves silent ones out.
+        if !url.starts_with("redis") && !url.starts_with("zk") {
+            let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+            let both =
+                stale.replacen("127.0.0.1:", &format!("{},127.0.0.1:", silent.local_addr().unwrap()), 1);
+            let refused = self::store(&both).identify(id, secs(3_600)).await.unwrap_err();
+            assert!(refused.message.contains("certificate"), "{refused}");
+        }
         // A server's first handshakes may outlast the time that ZooKeeper's relay gives them.
         while !store.identify(id, LONG).await.unwrap_err().message.contains("certificate") {}
         fs::copy(new.ca(), old.ca()).unwrap();
