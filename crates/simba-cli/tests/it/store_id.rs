@@ -119,7 +119,7 @@ fn on_postgres() {
 fn on_mariadb() {
     let server = MariaDb::start();
     NAMES.iter().for_each(|name| server.create_database(name));
-    // One statement: while `drop database` runs, the store has lost its procedures and still has its identity.
+    // Only the row: a command that is just starting when the table is dropped refuses for that reason, and names no identity.
     let empty = || drop(server.sql("first", "delete from simba_meta where name = 'store'"));
     honours_store_id(&Stage::new(), &NAMES.map(|name| server.url(name)), empty);
 }
