@@ -44,7 +44,8 @@ fn assert_refused(line: &str, ran: &Ran) {
     assert!(ran.code == Some(69) && names_it, "{line}: {ran:?}");
 }
 
-/// `urls` are three empty stores, and `empty` deletes what the first one holds.
+/// `urls` are three empty stores, and `empty` deletes at least the identity of the first one. It keeps the file and the tables: if
+/// those vanish between two reads of one check, a command exits with 69 for that reason, and names no identity.
 fn honours_store_id(stage: &Stage, urls: &[String; 3], empty: impl FnOnce()) {
     let [right, other, unused] = urls;
     for url in [right, other] {
@@ -81,7 +82,12 @@ const NAMES: [&str; 3] = ["first", "second", "third"];
 fn on_sqlite() {
     let stage = Stage::new();
     let urls = NAMES.map(|name| format!("sqlite:{}", stage.path(name).display()));
-    honours_store_id(&stage, &urls, || std::fs::remove_file(stage.path("first")).unwrap());
+    let empty = || {
+        let file = simba::sqlite::rusqlite::Connection::open(stage.path("first")).unwrap();
+        file.busy_timeout(std::time::Duration::from_secs(60)).unwrap();
+        file.execute_batch("delete from simba_meta where key = 'store'").unwrap();
+    };
+    honours_store_id(&stage, &urls, empty);
 }
 
 #[test]
@@ -119,7 +125,6 @@ fn on_postgres() {
 fn on_mariadb() {
     let server = MariaDb::start();
     NAMES.iter().for_each(|name| server.create_database(name));
-    // Only the row: a command that is just starting when the table is dropped refuses for that reason, and names no identity.
     let empty = || drop(server.sql("first", "delete from simba_meta where name = 'store'"));
     honours_store_id(&Stage::new(), &NAMES.map(|name| server.url(name)), empty);
 }
