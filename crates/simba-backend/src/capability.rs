@@ -1,6 +1,8 @@
 //! What a store can do beyond the contract's core. The conformance suite tests the capabilities that a backend
 //! claims, and lists the cases that it leaves out.
 
+use core::time::Duration;
+
 /// The capabilities of a backend.
 ///
 /// ```
@@ -36,15 +38,20 @@ pub struct Profile {
     pub overlaps_from: Option<usize>,
     /// The store can [raise tokens](crate::Backend::raise_token) (C15).
     pub raises_tokens: bool,
+    /// The most leases in one acquire or release. With `None` it is 10,000. Below that limit, batch sizes follow the measured latency.
+    pub max_batch: Option<usize>,
+    /// The least time from a refused or failed attempt to the next one for that lease, unless the store sends a notification. Set it if
+    /// requests cost money or are rate-limited.
+    pub min_poll_interval: Duration,
 }
 
 impl Profile {
-    pub(crate) const fn collected(
+    pub(crate) fn collected(
         capabilities: Capabilities,
         keeps_queues: bool,
         overlaps_from: Option<usize>,
         raises_tokens: bool,
     ) -> Self {
-        Self { capabilities, keeps_queues, overlaps_from, raises_tokens }
+        Self { capabilities, keeps_queues, overlaps_from, raises_tokens, ..Self::default() }
     }
 }
