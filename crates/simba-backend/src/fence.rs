@@ -17,18 +17,55 @@ pub enum Written {
     },
 }
 
-impl fmt::Display for Written {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Written {
+    /// Turns a stale write into an error, for `?`.
+    ///
+    /// ```
+    /// use simba_backend::{FencingToken, StaleWrite, Written};
+    ///
+    /// assert_eq!(Written::Accepted.into_result(), Ok(()));
+    /// let highest = FencingToken::FIRST;
+    /// assert_eq!(Written::Stale { highest }.into_result(), Err(StaleWrite { highest }));
+    /// ```
+    ///
+    /// # Errors
+    /// [`StaleWrite`] if a later term has already written.
+    pub const fn into_result(self) -> Result<(), StaleWrite> {
         match self {
-            Self::Accepted => f.write_str("the resource accepted the write"),
-            Self::Stale { highest } => write!(
-                f,
-                "the resource refused the write, because token {highest} has written since; this term is over, stop; if the store \
-                 of the leases has lost data, run `simba tokens raise NAME --above {highest}`"
-            ),
+            Self::Accepted => Ok(()),
+            Self::Stale { highest } => Err(StaleWrite { highest }),
         }
     }
 }
+
+impl fmt::Display for Written {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.into_result() {
+            Ok(()) => f.write_str("the resource accepted the write"),
+            Err(stale) => stale.fmt(f),
+        }
+    }
+}
+
+/// [`Written::Stale`] as an error: a later term has already written, so the caller must stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StaleWrite {
+    /// The highest token that the resource has accepted.
+    pub highest: FencingToken,
+}
+
+impl fmt::Display for StaleWrite {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { highest } = self;
+        write!(
+            f,
+            "the resource refused the write, because token {highest} has written since; this term is over, stop; if the store \
+             of the leases has lost data, run `simba tokens raise NAME --above {highest}`"
+        )
+    }
+}
+
+impl core::error::Error for StaleWrite {}
 
 #[cfg(test)]
 mod tests {

@@ -89,7 +89,7 @@ pub use doctor::{Examination, Finding, Level, Survives, TokenPromise};
 pub use duration::{Exactly, Roughly};
 pub use dynamic::{BoxFuture, DynBackend};
 pub use failure::{Effect, Failure, FailureKind};
-pub use fence::Written;
+pub use fence::{StaleWrite, Written};
 pub use forget::{ForgetQuery, Forgotten};
 pub use hint::{Hint, HintSink, Turn};
 pub use identity::{Identity, IdentityState, StoreId, StoreIdError};
