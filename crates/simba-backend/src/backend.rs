@@ -57,7 +57,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         limit: Duration,
     ) -> impl Future<Output = Result<KeepAlive, Failure>> + Send;
 
-    /// Tries to acquire each of `names`, in one round trip.
+    /// Tries to acquire each of `names`.
     ///
     /// # Errors
     /// A [`Failure`] of the whole call. A lease that another session owns is a reply, not a failure.
@@ -114,7 +114,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         None
     }
 
-    /// Frees each of `grants` that `session` still owns with that token, in one round trip.
+    /// Frees each of `grants` that `session` still owns with that token.
     ///
     /// # Errors
     /// A [`Failure`] of the whole call.

@@ -3,6 +3,8 @@
 
 use core::time::Duration;
 
+use crate::Expiry;
+
 /// The capabilities of a backend.
 ///
 /// ```
@@ -43,6 +45,8 @@ pub struct Profile {
     /// The least time from a refused or failed attempt to the next one for that lease, unless the store sends a notification. Set it if
     /// requests cost money or are rate-limited.
     pub min_poll_interval: Duration,
+    /// Who measures the lease duration (C1).
+    pub expiry: Expiry,
 }
 
 impl Profile {

@@ -8,14 +8,15 @@
 //!
 //! The conformance suite (`simba-tck`) has test cases for each clause, and their names begin with its number.
 //!
-//! * **C1 remaining time.** An open and a keep-alive return `remaining`, measured by the store's clock and rounded
-//!   down. It is never too long: at some instant between request and reply, the store is willing to wait at least
-//!   that long.
-//! * **C2 one decision.** The store decides in one atomic step that a session has expired, that its lease goes to
-//!   another, and that its later calls fail. Afterwards no order of concurrent calls revives the session, even if the
+//! * **C1 remaining time.** An open and a keep-alive return `remaining`, rounded down. No other session gets a lease of
+//!   this one sooner than `remaining` after the request was sent, by the clock that measures it: the server's, or that of
+//!   the next owner ([`Expiry`]).
+//! * **C2 one decision.** The store decides in one atomic step that a session has expired, before its lease goes to
+//!   another. Afterwards its keep-alives return `Expired`. No order of concurrent calls revives the session, even if the
 //!   store's clock goes back.
-//! * **C3 live sessions only.** The store grants a lease only to a session that is alive at that instant. For an
-//!   expired or unknown session it returns `Expired`, and writes nothing.
+//! * **C3 live sessions only.** For a session that the backend knows to be expired, or does not know, an acquire returns `Expired`
+//!   and writes nothing. A grant that races with the expiry is harmless: by C1 the owner's deadline has passed, so it never
+//!   becomes a valid term.
 //! * **C4 conditional release.** A release changes the store only if name, session and token all match. Otherwise it
 //!   succeeds without effect. A crash of the store may undo a release if it undoes the version (C8) too, so that the
 //!   owner notices and repeats it. A crash never undoes a grant.
@@ -25,11 +26,12 @@
 //!   is higher all the same.
 //! * **C7 repetition.** If the session already owns the name, an acquire returns the existing token and changes
 //!   nothing. A repeated release or close changes nothing either.
-//! * **C8 versions.** A session's [`Version`] rises by one with each lease that it gains or loses, atomically with
-//!   the change. If a keep-alive names the current version, the store returns `Unchanged`, in constant time and size.
-//!   Otherwise it returns the whole list, as of the instant of the renewal.
+//! * **C8 versions.** A session's [`Version`] rises by one with each lease that it gains or loses, no later than the
+//!   reply that shows the change. The backend may count in memory. If a keep-alive names the current version, it returns
+//!   `Unchanged`, in constant time and size. Otherwise it returns the whole list of that version.
 //! * **C9 names byte for byte.** Two names are the same lease exactly if their bytes are equal.
-//! * **C10 one round trip.** A batch of any size is one call. The store judges each name separately.
+//! * **C10 batches.** A batch of any size is one call. The store judges each name separately. Only performance depends on the
+//!   number of round trips.
 //! * **C11 limits and cancellation.** A call ends at its limit, give or take a scheduling delay. The caller may drop
 //!   a call at any await point, and the next call works on a clean connection.
 //! * **C12 refusals and announcements.** A refused acquire returns how long the owner's session lives, rounded up, if
@@ -37,7 +39,7 @@
 //! * **C13 operators.** A forced release frees exactly the term with the given token, and raises the record's token
 //!   in the same step. An eviction ends exactly one session. The former owner's calls then fail as after an expiry.
 //! * **C14 claims.** The store decides on a claim and on the ownership of its lease in one atomic step. It grants the
-//!   claim only to a live session that owns the lease with that token. For one schedule it grants strictly rising
+//!   claim only to a session that owns the lease with that token, and is alive as in C3. For one schedule it grants strictly rising
 //!   instants; [`Claim::gives_way`] lists the exceptions. The record survives sessions, terms and restarts, as tokens
 //!   do.
 //! * **C15 raised tokens.** A raise changes nothing if the record's token is high enough. Otherwise each later term gets
@@ -68,6 +70,7 @@ mod data;
 mod doctor;
 mod duration;
 mod dynamic;
+mod expiry;
 mod failure;
 mod fence;
 mod forget;
@@ -88,6 +91,7 @@ pub use capability::{Capabilities, Profile};
 pub use doctor::{Examination, Finding, Level, Survives, TokenPromise};
 pub use duration::{Exactly, Roughly};
 pub use dynamic::{BoxFuture, DynBackend};
+pub use expiry::Expiry;
 pub use failure::{Effect, Failure, FailureKind};
 pub use fence::{StaleWrite, Written};
 pub use forget::{ForgetQuery, Forgotten};
