@@ -8,18 +8,21 @@ use clap::{
 };
 use simba::jobs::text::is_slip;
 
-use crate::{args::Cli, duration};
+use crate::{
+    args::{Cli, help},
+    duration,
+};
 
 /// Reads the command line of this process.
 pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
-    Cli::try_parse_from(&args).or_else(|mut error| {
+    try_parse(&args).or_else(|mut error| {
         if error.kind() == ErrorKind::InvalidSubcommand
             && let Some(args) = as_option(&args)
         {
-            return Cli::try_parse_from(args);
+            return try_parse(&args);
         }
         if let Some(args) = with_endless_wait(&args) {
-            match Cli::try_parse_from(&args) {
+            match try_parse(&args) {
                 Ok(cli) => return Ok(cli),
                 // A missing -- is the greater fault.
                 Err(other) if own(&args).len() == args.len() => error = other,
@@ -33,6 +36,16 @@ pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
             error.insert(ContextKind::Suggested, tip);
         }
         Err(error)
+    })
+}
+
+/// Lays out the headings and examples only if the answer is a help text.
+fn try_parse(args: &[OsString]) -> Result<Cli, clap::Error> {
+    Cli::try_parse_from(args).map_err(|error| match error.kind() {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            help::by_task(help::with_examples()).try_get_matches_from(args).err().unwrap_or(error)
+        }
+        _ => error,
     })
 }
 

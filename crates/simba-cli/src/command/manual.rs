@@ -5,7 +5,7 @@ use std::{io, process::ExitCode};
 use clap::CommandFactory;
 
 use crate::{
-    args::Cli,
+    args::{Cli, help},
     exit::{Exit, INTERNAL, USAGE},
     output,
 };
@@ -20,7 +20,7 @@ pub(crate) fn completions(shell: clap_complete::Shell) -> ExitCode {
 }
 
 pub(crate) fn man(verbs: &[String]) -> Result<ExitCode, Exit> {
-    let mut page = Cli::command();
+    let mut page = help::with_examples();
     page.build();
     for verb in verbs {
         page = page_of(&page, verb)?;
@@ -38,8 +38,8 @@ fn page_of(command: &clap::Command, verb: &str) -> Result<clap::Command, Exit> {
     }
     let names: Vec<&str> = known().map(clap::Command::get_name).collect();
     let text = match names.len() {
-        0 => format!("{:?} has no verbs; leave {verb:?} out", command.get_name()),
-        _ => format!("{verb:?} is not a verb; use one of {}", names.join(", ")),
+        0 => format!("{:?} has no subcommands; leave {verb:?} out", command.get_name()),
+        _ => format!("{verb:?} is not a command; use one of {}", names.join(", ")),
     };
     Err(Exit::new(USAGE, text))
 }

@@ -330,10 +330,10 @@ fn completions_and_manual_pages() {
     let page = stage.run(&["man", "schema", "apply"]).out;
     assert!(page.contains(".TH simba-schema-apply 1") && page.contains("Do not ask"), "{page}");
     let wrong = stage.run(&["man", "run", "fly"]);
-    assert!(wrong.err.contains("\"run\" has no verbs; leave \"fly\" out"), "{wrong:?}");
+    assert!(wrong.err.contains("\"run\" has no subcommands; leave \"fly\" out"), "{wrong:?}");
     let wrong = stage.run(&["man", "fly"]);
     assert_eq!(wrong.code, Some(64));
-    assert!(wrong.err.contains("\"fly\" is not a verb; use one of run, lead"), "{wrong:?}");
+    assert!(wrong.err.contains("\"fly\" is not a command; use one of run, lead"), "{wrong:?}");
 }
 
 /// A command's own exit code, and 126 and 127 as shells say them.

@@ -1,0 +1,162 @@
+//! The headings and examples of `--help`.
+
+use std::fmt::Write;
+
+use clap::{Command, CommandFactory};
+
+use super::Cli;
+
+/// A command, and its examples: one per line, with comments as in a shell.
+type Examples = (&'static str, &'static str);
+
+/// The commands by task, in the order of `simba --help`.
+#[rustfmt::skip]
+const TASKS: &[(&str, &[Examples])] = &[
+    ("Run commands", &[
+        ("run", "simba run backup -- /usr/local/bin/backup\nsimba run migrate --wait 5m -- ./migrate up"),
+        ("lead", "simba lead mailer -- /usr/local/bin/mailer"),
+        ("every", "simba every report --every 1h -- ./report\nsimba every payroll --cron '30 2 * * 1-5' --tz Europe/Berlin -- ./pay"),
+        ("join", "simba join billing --partitions 16 -c './bill $SIMBA_PARTITION'"),
+    ]),
+    ("Inside a command that simba runs", &[
+        ("check", "simba check --min 2s || exit"),
+    ]),
+    ("Manage schedules", &[
+        ("jobs", "simba jobs\nsimba jobs report --json"),
+        ("trigger", "simba trigger report --wait"),
+    ]),
+    ("Inspect", &[
+        ("status", "simba status\nsimba status billing --all"),
+        ("who", "simba who mailer\nsimba who mailer --field node"),
+        ("nodes", "simba nodes"),
+        ("groups", "simba groups\nsimba groups billing"),
+        ("watch", "simba watch billing --json"),
+        ("wait", "simba wait mailer --held --timeout 30s"),
+        ("health", "simba health mailer --timeout 2s"),
+        ("top", "simba top"),
+        ("serve", "simba serve\nsimba serve --listen 0.0.0.0:7462 --password-file /etc/simba.password"),
+    ]),
+    ("Deploy", &[
+        ("step-down", "simba step-down mailer --cooldown 5m"),
+        ("drain", "simba drain --for 30m\nsimba drain --end"),
+        ("resize", "simba resize billing --partitions 32"),
+    ]),
+    ("Recover from incidents", &[
+        ("force-release", "simba force-release mailer --token 42"),
+        ("evict", "simba evict 5f0c2a9e41d7483b9a6e0c1d2b3f4a57"),
+        ("tokens", "simba tokens raise mailer --above 1000\nsimba tokens forget order. --unused-for 90d"),
+    ]),
+    ("Set up and test", &[
+        ("demo", "simba demo"),
+        ("doctor", "simba doctor --url postgres://app@db.example/app"),
+        ("schema", "simba schema print\nsimba schema grants\nsimba schema apply --yes\nsimba schema check"),
+        ("config", "simba config show\nsimba config check --config ./simba.toml"),
+        ("fence-test", "simba fence-test -- ./adapter.sh"),
+        ("completions", "simba completions bash > /etc/bash_completion.d/simba"),
+        ("man", "simba man run | man -l -"),
+    ]),
+];
+
+const OVERVIEW: &str = "Examples:
+  simba run backup -- ./backup               # unless another host runs it
+  simba lead mailer -- ./mailer              # on one of several hosts
+  simba every report --every 1h -- ./report  # each hour, on one host
+  simba status                               # who holds which lease
+
+All hosts need the same store: set --url, SIMBA_URL or /etc/simba.toml.";
+
+/// The command line, with examples in the help of each command.
+pub(crate) fn with_examples() -> Command {
+    Cli::command().after_help(OVERVIEW).mut_subcommands(|command| {
+        let mut all = TASKS.iter().flat_map(|(_, commands)| *commands);
+        let Some((_, examples)) = all.find(|(name, _)| *name == command.get_name()) else { return command };
+        command.after_help(section(examples.lines())).mut_subcommands(|inner| {
+            let own = examples.lines().filter(|line| line.split(' ').nth(2) == Some(inner.get_name()));
+            let text = section(own);
+            inner.after_help(text)
+        })
+    })
+}
+
+fn section<'a>(examples: impl Iterator<Item = &'a str>) -> String {
+    examples.fold("Examples:".to_owned(), |text, line| text + "\n  " + line)
+}
+
+/// Lists the commands under their headings. The parser knows only one heading for commands, so it lays out a single list, which is split
+/// here.
+pub(crate) fn by_task(cli: Command) -> Command {
+    let mut list = Command::new("simba").disable_help_subcommand(true).max_term_width(100);
+    list = list.subcommands(cli.get_subcommands().cloned()).help_template("{subcommands}");
+    let rendered = list.render_help();
+    // Further lines of a description are indented more than a name.
+    let mut entries: Vec<(String, String)> = Vec::new();
+    for (plain, styled) in rendered.to_string().lines().zip(rendered.ansi().to_string().lines()) {
+        match (entries.last_mut(), plain.split_whitespace().next()) {
+            (Some((_, text)), Some(_)) if plain.starts_with("   ") => *text += &format!("{styled}\n"),
+            (_, Some(name)) => entries.push((name.to_owned(), format!("{styled}\n"))),
+            (_, None) => {}
+        }
+    }
+    let style = *cli.get_styles().get_header();
+    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    for (heading, commands) in TASKS {
+        writeln!(template, "\n{style}{heading}:{style:#}").ok();
+        for (name, _) in *commands {
+            template.extend(entries.iter().filter(|(of, _)| of == name).map(|(_, text)| text.as_str()));
+        }
+    }
+    let cli = cli.mut_subcommands(|command| command.hide(true)).override_usage("simba [OPTIONS] <COMMAND>");
+    cli.help_template(template + "\n{all-args}{after-help}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    /// The arguments of an example, up to a pipe, a redirection or a comment.
+    fn words(line: &str) -> Vec<&str> {
+        let parts = line.split('\'').enumerate();
+        let words = parts.flat_map(|(at, part)| match at % 2 {
+            0 => part.split_whitespace().collect(),
+            _ => vec![part],
+        });
+        words.take_while(|word| !["|", "||", ">", "#"].contains(word)).collect()
+    }
+
+    fn check_examples(command: &Command, path: &str) {
+        let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let examples: Vec<&str> = help.lines().filter(|line| line.starts_with("  ")).collect();
+        assert!(!examples.is_empty(), "`{path}` needs a row with an example in TASKS");
+        for example in examples {
+            assert!(example.trim_start().starts_with(path), "{example} is no example of {path}");
+            assert!(example.len() <= 80, "{example} does not fit a terminal");
+            Cli::try_parse_from(words(example)).unwrap_or_else(|error| panic!("{example}: {error}"));
+        }
+        for inner in command.get_subcommands().filter(|inner| !inner.is_hide_set()) {
+            check_examples(inner, &format!("{path} {}", inner.get_name()));
+        }
+    }
+
+    #[test]
+    fn every_command_has_an_example_that_parses() {
+        check_examples(&with_examples(), "simba");
+    }
+
+    #[test]
+    fn every_command_is_listed_once_under_a_heading() {
+        let help = by_task(with_examples()).render_help().to_string();
+        let cli = Cli::command();
+        let visible = cli.get_subcommands().filter(|command| !command.is_hide_set());
+        let mut names: Vec<&str> = visible.map(Command::get_name).collect();
+        let list = help.split("\nOptions:").next().unwrap_or_default();
+        let rows = list.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+        let mut listed: Vec<&str> = rows.filter(|name| !name.is_empty()).collect();
+        let mut rows: Vec<&str> = TASKS.iter().flat_map(|(_, rows)| *rows).map(|(name, _)| *name).collect();
+        assert_eq!(listed, rows, "{help}");
+        for list in [&mut names, &mut listed, &mut rows] {
+            list.sort_unstable();
+        }
+        assert_eq!(listed, names, "each command needs one row in TASKS");
+    }
+}
