@@ -12,7 +12,7 @@ use core::{fmt, future::Future, time::Duration};
 /// The reply of [`Backend::blockers`]: what blocks, and what to do.
 pub type Blockers = alloc::vec::Vec<crate::Finding>;
 
-/// A store for leases. The [crate's page](crate) lists the clauses C1 to C17 that every implementation must keep.
+/// A store for leases. The [crate's page](crate) lists the clauses C1 to C18 that every implementation must keep.
 ///
 /// Each call has a `limit`, after which the caller drops the future. An implementation also limits the work on the
 /// store with it, through a statement or lock timeout. It discards a connection whose call did not finish.

@@ -4,6 +4,7 @@
 use core::time::Duration;
 
 use crate::Expiry;
+use crate::Backend;
 
 /// The capabilities of a backend.
 ///
@@ -47,6 +48,8 @@ pub struct Profile {
     pub min_poll_interval: Duration,
     /// Who measures the lease duration (C1).
     pub expiry: Expiry,
+    /// The store keeps [keyed locks](crate::LeaseName::keyed) (C18).
+    pub keyed_locks: bool,
 }
 
 impl Profile {
@@ -57,5 +60,17 @@ impl Profile {
         raises_tokens: bool,
     ) -> Self {
         Self { capabilities, keeps_queues, overlaps_from, raises_tokens, ..Self::default() }
+    }
+
+    /// What the default of [`Backend::profile`] returns, with [`keyed_locks`](Self::keyed_locks).
+    #[must_use]
+    pub fn with_keyed_locks(store: &impl Backend) -> Self {
+        let collected = Self::collected(
+            store.capabilities(),
+            store.keeps_queues(),
+            store.overlaps_from(),
+            store.raises_tokens(),
+        );
+        Self { keyed_locks: true, ..collected }
     }
 }

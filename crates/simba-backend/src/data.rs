@@ -3,7 +3,7 @@
 //! Tokens and session ids are text, since many readers round numbers above 2^53.
 
 use alloc::{format, string::String, sync::Arc};
-use core::{fmt, marker::PhantomData, str::FromStr, time::Duration};
+use core::{fmt, str::FromStr, time::Duration};
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
     de::{Error, Visitor},
@@ -15,9 +15,9 @@ use crate::{
 };
 
 /// Parses a text. A number is refused, because it may have been rounded.
-struct Text<T>(&'static str, PhantomData<T>);
+struct Text<T, F>(&'static str, fn(&str) -> Result<T, F>);
 
-impl<T: FromStr<Err: fmt::Display>> Visitor<'_> for Text<T> {
+impl<T, F: fmt::Display> Visitor<'_> for Text<T, F> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -25,12 +25,12 @@ impl<T: FromStr<Err: fmt::Display>> Visitor<'_> for Text<T> {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<T, E> {
-        text.parse().map_err(E::custom)
+        (self.1)(text).map_err(E::custom)
     }
 }
 
 macro_rules! as_text {
-    ($($type:ty: $example:literal),* $(,)?) => {$(
+    ($($type:ty: $example:literal by $parse:ident),* $(,)?) => {$(
         impl Serialize for $type {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 serializer.collect_str(self)
@@ -39,20 +39,20 @@ macro_rules! as_text {
 
         impl<'de> Deserialize<'de> for $type {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                deserializer.deserialize_str(Text($example, PhantomData))
+                deserializer.deserialize_str(Text($example, Self::$parse))
             }
         }
     )*};
 }
 
 as_text! {
-    FencingToken: "7",
-    LeaseName: "billing",
-    Namespace: "staging",
-    NodeLabel: "web-2",
-    SessionId: "00000000000000000000000000005f0c",
-    StoreId: "4f1d-9c20",
-    Exactly: "1m 30s",
+    FencingToken: "7" by from_str,
+    LeaseName: "billing" by stored,
+    Namespace: "staging" by from_str,
+    NodeLabel: "web-2" by from_str,
+    SessionId: "00000000000000000000000000005f0c" by from_str,
+    StoreId: "4f1d-9c20" by from_str,
+    Exactly: "1m 30s" by from_str,
 }
 
 impl FromStr for Exactly {

@@ -52,6 +52,12 @@
 //!   free, it is the turn of the first living session of the queue, and its client is called ([`Turn`]): by the store, or by its own
 //!   backend, which watches the queue. For a short time the store refuses the lease to all others. A session leaves the queue when it
 //!   gets the lease, and when its turn has passed. A client that waits only in queues need not hear of other releases.
+//! * **C18 keyed locks.** If its [`Profile`] says so, a store treats [keyed names](LeaseName::keyed) as leases, with these differences.
+//!   A grant's token is above all earlier tokens of the key, and above those that its family had granted before the call. So the store
+//!   draws it while it takes the key, never earlier. A release, a forced release, a close and an eviction delete the key's record.
+//!   After an expiry, keep-alives of other sessions that use keyed locks do. Only the [family's record](LeaseName::family_record) stays. A raise of that
+//!   record applies to all later grants of the family. An inspection lists these names only if its prefix begins with
+//!   [`LeaseName::KEYED`].
 //!
 //! If several servers keep the sessions, the rules in [`renewal`] turn their answers into a promise that keeps clause
 //! C1.
@@ -76,6 +82,7 @@ mod fence;
 mod forget;
 mod hint;
 mod identity;
+mod keyed;
 mod ledger;
 mod name;
 pub mod renewal;

@@ -21,7 +21,7 @@ pub const MAX_NAME: usize = 128;
 /// # Ok::<(), simba_backend::NameError>(())
 /// ```
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LeaseName(Arc<str>);
+pub struct LeaseName(pub(crate) Arc<str>);
 
 impl LeaseName {
     /// Parses a name.
@@ -115,8 +115,9 @@ impl NodeLabel {
 
 /// What the name is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum NameKind {
+pub(crate) enum NameKind {
     Lease,
+    Family,
     Namespace,
     Node,
 }
@@ -128,16 +129,21 @@ impl NameKind {
             || (byte == b'@' && matches!(self, Self::Node))
     }
 
+    const fn longest(self) -> usize {
+        if matches!(self, Self::Family) { LeaseName::MAX_FAMILY } else { MAX_NAME }
+    }
+
     const fn words(self) -> &'static str {
         match self {
             Self::Lease => "lease name",
+            Self::Family => "family of keyed locks",
             Self::Namespace => "namespace",
             Self::Node => "node label",
         }
     }
 }
 
-fn check(text: &str, kind: NameKind) -> Result<(), NameError> {
+pub(crate) fn check(text: &str, kind: NameKind) -> Result<(), NameError> {
     let fault = if text.is_empty() {
         Fault::Empty
     } else if text == "." || text == ".." {
@@ -146,7 +152,7 @@ fn check(text: &str, kind: NameKind) -> Result<(), NameError> {
         text.char_indices().find(|&(_, c)| !c.is_ascii() || !kind.allows(c as u8))
     {
         Fault::Character { at, found }
-    } else if text.len() > MAX_NAME {
+    } else if text.len() > kind.longest() {
         Fault::TooLong
     } else {
         return Ok(());
@@ -178,21 +184,35 @@ enum Fault {
     Empty,
     Dots,
     TooLong,
+    LongKey,
     Character { at: usize, found: char },
+}
+
+impl NameError {
+    pub(crate) fn long_key(family: &str, length: usize) -> Self {
+        Self { kind: NameKind::Family, given: family.into(), length, fault: Fault::LongKey }
+    }
 }
 
 impl fmt::Display for NameError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = self.kind.words();
+        if self.fault == Fault::LongKey {
+            let (family, length, most) = (&self.given, self.length, LeaseName::MAX_KEY);
+            return write!(
+                f,
+                "the key of a lock in the family {family:?} has {length} bytes; use at most {most}"
+            );
+        }
+        let (what, longest) = (self.kind.words(), self.kind.longest());
         write!(f, "{:?} cannot be a {what}: ", self.given)?;
         match self.fault {
             Fault::Empty => write!(f, "it is empty")?,
             Fault::Dots => write!(f, "it means a folder in a path")?,
-            Fault::TooLong => write!(f, "it has {} characters", self.length)?,
+            Fault::TooLong | Fault::LongKey => write!(f, "it has {} characters", self.length)?,
             Fault::Character { at, found } => write!(f, "{found:?} at position {at} is not allowed")?,
         }
         let more = if self.kind == NameKind::Node { " @" } else { "" };
-        write!(f, "; use 1 to {MAX_NAME} characters of A-Z a-z 0-9 . _ : -{more} (and not \".\" or \"..\")")
+        write!(f, "; use 1 to {longest} characters of A-Z a-z 0-9 . _ : -{more} (and not \".\" or \"..\")")
     }
 }
 

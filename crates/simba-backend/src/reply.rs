@@ -124,7 +124,7 @@ pub struct Released {
 pub enum Forced {
     /// The lease is free now.
     Freed {
-        /// The record's new token, one above the given one. No term has it.
+        /// The record's new token, one above the given one. No term has it. A keyed lock has no record any more.
         token: FencingToken,
     },
     /// Another term owns the lease. Nothing has changed.

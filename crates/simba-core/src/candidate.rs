@@ -325,6 +325,7 @@ impl Engine {
             return false;
         }
         let highest = self.elections.get(slot).and_then(|e| e.highest);
+        let highest = highest.max(self.elections.seen.family_floor(name));
         if let Some(seen) = highest.filter(|&seen| token <= seen) {
             self.refuse_regressed(slot, name, seen, token);
             return false;
@@ -352,6 +353,7 @@ impl Engine {
     /// The store has lost writes. The driver asks it for tokens above those that were seen.
     pub(crate) fn regressed(&mut self, name: &LeaseName, seen: FencingToken, given: FencingToken) {
         self.mark(Mark::TokenRegressed);
+        let seen = self.elections.seen.family_highest(name).map_or(seen, |highest| highest.max(seen));
         self.push(Output::Notice(Notice::TokenRegressed { name: name.clone(), seen, given }));
     }
 
@@ -368,6 +370,7 @@ impl Engine {
         election.silent = false;
         election.regressed = false;
         let term = held.term(election.name.clone());
+        self.elections.seen.see_family(term.name(), token);
         self.elections.set_phase(slot, Phase::Holding(held));
         self.push(Output::Elected { election: id, term });
     }

@@ -215,7 +215,7 @@ pub(crate) struct Elections {
     wake: BTreeSet<(Instant, u32)>,
     generation: u32,
     /// What elections that are over had seen.
-    seen: SeenTokens,
+    pub(crate) seen: SeenTokens,
 }
 
 impl Elections {

@@ -334,6 +334,7 @@ impl Engine {
             self.session_ended_for(slot, revoke);
         }
         self.floors.clear();
+        self.elections.seen.end_session();
         self.push(Output::Notice(Notice::SessionEnded { session: live.id, reason }));
         if reason == SessionEnd::DeadlinePassed {
             self.send_close(live.id);

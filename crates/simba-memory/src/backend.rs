@@ -15,7 +15,7 @@ use std::{
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Finding, Forced,
     Grant, Hint, HintSink, InspectQuery, Inspection, KeepAlive, LeaseName, Level, Opened, Owner,
-    PlannedInstant, Released, Repeat, SessionId, Survives, TokenPromise, Version,
+    PlannedInstant, Profile, Released, Repeat, SessionId, Survives, TokenPromise, Version,
 };
 use simba_store::{new_session_id, next_token};
 
@@ -93,6 +93,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Backend for MemoryBackend {
     fn capabilities(&self) -> Capabilities {
         Capabilities { broadcast: true, consecutive_tokens: true, sees_foreign_changes: true }
+    }
+
+    fn profile(&self) -> Profile {
+        Profile::with_keyed_locks(self)
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, _limit: Duration) -> Result<Opened, Failure> {

@@ -94,6 +94,11 @@ impl Store {
 
     /// Renews a session.
     pub fn keep_alive(&mut self, now: u64, session: SessionId, known: Option<Version>) -> KeepAlive {
+        // Nobody may ever ask for the keys of a crashed owner again.
+        if self.leases.last_key_value().is_some_and(|(name, _)| name.is_keyed()) {
+            self.tell_time(now);
+            self.reap(now);
+        }
         if !self.live(now, session) {
             return KeepAlive::Expired;
         }
@@ -162,6 +167,7 @@ impl Store {
             return Outcome::Held(Held { holder, token: found.map(|(_, token)| token), remaining: None });
         }
         // After 2^63 terms a name has no tokens left, and nobody gets the lease any more.
+        let token = if name.is_keyed() { self.draw(name) } else { token };
         let Some(token) = token else { return Outcome::Held(Held::default()) };
         let token = self.least.map_or(token, |least| token.max(least));
         self.leases.insert(name.clone(), Lease { token, session: Some(session), acquired_at: now });
@@ -170,6 +176,17 @@ impl Store {
             record.version.0 += 1;
         }
         Outcome::Won { token }
+    }
+
+    /// The next token of a keyed lock's family.
+    fn draw(&mut self, name: &LeaseName) -> Option<FencingToken> {
+        let least = self.least.unwrap_or(FencingToken::FIRST);
+        if let Some(family) = self.leases.get_mut(name.as_str().split('=').next()?) {
+            family.token = family.token.next()?.max(least);
+            return Some(family.token);
+        }
+        self.leases.insert(name.family_record()?, Lease { token: least, session: None, acquired_at: 0 });
+        Some(least)
     }
 
     fn held(&self, now: u64, owner: SessionId, token: FencingToken) -> Held {
@@ -310,7 +327,8 @@ impl Store {
         let mut matching = self
             .leases
             .range::<str, _>((from, Bound::Unbounded))
-            .filter(|(name, _)| name.as_str().starts_with(&query.prefix));
+            .filter(|(name, _)| name.as_str().starts_with(&query.prefix))
+            .filter(|(name, _)| !name.is_keyed() || !query.prefix.is_empty());
         let limit = query.limit.max(1) as usize;
         let leases =
             matching.by_ref().take(limit).map(|(name, lease)| self.record(now, name, lease)).collect();
@@ -377,6 +395,7 @@ impl Store {
         for name in record.owned {
             if let Some(lease) = self.leases.get_mut(&name).filter(|l| l.session == Some(session)) {
                 lease.session = None;
+                self.forget_key(&name);
                 self.announce(name);
             }
         }
@@ -388,7 +407,15 @@ impl Store {
             record.owned.remove(name);
             record.version.0 += 1;
         }
+        self.forget_key(name);
         self.announce(name.clone());
+    }
+
+    /// A free keyed lock has no record.
+    fn forget_key(&mut self, name: &LeaseName) {
+        if name.is_keyed() {
+            self.leases.remove(name);
+        }
     }
 
     /// Notifies the first waiter for a free lease. Without one, it announces the release to all clients.

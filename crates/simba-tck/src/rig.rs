@@ -121,7 +121,7 @@ pub fn grant(lease: &str, token: u64) -> Grant {
 /// If the text is no valid name or token.
 #[must_use]
 pub fn name(text: &str) -> LeaseName {
-    LeaseName::new(text).unwrap_or_else(|error| panic!("{error}"))
+    LeaseName::stored(text).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// An owner whose version has awkward characters.

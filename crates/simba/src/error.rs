@@ -30,6 +30,11 @@ pub enum Error {
     /// The name of the group is too long for the names of its leases.
     #[error(transparent)]
     GroupName(#[from] NameTooLong),
+    /// The store's backend has no [keyed locks](crate::keyed).
+    #[error(
+        "this store has no keyed locks; use `Simba::lock` with a limited set of names, or a store that has them"
+    )]
+    NoKeyedLocks,
     /// The client is closed or closing.
     #[error("this client is closed; build a new one")]
     Closed,

@@ -182,6 +182,7 @@ mod lock;
 mod register;
 
 pub mod group;
+pub mod keyed;
 pub mod schedule;
 
 #[cfg(feature = "jobs")]

@@ -180,6 +180,10 @@ impl Bent {
 }
 
 impl Backend for Bent {
+    fn profile(&self) -> simba_backend::Profile {
+        simba_backend::Profile::with_keyed_locks(self)
+    }
+
     fn capabilities(&self) -> Capabilities {
         Backend::capabilities(&self.inner)
     }

@@ -5,6 +5,7 @@ mod calls;
 mod identity;
 mod incident;
 mod instants;
+mod keyed;
 mod leases;
 mod ledger;
 mod people;
@@ -128,6 +129,7 @@ fn cases() -> Vec<Case> {
         raised::cases(),
         identity::cases(),
         queues::cases(),
+        keyed::cases(),
     ]
     .into_iter()
     .flatten()
@@ -240,7 +242,7 @@ pub(crate) fn owner(node: &str) -> Owner {
 }
 
 pub(crate) fn name(text: &str) -> LeaseName {
-    LeaseName::new(text).unwrap_or_else(|error| panic!("{error}"))
+    LeaseName::stored(text).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// A session of its own connection.

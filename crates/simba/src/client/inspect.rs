@@ -1,8 +1,8 @@
 //! Looking at the store's leases, and freeing them in an incident.
 
 use simba_backend::{
-    DynBackend, FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Identity, InspectQuery,
-    Inspection, LeaseName, LeaseRecord, SessionId, StoreId,
+    DynBackend, Effect, Failure, FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten,
+    Identity, InspectQuery, Inspection, LeaseName, LeaseRecord, SessionId, StoreId,
 };
 use simba_core::Instant;
 use std::{
@@ -26,6 +26,9 @@ use crate::{
 const PAGE: u32 = 1_000;
 /// The number of names that a store forgets at once. Redis serves nobody else for these one or two milliseconds.
 const FORGET_PAGE: u32 = 100;
+
+/// The highest token above which a family can be raised: half of the range.
+const HIGHEST_RAISE: u64 = 1 << 62;
 
 /// A comparison of the hosts needs a login on each.
 const COMPARISON_LASTS: Duration = Duration::from_secs(5);
@@ -216,7 +219,7 @@ impl Inspector {
         }
     }
 
-    /// Returns one lease, or `None` if nobody has ever held it.
+    /// Returns one lease, or `None` if nobody has ever held it. A free [keyed lock](crate::keyed::name) is `None` too.
     ///
     /// # Errors
     /// [`Error::Name`], and those of [`page`](Self::page).
@@ -224,11 +227,12 @@ impl Inspector {
     /// # Cancel safety
     /// As for [`page`](Self::page).
     pub async fn who(&self, name: &str) -> Result<Option<LeaseRecord>, Error> {
-        let name = LeaseName::new(name)?;
+        let name = LeaseName::stored(name)?;
         // The shortest name that begins with this one is this one, and comes first.
         let query = InspectQuery { prefix: name.as_str().to_owned(), after: None, limit: 1 };
         let page = self.page(query).await?;
-        Ok(page.leases.into_iter().next().filter(|record| record.name == name))
+        let exists = |record: &LeaseRecord| record.held.is_some() || record.name.key().is_none();
+        Ok(page.leases.into_iter().next().filter(|record| record.name == name && exists(record)))
     }
 
     /// Describes the open transactions of former owners that keep anybody from acquiring `lease`, and what to do about them. Without a
@@ -240,7 +244,7 @@ impl Inspector {
     /// # Cancel safety
     /// As for [`page`](Self::page).
     pub async fn blockers(&self, lease: Option<&str>) -> Result<Vec<Finding>, Error> {
-        match self.call(AdminCall::Blockers(lease.map(LeaseName::new).transpose()?)).await? {
+        match self.call(AdminCall::Blockers(lease.map(LeaseName::stored).transpose()?)).await? {
             AdminReply::Blockers(found) => Ok(found),
             _ => Err(Error::Closed),
         }
@@ -261,7 +265,7 @@ impl Inspector {
     /// # Cancel safety
     /// If you drop the future, the lease may have been freed or not. You can safely repeat the call.
     pub async fn force_release(&self, name: &str, token: FencingToken) -> Result<Forced, Error> {
-        match self.call(AdminCall::ForceRelease(LeaseName::new(name)?, token)).await? {
+        match self.call(AdminCall::ForceRelease(LeaseName::stored(name)?, token)).await? {
             AdminReply::Forced(forced) => Ok(forced),
             _ => Err(Error::Closed),
         }
@@ -273,13 +277,15 @@ impl Inspector {
     /// the resource has accepted. Clients do the same by themselves, as far as they remember tokens. The present owner learns
     /// of it at its next keep-alive, ends its term, and takes the lease again under the new token.
     ///
+    /// With the name of a [keyed lock](crate::keyed::name) it raises the counter of the whole family. Held keys keep their tokens.
+    ///
     /// # Errors
     /// [`Error::Name`], and those of [`page`](Self::page). [`Error::Store`] if there is no token above `above`.
     ///
     /// # Cancel safety
     /// As for [`force_release`](Self::force_release).
     pub async fn raise_token(&self, name: &str, above: FencingToken) -> Result<FencingToken, Error> {
-        match self.call(AdminCall::RaiseToken(LeaseName::new(name)?, above)).await? {
+        match self.call(AdminCall::RaiseToken(counter(name, above)?, above)).await? {
             AdminReply::Raised(token) => Ok(token),
             _ => Err(Error::Closed),
         }
@@ -409,6 +415,18 @@ impl Inspector {
             }
         }
     }
+}
+
+/// The record that counts the tokens of a lease.
+fn counter(name: &str, above: FencingToken) -> Result<LeaseName, Error> {
+    let name = LeaseName::stored(name)?;
+    if name.is_keyed() && above.get() > HIGHEST_RAISE {
+        let text = format!(
+            "cannot raise a family above {above}: its keys would run out of tokens; use at most {HIGHEST_RAISE}"
+        );
+        return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text).into());
+    }
+    Ok(name.family_record().unwrap_or(name))
 }
 
 impl fmt::Debug for Inspector {

@@ -16,6 +16,7 @@ use crate::wait::lock;
 pub(crate) struct KnownStore {
     /// The only store to use.
     pub(crate) wanted: Option<StoreId>,
+    pub(crate) keeps_keyed_locks: bool,
     memory: Mutex<Memory>,
     /// Held during a question, so that attempts side by side ask once.
     asking: tokio::sync::Mutex<()>,
@@ -31,8 +32,9 @@ struct Memory {
 }
 
 impl KnownStore {
-    pub(super) fn new(wanted: Option<StoreId>) -> Self {
-        Self { wanted, memory: Mutex::default(), asking: tokio::sync::Mutex::default() }
+    pub(super) fn new(wanted: Option<StoreId>, backend: &dyn DynBackend) -> Self {
+        let keeps_keyed_locks = backend.profile().keyed_locks;
+        Self { wanted, keeps_keyed_locks, memory: Mutex::default(), asking: tokio::sync::Mutex::default() }
     }
 
     /// What the store said last of itself.

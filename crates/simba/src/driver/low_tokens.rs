@@ -33,6 +33,8 @@ impl LowTokens {
         shared: &Arc<Shared>,
         store: &Arc<dyn DynBackend>,
     ) -> bool {
+        // All keys of a family share one counter.
+        let name = &name.family_record().unwrap_or_else(|| name.clone());
         if self.0.len() >= MOST && !self.0.contains_key(name) {
             self.0.clear();
         }
@@ -47,7 +49,9 @@ impl LowTokens {
 
     /// A term has begun, so its token is high enough.
     pub(super) fn over(&mut self, name: &LeaseName) {
-        self.0.remove(name);
+        if !self.0.is_empty() {
+            self.0.remove(name.family_record().as_ref().unwrap_or(name));
+        }
     }
 }
 

@@ -101,7 +101,7 @@ impl Driver {
             engine: Mutex::new(Engine::new(timing, seed, clock.now())),
             clock,
             terms: TermTable::default(),
-            store: KnownStore::new(store_id),
+            store: KnownStore::new(store_id, &*backend),
             events: Publisher::default(),
             open: Mutex::new(Some(Arc::new(closed.clone().drop_guard()))),
             closed,

@@ -72,7 +72,7 @@ impl Simba {
 }
 
 impl Lock {
-    pub(super) const fn new(client: Simba, name: LeaseName) -> Self {
+    pub(crate) const fn new(client: Simba, name: LeaseName) -> Self {
         Self { client, name, is_note: false }
     }
 

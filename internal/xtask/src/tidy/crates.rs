@@ -107,6 +107,7 @@ const TABLE: &[Allowed] = &[
             "metrics",
             "serde",
             "serde_json",
+            "sha2",
             "toml",
         ],
     },

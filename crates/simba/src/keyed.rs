@@ -1,0 +1,114 @@
+//! Keyed locks: one lock for each account, order or file, of which the store keeps nothing after the release.
+//!
+//! ```
+//! use simba::Simba;
+//! use std::time::Duration;
+//!
+//! # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+//! let simba = Simba::connect("memory:").await?;
+//! let held = simba.keyed_lock("account", "ada@example.com")?.acquire().wait(Duration::from_secs(2)).await?;
+//! assert_eq!(simba.inspect().families().await?[0].held, 1);
+//! held.release().await?;
+//! # simba.close().await;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! # })?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+use sha2::{Digest, Sha256};
+use simba_backend::{LeaseName, LeaseRecord, SessionId};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use crate::{
+    client::{Inspector, Simba},
+    error::Error,
+    lock::Lock,
+};
+
+/// Returns the lease name of a keyed lock, as [`Term::name`](crate::Term::name) does. [`Inspector::who`],
+/// [`Inspector::force_release`] and [`Inspector::raise_token`] accept it.
+///
+/// # Errors
+/// [`Error::Name`], as for [`Simba::keyed_lock`].
+pub fn name(family: &str, key: impl AsRef<[u8]>) -> Result<LeaseName, Error> {
+    Ok(LeaseName::keyed(family, key.as_ref(), |key| Sha256::digest(key).into())?)
+}
+
+impl Simba {
+    /// Returns the lock for `key` in `family`, without acquiring it.
+    ///
+    /// A key is any bytes, up to 4,096. A family is a lease name of up to 60 characters, and is unrelated to a [`lock`](Self::lock) of
+    /// the same name. The store keeps one record for each family, so use a fixed set of them. The tokens of a key rise, but are
+    /// not consecutive.
+    ///
+    /// # Errors
+    /// [`Error::Name`], [`Error::NoKeyedLocks`], [`Error::Closed`], [`Error::Forked`].
+    pub fn keyed_lock(&self, family: &str, key: impl AsRef<[u8]>) -> Result<Lock, Error> {
+        self.shared().check()?;
+        if !self.shared().store.keeps_keyed_locks {
+            return Err(Error::NoKeyedLocks);
+        }
+        Ok(Lock::new(self.clone(), name(family, key)?))
+    }
+}
+
+/// A family of keyed locks, as the store lists it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Family {
+    /// Its name.
+    pub name: String,
+    /// The number of keys that are held.
+    pub held: usize,
+    /// The number of sessions that hold them.
+    pub sessions: usize,
+    /// How long the oldest of these terms has lasted.
+    pub longest: Option<Duration>,
+}
+
+/// Keyed locks, which [`leases`](Self::leases) omits.
+impl Inspector {
+    /// Returns every family that was ever used, sorted by name. The cost depends only on the number of keys that are held.
+    ///
+    /// # Errors
+    /// As for [`page`](Self::page).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn families(&self) -> Result<Vec<Family>, Error> {
+        let records = self.leases(LeaseName::KEYED).await?;
+        let mut families: BTreeMap<&str, (Family, BTreeSet<SessionId>)> = BTreeMap::new();
+        for record in &records {
+            let Some(name) = record.name.family() else { continue };
+            let (family, sessions) = families.entry(name).or_default();
+            if let Some(held) = &record.held {
+                family.held += 1;
+                family.longest = family.longest.max(Some(held.held_for));
+                sessions.insert(held.session);
+            }
+        }
+        let named = |(name, (family, sessions)): (&str, (Family, BTreeSet<SessionId>))| Family {
+            name: name.to_owned(),
+            sessions: sessions.len(),
+            ..family
+        };
+        Ok(families.into_iter().map(named).collect())
+    }
+
+    /// Returns the locks of a family that are held. [`LeaseName::key`] shows their keys.
+    ///
+    /// # Errors
+    /// As for [`who`](Self::who).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn keyed_locks(&self, family: &str) -> Result<Vec<LeaseRecord>, Error> {
+        // The name of the empty key is a prefix of all others.
+        let mut records = self.leases(name(family, "")?.as_str()).await?;
+        records.retain(|record| record.held.is_some());
+        Ok(records)
+    }
+}
