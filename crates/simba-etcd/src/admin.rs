@@ -11,7 +11,7 @@ use crate::{
     context::Context,
     failure::Fault,
     layout::session_of,
-    lease::own,
+    lease::{own, record_release},
     owners::{OwnerSession, owners},
     records::{LastTerm, name, token},
     rpc::{
@@ -25,7 +25,7 @@ pub(crate) async fn inspect(
     mut client: Client,
     query: &InspectQuery,
 ) -> Result<Inspection, Fault> {
-    let all = context.layout.records();
+    let all = context.layout.records_like(&query.prefix);
     let wanted = i64::from(query.limit.max(1));
     let first = match &query.after {
         // The next possible key after a key is the same one with a zero.
@@ -112,7 +112,7 @@ pub(crate) async fn force_release(
             compare: vec![written_at(&layout.record(name), found.written)],
             success: vec![
                 delete(&layout.holder(name)),
-                put(&layout.record(name), LastTerm::released(raised), 0),
+                record_release(layout, name, raised),
                 nested(tell_owner),
             ],
             failure: Vec::new(),

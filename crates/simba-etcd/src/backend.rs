@@ -5,7 +5,7 @@ use std::{fmt, future::Future, sync::Arc, time::Duration};
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Exactly, Examination, Failure, FailureKind,
     FencingToken, Forced, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened,
-    Owner, PlannedInstant, Released, Repeat, Schema, SessionId, StoreId, Turn, Version,
+    Owner, PlannedInstant, Profile, Released, Repeat, Schema, SessionId, StoreId, Turn, Version,
 };
 use simba_store::{Deadline, PAUSES, Slot, Stays, again_if_cut};
 
@@ -16,7 +16,7 @@ use crate::{
     context::{Context, SessionMemory},
     doctor,
     failure::Fault,
-    identity, keep_alive,
+    identity, keep_alive, keyed,
     layout::lease_of,
     lease, ledger,
     places::QueueKeys,
@@ -114,6 +114,11 @@ impl EtcdBackend {
         Ok(judged.acquired(names))
     }
 
+    /// A record that stays after a failure blocks nobody, and the next sweep deletes it.
+    async fn sweep_keys(&self, limit: Duration) {
+        drop(self.call(limit, |client| keyed::sweep(&self.0.context, client)).await);
+    }
+
     /// Carries out a call of the fenced writer.
     pub(crate) async fn call<T, F>(
         &self,
@@ -137,6 +142,10 @@ impl Backend for EtcdBackend {
             // Each keep-alive looks at eight leases, so only an owner of few sees them at once.
             sees_foreign_changes: true,
         }
+    }
+
+    fn profile(&self) -> Profile {
+        Profile::with_keyed_locks(self)
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
@@ -164,6 +173,10 @@ impl Backend for EtcdBackend {
             sessions.hedged(limit, |slot, limit| async move { call(&slot, limit, renewal).await }).await;
         if kept == Ok(KeepAlive::Expired) {
             context.places.forget(lease);
+        }
+        if kept.is_ok() && context.uses_keyed_locks() {
+            let this = self.clone();
+            tokio::spawn(async move { this.sweep_keys(limit).await });
         }
         kept
     }
@@ -224,7 +237,12 @@ impl Backend for EtcdBackend {
         context.places.forget(lease);
         let call = |limit| call(sessions, limit, |client| session::end(context, client, lease));
         // A session that was over before is as it should be.
-        again_if_cut(limit, call).await.map(drop)
+        let deadline = Deadline::after(limit);
+        again_if_cut(limit, call).await?;
+        if context.uses_keyed_locks() {
+            self.sweep_keys(deadline.left()).await;
+        }
+        Ok(())
     }
 
     async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
@@ -245,7 +263,10 @@ impl Backend for EtcdBackend {
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
         let Some(lease) = lease_of(session) else { return Ok(false) };
         let Inner { context, admin, .. } = &*self.0;
-        call(admin, limit, |client| session::end(context, client, lease)).await
+        let deadline = Deadline::after(limit);
+        let lived = call(admin, limit, |client| session::end(context, client, lease)).await?;
+        self.sweep_keys(deadline.left()).await;
+        Ok(lived)
     }
 
     fn raises_tokens(&self) -> bool {

@@ -11,7 +11,8 @@ use std::{
 use simba_backend::{FencingToken, Grant, LeaseName, Owner, Version};
 
 use crate::{
-    carrier_renewals::CarrierRenewals, config::EtcdConfig, layout::Layout, places::QueueKeys, rpc::KeyValue,
+    carrier_renewals::CarrierRenewals, config::EtcdConfig, keyed::Families, layout::Layout,
+    places::QueueKeys, rpc::KeyValue,
 };
 
 pub(crate) struct Context {
@@ -22,6 +23,8 @@ pub(crate) struct Context {
     own: Mutex<HashMap<i64, SessionMemory>>,
     /// The owners of the sessions that calls have met.
     owners: Mutex<HashMap<i64, Arc<Owner>>>,
+    /// `None` until this client has used a keyed lock.
+    families: Mutex<Option<Families>>,
 }
 
 /// The number of names that each lease carries.
@@ -39,7 +42,22 @@ fn make_room<T>(sessions: &mut HashMap<i64, T>, session: i64) {
 impl Context {
     pub(crate) fn new(config: Arc<EtcdConfig>, places: Arc<QueueKeys>) -> Self {
         let layout = Layout::new(config.prefix());
-        Self { layout, places, config, own: Mutex::default(), owners: Mutex::default() }
+        Self {
+            layout,
+            places,
+            config,
+            own: Mutex::default(),
+            owners: Mutex::default(),
+            families: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn families<T>(&self, act: impl FnOnce(&mut Families) -> T) -> T {
+        act(self.families.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default())
+    }
+
+    pub(crate) fn uses_keyed_locks(&self) -> bool {
+        self.families.lock().unwrap_or_else(PoisonError::into_inner).is_some()
     }
 
     /// Reads or changes what is remembered of a session of this process.

@@ -111,7 +111,7 @@ impl Layout {
     }
 
     pub(crate) fn holder(&self, name: &LeaseName) -> String {
-        format!("{}h/{name}", self.0)
+        format!("{}{}h/{name}", self.0, space(name.as_str()))
     }
 
     /// All `h/NAME`.
@@ -149,7 +149,17 @@ impl Layout {
     }
 
     pub(crate) fn record(&self, name: &LeaseName) -> String {
-        format!("{}l/{name}", self.0)
+        format!("{}{}l/{name}", self.0, space(name.as_str()))
+    }
+
+    /// The record of a family of keyed locks.
+    pub(crate) fn family(&self, family: &str) -> String {
+        [&self.records_like(LeaseName::KEYED), LeaseName::KEYED, family].concat()
+    }
+
+    /// All `kl/NAME` if this is the prefix of a keyed name, and otherwise all `l/NAME`.
+    pub(crate) fn records_like(&self, prefix: &str) -> String {
+        format!("{}{}l/", self.0, space(prefix))
     }
 
     /// All `l/NAME`.
@@ -180,6 +190,11 @@ impl Layout {
     pub(crate) fn nothing(&self) -> String {
         format!("{}w", self.0)
     }
+}
+
+/// Keyed locks have keys of their own; see `keyed.rs`.
+fn space(name: &str) -> &'static str {
+    if name.starts_with(LeaseName::KEYED) { "k" } else { "" }
 }
 
 /// A random id for a lease. Zero would ask etcd for a number of its own.

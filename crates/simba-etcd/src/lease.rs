@@ -16,6 +16,7 @@ use crate::{
     clock::wall_millis,
     context::{Context, Seen, SessionMemory},
     failure::{Fault, is_over},
+    keyed::{self, Family},
     layout::{CHUNK, Layout},
     owners::{OwnerSession, owners},
     places::{Asking, Place, Right},
@@ -104,6 +105,8 @@ enum Attempt {
         token: FencingToken,
     },
     Abandoned(Abandoned),
+    /// A keyed lock whose record or family has changed since they were read.
+    Changed,
     /// It is free, and kept for those who wait for it.
     Kept {
         kept: Kept,
@@ -154,18 +157,25 @@ pub(crate) async fn acquire(
     manner: &Manner<'_>,
     limit: Duration,
 ) -> Result<Option<Judged>, Fault> {
-    let want = |name, last| Wanted { name, last, asking: manner.asking(context, lease, name) };
+    let want = |name, last| Wanted { name, last, family: None, asking: manner.asking(context, lease, name) };
     let once: BTreeSet<&LeaseName> = names.iter().collect();
     let mut wanted: Vec<Wanted<'_>> = once.into_iter().map(|name| want(name, None)).collect();
     let (mut steps, mut attempts) = (Steps::default(), HashMap::new());
-    // The second round is for abandoned names: now it is known whose guard to compare.
-    for _ in 0..2 {
+    // The second round is for abandoned names: now it is known whose guard to compare. A key may need a third for its family.
+    for round in 0..3 {
+        if round > 0 && context.uses_keyed_locks() {
+            context.families(HashMap::clear);
+        }
+        for wanted in &mut wanted {
+            wanted.family = keyed::family(context, &mut client, wanted.name).await?;
+        }
         let Some(judged) = attempt(context, &client, lease, &wanted, &mut steps).await? else {
             return Ok(None);
         };
         attempts.extend(judged);
         let abandoned = attempts.iter().filter_map(|(name, attempt)| match attempt {
             Attempt::Abandoned(abandoned) => Some(want(*name, Some(*abandoned))),
+            Attempt::Changed => Some(want(*name, None)),
             Attempt::Won { .. } | Attempt::Held { .. } | Attempt::Kept { .. } => None,
         });
         wanted = abandoned.collect();
@@ -176,7 +186,7 @@ pub(crate) async fn acquire(
     let others = attempts.values().filter_map(|attempt| match attempt {
         Attempt::Held { by, .. } => Some(*by),
         Attempt::Kept { kept, .. } => kept.session(),
-        Attempt::Won { .. } | Attempt::Abandoned(_) => None,
+        Attempt::Won { .. } | Attempt::Abandoned(_) | Attempt::Changed => None,
     });
     let others: BTreeSet<i64> = others.collect();
     // This only adds the owners to the refusals, so it must not use up the call's time.
@@ -196,6 +206,7 @@ pub(crate) async fn acquire(
             Attempt::Abandoned(last) => {
                 Outcome::Held(Held { holder: None, token: Some(last.token), remaining: Some(Duration::ZERO) })
             }
+            Attempt::Changed => Outcome::Held(Held { remaining: Some(Duration::ZERO), ..Held::default() }),
             Attempt::Kept { kept, token } => {
                 let outcome = held(kept.session(), token);
                 if !manner.waits(name) {
@@ -213,6 +224,8 @@ pub(crate) async fn acquire(
 struct Wanted<'a> {
     name: &'a LeaseName,
     last: Option<Abandoned>,
+    /// That of a keyed lock.
+    family: Option<Family>,
     asking: Asking,
 }
 
@@ -247,12 +260,14 @@ async fn attempt<'a>(
     for ((part, result), carrier) in parts.iter().zip(&results).zip(carriers) {
         let (version, revision) = after(context, lease, result, part.len())?;
         let mut won = 0;
-        for (n, Wanted { name, last, asking }) in part.iter().enumerate() {
+        for (n, Wanted { name, last, family, asking }) in part.iter().enumerate() {
             let judged = nested_at(&result.responses, n).map(innermost).ok_or("an outcome is missing")?;
             won += u64::from(judged.succeeded);
             let refusal = Refusal::read(nested_at(&judged.responses, QUEUE), revision);
             let joined = refusal.joined;
-            let attempt = read_attempt([lease, carrier], era_after(*last), judged, refusal, revision)?;
+            let attempt =
+                read_attempt([lease, carrier], era_after(*last, *family), judged, refusal, revision)?;
+            let attempt = attempt.or(family.map(|_| Attempt::Changed)).ok_or("nobody holds what is held")?;
             if let Attempt::Won { .. } = attempt {
                 context.places.leave(lease, name);
             } else {
@@ -293,8 +308,8 @@ pub(crate) fn own(
 }
 
 /// The era of the next term. A name that nobody has abandoned is in its first one.
-fn era_after(last: Option<Abandoned>) -> Era {
-    last.map_or(Era::default(), |last| Era::of(last.token))
+fn era_after(last: Option<Abandoned>, family: Option<Family>) -> Era {
+    family.map(|family| family.era).or(last.map(|last| Era::of(last.token))).unwrap_or_default()
 }
 
 /// The transaction for one name: takes it if nobody has it and it is not kept for others. Otherwise it reads the owner,
@@ -302,11 +317,11 @@ fn era_after(last: Option<Abandoned>) -> Era {
 fn take(
     layout: &Layout,
     [lease, carrier]: [i64; 2],
-    Wanted { name, last, asking }: &Wanted<'_>,
+    Wanted { name, last, family, asking }: &Wanted<'_>,
     count: RequestOp,
 ) -> TxnRequest {
     let (holder, record) = (layout.holder(name), layout.record(name));
-    let mut success = own(layout, [lease, carrier], name, era_after(*last), count);
+    let mut success = own(layout, [lease, carrier], name, era_after(*last, *family), count);
     if asking.has_place {
         success.push(delete(&layout.place(lease, name)));
     }
@@ -319,12 +334,17 @@ fn take(
         [get(&holder), get(&record), nested(queue)].into_iter().chain(guard).collect()
     };
     let failure: Vec<RequestOp> = reads(TxnRequest::default());
+    let same_family =
+        name.family().zip(*family).map(|(of, family)| written_at(&layout.family(of), family.written));
     let if_open: TxnRequest = if let Some(last) = last {
         let mut compare = vec![written_at(&record, last.written)];
+        compare.extend(same_family);
         if let Some(other) = other {
             compare.push(made_at(&layout.guard(other), 0));
         }
         TxnRequest { compare, success, failure }
+    } else if let Some(same_family) = same_family {
+        TxnRequest { compare: vec![made_at(&record, 0), same_family], success, failure }
     } else {
         // A new name needs a transaction of its own, because no value compares with a key that does not exist.
         let new = TxnRequest { compare: vec![made_at(&record, 0)], success: success.clone(), failure };
@@ -347,15 +367,16 @@ fn innermost(outer: &TxnResponse) -> &TxnResponse {
     nested_at(&outer.responses, 0).map_or(outer, innermost)
 }
 
+/// Returns `None` if the name has no record and was refused all the same.
 fn read_attempt(
     [lease, carrier]: [i64; 2],
     era: Era,
     judged: &TxnResponse,
     refusal: Refusal,
     revision: i64,
-) -> Parsed<Attempt> {
+) -> Parsed<Option<Attempt>> {
     if judged.succeeded {
-        return token(era, revision).map(|token| Attempt::Won { token, carrier });
+        return token(era, revision).map(|token| Some(Attempt::Won { token, carrier }));
     }
     if let Some(holder) = read_at(&judged.responses, 0).first() {
         let token = token(read_era(holder)?, holder.create_revision)?;
@@ -364,23 +385,24 @@ fn read_attempt(
         let by = record.filter(|last| last.written == holder.create_revision).and_then(|last| last.owner);
         let by = by.unwrap_or(holder.lease);
         // After a lost reply a retry finds its own lease.
-        return Ok(if by == lease {
+        return Ok(Some(if by == lease {
             Attempt::Won { token, carrier: holder.lease }
         } else {
             Attempt::Held { by, token }
-        });
+        }));
     }
     let last = read_at(&judged.responses, 1).first().map(LastTerm::read).transpose()?;
     let is_guarded = !read_at(&judged.responses, GUARD).is_empty();
     // That lasts as long as the lease of the guard.
     if let Some((by, token)) = last.filter(|_| is_guarded).and_then(|last| Some((last.owner?, last.token))) {
-        return Ok(Attempt::Held { by, token });
+        return Ok(Some(Attempt::Held { by, token }));
     }
     if let Some(kept) = refusal.kept {
-        return Ok(Attempt::Kept { kept, token: last.map(|last| last.token) });
+        return Ok(Some(Attempt::Kept { kept, token: last.map(|last| last.token) }));
     }
-    let last = last.ok_or("nobody holds what is held")?;
-    Ok(Attempt::Abandoned(Abandoned { by: last.owner, token: last.token, written: last.written }))
+    Ok(last.map(|last| {
+        Attempt::Abandoned(Abandoned { by: last.owner, token: last.token, written: last.written })
+    }))
 }
 
 /// Leaves the queues of these names.
@@ -426,13 +448,19 @@ pub(crate) async fn release(
     Ok(Released { step: Some(steps.step().unwrap_or_default()) })
 }
 
+/// Records the last token of a name. A keyed lock keeps none.
+pub(crate) fn record_release(layout: &Layout, name: &LeaseName, token: FencingToken) -> RequestOp {
+    let record = layout.record(name);
+    if name.is_keyed() { delete(&record) } else { put(&record, LastTerm::released(token), 0) }
+}
+
 /// The transaction that releases one name, if this session has it with this token.
 fn free(layout: &Layout, lease: i64, grant: &Grant, count: RequestOp) -> TxnRequest {
     let (holder, record) = (layout.holder(&grant.name), layout.record(&grant.name));
     let owned = layout.owned(lease, &grant.name);
     let revision = Era::transaction(grant.token);
     let owner = format!("{}{lease:016x}", LastTerm::OWNED);
-    let rest = vec![delete(&owned), put(&record, LastTerm::released(grant.token), 0), count];
+    let rest = vec![delete(&owned), record_release(layout, &grant.name, grant.token), count];
     // A person may have deleted `h/NAME`. That frees nothing: the name stays its last owner's while that session lives.
     let unheld = TxnRequest {
         compare: vec![

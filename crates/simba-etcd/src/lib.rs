@@ -50,6 +50,7 @@ mod follower;
 mod guard;
 mod identity;
 mod keep_alive;
+mod keyed;
 mod layout;
 mod lease;
 mod ledger;

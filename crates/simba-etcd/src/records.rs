@@ -53,7 +53,7 @@ impl SessionRecord {
 pub(crate) fn name(kv: &KeyValue, prefix: &str) -> Parsed<LeaseName> {
     let rest = kv.key.strip_prefix(prefix.as_bytes()).ok_or("a key has another prefix")?;
     let text = std::str::from_utf8(rest).map_err(|_| "a name is no text")?;
-    LeaseName::new(text).map_err(|_| "a name is no name of a lease")
+    LeaseName::stored(text).map_err(|_| "a name is no name of a lease")
 }
 
 pub(crate) fn token(era: Era, revision: i64) -> Parsed<FencingToken> {

@@ -6,7 +6,7 @@ use redis::{Cmd, FromRedisValue, RedisWrite};
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Forced, ForgetQuery,
     Forgotten, Grant, HintSink, Identity, IdentityState, InspectQuery, Inspection, KeepAlive, LeaseName,
-    Opened, Owner, PlannedInstant, Released, Repeat, Schema, SessionId, StoreId, Version,
+    Opened, Owner, PlannedInstant, Profile, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
 use simba_store::{
     Deadline, Link, Need, Slot, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
@@ -142,6 +142,10 @@ impl Backend for RedisBackend {
         }
     }
 
+    fn profile(&self) -> Profile {
+        Profile::with_keyed_locks(self)
+    }
+
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
         let micros = lease_micros(lease)?;
         let session = new_session_id()?;
@@ -263,8 +267,12 @@ impl Backend for RedisBackend {
         let wanted = query.limit.max(1);
         let script = &self.0.scripts.inspect;
         let mut call = self.call(script);
-        call.arg(&query.prefix).arg(after).arg(u64::from(wanted) + 1);
-        let answer: Vec<Vec<String>> = self.run(&self.0.admin, script, &call, limit).await?;
+        call.arg(&query.prefix).arg(&after).arg(u64::from(wanted) + 1);
+        let mut answer: Vec<Vec<String>> = self.run(&self.0.admin, script, &call, limit).await?;
+        if query.prefix.starts_with(LeaseName::KEYED) {
+            answer.retain(|lease| lease.first() > Some(&after));
+            answer.sort_unstable();
+        }
         self.parsed(admin::inspection(&answer, wanted as usize))
     }
 

@@ -20,7 +20,7 @@ pub(crate) fn token(text: &str) -> Parsed<FencingToken> {
 }
 
 pub(crate) fn name(text: &str) -> Parsed<LeaseName> {
-    LeaseName::new(text).map_err(|_| "a lease name is invalid")
+    LeaseName::stored(text).map_err(|_| "a lease name is invalid")
 }
 
 fn version(text: &str) -> Parsed<Version> {

@@ -26,20 +26,21 @@ impl Scripts {
         let prelude = include_str!("scripts/prelude.lua");
         let token = include_str!("scripts/token.lua");
         let make = |text: &str| Script::new(format!("{prelude}\n{text}"));
+        let keyed = |text: &str| make(&format!("{}\n{text}", include_str!("scripts/keyed.lua")));
         Self {
-            open: make(include_str!("scripts/open.lua")),
-            keep_alive: make(include_str!("scripts/keep_alive.lua")),
-            acquire: make(&format!("{token}\n{}", include_str!("scripts/acquire.lua"))),
+            open: keyed(include_str!("scripts/open.lua")),
+            keep_alive: keyed(include_str!("scripts/keep_alive.lua")),
+            acquire: keyed(&format!("{token}\n{}", include_str!("scripts/acquire.lua"))),
             leave_queues: make(include_str!("scripts/leave_queues.lua")),
-            release: make(include_str!("scripts/release.lua")),
-            close: make(include_str!("scripts/close.lua")),
-            force_release: make(&format!("{token}\n{}", include_str!("scripts/force_release.lua"))),
-            raise_token: make(include_str!("scripts/raise_token.lua")),
+            release: keyed(include_str!("scripts/release.lua")),
+            close: keyed(include_str!("scripts/close.lua")),
+            force_release: keyed(&format!("{token}\n{}", include_str!("scripts/force_release.lua"))),
+            raise_token: keyed(include_str!("scripts/raise_token.lua")),
             forget: make(include_str!("scripts/forget.lua")),
             claim: make(include_str!("scripts/claim.lua")),
             finish: make(include_str!("scripts/finish.lua")),
             last_claim: make(include_str!("scripts/last_claim.lua")),
-            inspect: make(include_str!("scripts/inspect.lua")),
+            inspect: keyed(include_str!("scripts/inspect.lua")),
             identify: make(include_str!("scripts/identify.lua")),
         }
     }

@@ -64,7 +64,7 @@ async fn listen(
                 let text = message.get_payload::<String>().unwrap_or_default();
                 if message.get_channel_name() == channels[0] {
                     freed(&text, sink);
-                } else if let Some(turn) = read_turn(&text, |name| LeaseName::new(name).ok()) {
+                } else if let Some(turn) = read_turn(&text, |name| LeaseName::stored(name).ok()) {
                     sink.call(turn);
                 }
             }
@@ -79,6 +79,6 @@ async fn listen(
 
 fn freed(names: &str, sink: &HintSink) {
     for name in names.split(' ') {
-        sink.send(LeaseName::new(name).map_or(Hint::Missed, Hint::Freed));
+        sink.send(LeaseName::stored(name).map_or(Hint::Missed, Hint::Freed));
     }
 }

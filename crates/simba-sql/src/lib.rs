@@ -7,8 +7,12 @@
 //! | `postgres` | `postgres` | PostgreSQL 14 or later | every host that reaches the server |
 
 #[cfg(any(feature = "postgres", feature = "mysql"))]
+mod additions;
+#[cfg(any(feature = "postgres", feature = "mysql"))]
 mod blockers;
 pub mod fence;
+#[cfg(any(feature = "postgres", feature = "mysql"))]
+mod keyed;
 #[cfg(any(feature = "postgres", feature = "mysql"))]
 mod lock_wait;
 #[cfg(feature = "mysql")]

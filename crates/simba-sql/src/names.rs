@@ -17,7 +17,7 @@ impl StoredNames {
 
     /// The name of a key; `None` if it is in another namespace.
     pub(crate) fn name(&self, key: &str) -> Option<LeaseName> {
-        LeaseName::new(key.strip_prefix(&*self.prefix())?).ok()
+        LeaseName::stored(key.strip_prefix(&*self.prefix())?).ok()
     }
 
     /// The first key that a page of leases may have. With [`end`](Self::end) it is all that a store has to read for the page, in the order
@@ -29,8 +29,12 @@ impl StoredNames {
         next.unwrap_or_default().max(format!("{}{}", self.prefix(), query.prefix))
     }
 
-    /// After every key of an inspection: no name has this character, and it sorts after those of names.
+    /// After every key of an inspection: no name has this character, and it sorts after those of names. Keyed locks sort last, and need
+    /// their prefix.
     pub(crate) fn end(&self, query: &InspectQuery) -> String {
+        if query.prefix.is_empty() {
+            return self.prefix() + LeaseName::KEYED;
+        }
         format!("{}{}\u{7f}", self.prefix(), query.prefix)
     }
 }

@@ -16,6 +16,7 @@ use crate::{
     clock::ServerTime,
     connection::{ANY, Connection, Op, Read, SharedConnection},
     failure::{Fault, unreadable},
+    keyed::delete_terms,
     layout::{server_id, session_id},
     records::{SessionRecord, read_era, token_of_held, token_of_lease, write_era},
 };
@@ -65,7 +66,7 @@ impl SharedConnection {
     ) -> Result<Vec<LeaseName>, Failure> {
         let names = connection.children(path, deadline).await;
         let names = names.map_err(|fault| self.failed(connection, fault))?;
-        Ok(names.iter().filter_map(|text| LeaseName::new(text).ok()).collect())
+        Ok(names.iter().filter_map(|text| LeaseName::stored(text).ok()).collect())
     }
 
     async fn owners(
@@ -114,7 +115,15 @@ pub(crate) async fn inspect(
     deadline: Deadline,
 ) -> Result<Inspection, Failure> {
     let connection = shared.get(deadline).await?;
-    let mut names = shared.children(&connection, &shared.layout.leases(), deadline).await?;
+    let mut names = if query.prefix.starts_with(LeaseName::KEYED) {
+        let [families, keys] = shared.layout.keyed_folders();
+        let mut names = shared.children(&connection, &families, deadline).await?;
+        // The others are queues.
+        names.retain(|name| name.key().is_none());
+        [names, shared.children(&connection, &keys, deadline).await?].concat()
+    } else {
+        shared.children(&connection, &shared.layout.leases(), deadline).await?
+    };
     names.retain(|name| {
         name.as_str().starts_with(&query.prefix) && query.after.as_ref().is_none_or(|after| name > after)
     });
@@ -131,7 +140,7 @@ pub(crate) async fn inspect(
     let time = shared.time(&connection, deadline).await?;
     let leases = names.into_iter().zip(nodes).filter_map(|(name, [lease, held])| {
         let held = held.and_then(|held| Some((token_of_held(&held)?, term(&held, &owners, time?)?)));
-        let last = lease.as_ref().and_then(token_of_lease);
+        let last = lease.as_ref().and_then(token_of_lease).filter(|_| name.key().is_none());
         // Without a token somebody has deleted the nodes since they were listed.
         let token = held.as_ref().map(|(token, _)| *token).or(last)?;
         Some(LeaseRecord { name, token, held: held.map(|(_, held)| held) })
@@ -161,7 +170,7 @@ pub(crate) async fn force_release(
     let connection = shared.tested(deadline).await?;
     for _ in 0..ROUNDS {
         let nodes = shared.leases(&connection, std::slice::from_ref(name), deadline).await?;
-        let Some([Some(lease), Some(held)]) = nodes.first() else { return Ok(Forced::Free) };
+        let Some([lease, Some(held)]) = nodes.first() else { return Ok(Forced::Free) };
         let owner = held.ephemeral_owner;
         let session = std::iter::once(layout.session(owner));
         if shared.stats(&connection, session, deadline).await? == [None] {
@@ -171,6 +180,15 @@ pub(crate) async fn force_release(
             Some(token) if token != term => return Ok(Forced::Other { token }),
             _ => {}
         }
+        if name.is_keyed() {
+            let tell = Op::Set(layout.set(owner), Vec::new(), ANY);
+            match delete_terms(&connection, layout, &[(name, *held)], Some(tell), deadline).await {
+                Ok(()) => return Ok(Forced::Freed { token: term.next().unwrap_or(term) }),
+                Err(Fault::Node { .. }) => continue,
+                Err(fault) => return Err(shared.failed(&connection, fault)),
+            }
+        }
+        let Some(lease) = lease else { return Ok(Forced::Free) };
         let ops = [
             // Fails if another term has begun since the read.
             Op::Set(layout.lease(name), write_era(read_era(lease)), lease.version),
@@ -203,6 +221,9 @@ pub(crate) async fn raise_token(
     let layout = &shared.layout;
     let era = Era::above(above)?;
     let connection = shared.tested(deadline).await?;
+    if name.is_keyed() {
+        connection.keyed_folders(deadline).await.map_err(|fault| shared.failed(&connection, fault))?;
+    }
     for _ in 0..ROUNDS {
         let nodes = shared.leases(&connection, std::slice::from_ref(name), deadline).await?;
         let [lease, held] = nodes.first().cloned().unwrap_or_default();
@@ -260,7 +281,30 @@ pub(crate) async fn evict(
         Err(fault) => return Err(shared.failed(&connection, fault)),
     }
     free_all(shared, &connection, id, deadline).await?;
+    free_keys(shared, &connection, id, deadline).await?;
     Ok(true)
+}
+
+/// Frees the keyed locks of a session that is over. Those that stay go when its node closes the connection, or times out.
+async fn free_keys(
+    shared: &SharedConnection,
+    connection: &Connection,
+    id: i64,
+    deadline: Deadline,
+) -> Result<(), Failure> {
+    let [_, keys] = shared.layout.keyed_folders();
+    let names = shared.children(connection, &keys, deadline).await?;
+    let nodes = names.iter().zip(shared.leases(connection, &names, deadline).await?);
+    let terms: Vec<_> = nodes
+        .filter_map(|(name, [_, held])| Some((name, held.filter(|held| held.ephemeral_owner == id)?)))
+        .collect();
+    for part in terms.chunks(PART) {
+        match delete_terms(connection, &shared.layout, part, None, deadline).await {
+            Ok(()) | Err(Fault::Node { .. }) => {}
+            Err(fault) => return Err(shared.failed(connection, fault)),
+        }
+    }
+    Ok(())
 }
 
 /// Frees the leases of a session that is over.

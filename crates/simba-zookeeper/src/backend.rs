@@ -11,7 +11,7 @@ use std::{
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken,
     Forced, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner,
-    PlannedInstant, Released, Repeat, Schema, SessionId, StoreId, Version,
+    PlannedInstant, Profile, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
 use simba_store::{Deadline, again_if_cut};
 
@@ -116,6 +116,10 @@ impl Backend for ZooKeeperBackend {
             // Each keep-alive looks at eight leases, so only an owner of few sees them at once.
             sees_foreign_changes: true,
         }
+    }
+
+    fn profile(&self) -> Profile {
+        Profile::with_keyed_locks(self)
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {

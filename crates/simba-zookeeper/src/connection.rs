@@ -40,7 +40,7 @@ const SILENCE: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// A step of a transaction.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Op {
     /// Fails unless the node has this version; [`ANY`] asks only whether it exists.
     Check(String, i32),
@@ -49,6 +49,8 @@ pub(crate) enum Op {
     CreateEphemeral(String, Vec<u8>),
     /// As `CreateEphemeral` without data. The servers add the next number to the path.
     CreateInOrder(String),
+    /// The servers delete it when its last child is gone.
+    CreateContainer(String),
     /// Replaces the data of a node that has this version.
     Set(String, Vec<u8>, i32),
     Delete(String, i32),
@@ -422,6 +424,13 @@ impl Connection {
         Ok(())
     }
 
+    pub(crate) async fn keyed_folders(&self, deadline: Deadline) -> Result<(), Fault> {
+        for path in self.config.layout().keyed_folders() {
+            self.folder(&path, deadline).await?;
+        }
+        Ok(())
+    }
+
     async fn folder(&self, path: &str, deadline: Deadline) -> Result<(), Fault> {
         let permissions = self.permissions();
         let options = CreateMode::Persistent.with_acls(Acls::new(&permissions));
@@ -484,6 +493,7 @@ impl Connection {
                 Op::CreateInOrder(path) => {
                     writer.add_create(path, &[], &with_acls(CreateMode::EphemeralSequential))
                 }
+                Op::CreateContainer(path) => writer.add_create(path, &[], &with_acls(CreateMode::Container)),
                 Op::Set(path, data, version) => writer.add_set_data(path, data, Some(*version)),
                 Op::Delete(path, version) => writer.add_delete(path, Some(*version)),
             };

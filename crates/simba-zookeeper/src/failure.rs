@@ -23,7 +23,9 @@ impl Fault {
     pub(crate) fn of(config: &ZooKeeperConfig, at: usize, error: Error) -> Self {
         match error {
             Error::SessionExpired | Error::ClientClosed => Self::Over,
-            Error::NoNode | Error::NodeExists | Error::BadVersion => Self::Node { at, error },
+            Error::NoNode | Error::NodeExists | Error::BadVersion | Error::NotEmpty => {
+                Self::Node { at, error }
+            }
             error => Self::Failed(failure(config, &error)),
         }
     }

@@ -42,6 +42,9 @@ impl FreeLeases {
     }
 
     fn remember(&self, name: &LeaseName, lease: Remembered) {
+        if name.is_keyed() {
+            return;
+        }
         let mut all = self.all();
         if all.len() >= MOST && !all.contains_key(name) {
             all.clear();

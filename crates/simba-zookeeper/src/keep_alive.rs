@@ -30,8 +30,14 @@ impl Session {
         let mut ops = Vec::from(self.renewal());
         ops.push(Op::Check(self.layout.set(self.id), known));
         for (name, lease) in &sample {
-            ops.push(Op::Check(self.layout.lease(name), lease.node.version));
-            ops.push(Op::Check(self.layout.held(name), ANY));
+            let held = Op::Check(self.layout.held(name), ANY);
+            // A keyed lock has no other node.
+            ops.push(if name.is_keyed() {
+                held.clone()
+            } else {
+                Op::Check(self.layout.lease(name), lease.node.version)
+            });
+            ops.push(held);
         }
         let promised = self.promise();
         match connection.commit(&ops, deadline).await {
@@ -124,9 +130,8 @@ impl Session {
         owned_before: &BTreeMap<LeaseName, OwnedLease>,
         deadline: Deadline,
     ) -> Result<Option<Vec<Grant>>, Fault> {
-        let prefix = format!("{}/", self.layout.all_held());
-        let names: BTreeSet<LeaseName> =
-            paths.iter().filter(|path| path.starts_with(&prefix)).filter_map(|path| name_of(path)).collect();
+        let held = |path: &String| name_of(path).filter(|name| self.layout.held(name) == *path);
+        let names: BTreeSet<LeaseName> = paths.iter().filter_map(held).collect();
         let mut listed = BTreeMap::new();
         let mut unknown = Vec::new();
         self.forget_unless_at(at);

@@ -81,6 +81,10 @@ pub(crate) struct Layout {
 /// The nodes that hold the others.
 const FOLDERS: [&str; 6] = ["lease", "held", "session", "set", "beat", "fire"];
 
+/// The directories of keyed locks; see `keyed.rs`. The servers list a session's nodes by a prefix, so one request finds both kinds of `held`.
+const KEYED: &str = "keyed";
+const HELD_KEYED: &str = "held-keyed";
+
 impl Layout {
     pub(crate) const fn new(base: String) -> Self {
         Self { base }
@@ -95,12 +99,12 @@ impl Layout {
     }
 
     pub(crate) fn lease(&self, name: &LeaseName) -> String {
-        format!("{}/lease/{name}", self.base)
+        format!("{}/{}/{name}", self.base, if name.is_keyed() { KEYED } else { "lease" })
     }
 
     /// The beginning of a session's place in the queue of a lease. The servers add a number.
     pub(crate) fn place(&self, name: &LeaseName, id: i64) -> String {
-        format!("{}/lease/{name}/{id:016x}-", self.base)
+        format!("{}/{id:016x}-", self.lease(name))
     }
 
     pub(crate) fn all_held(&self) -> String {
@@ -108,7 +112,12 @@ impl Layout {
     }
 
     pub(crate) fn held(&self, name: &LeaseName) -> String {
-        format!("{}/held/{name}", self.base)
+        format!("{}/{}/{name}", self.base, if name.is_keyed() { HELD_KEYED } else { "held" })
+    }
+
+    /// The directories of families and queues, and of held keys.
+    pub(crate) fn keyed_folders(&self) -> [String; 2] {
+        [KEYED, HELD_KEYED].map(|folder| format!("{}/{folder}", self.base))
     }
 
     pub(crate) fn session(&self, id: i64) -> String {
@@ -134,7 +143,7 @@ impl Layout {
 
 /// The lease name at the end of a path, if it is one.
 pub(crate) fn name_of(path: &str) -> Option<LeaseName> {
-    LeaseName::new(path.rsplit('/').next()?).ok()
+    LeaseName::stored(path.rsplit('/').next()?).ok()
 }
 
 /// The contract's id of a session.

@@ -159,7 +159,9 @@ impl Session {
         let owned = self.owned();
         // With the slash, and the length that stands before each path.
         let around = self.layout.all_held().len() + 5;
-        let path = |name: &LeaseName| around + name.as_str().len();
+        let path = |name: &LeaseName| {
+            around + name.as_str().len() + if name.is_keyed() { "-keyed".len() } else { 0 }
+        };
         let mut paths: usize = owned.keys().map(path).sum();
         free.retain(|nodes| {
             let with = paths + if owned.contains_key(&nodes.name) { 0 } else { path(&nodes.name) };
@@ -289,12 +291,12 @@ impl Session {
                         let holder = Some(Arc::new(record.owner.clone()));
                         Outcome::Held(Held { holder, token, remaining: Some(*left) })
                     }
-                    // An eviction has ended its session.
-                    Some(None) => {
+                    // An eviction has ended its session. Only the eviction can delete the node of a keyed lock safely.
+                    Some(None) if !nodes.name.is_keyed() => {
                         free.push(nodes);
                         continue;
                     }
-                    None => Outcome::Held(Held { token, ..Held::default() }),
+                    Some(None) | None => Outcome::Held(Held { token, ..Held::default() }),
                 }
             };
             outcomes.insert(nodes.name, outcome);
@@ -312,16 +314,20 @@ impl Session {
     ) -> Result<(), Fault> {
         let (mut ops, mut places) = (Vec::with_capacity(part.len() * 4 + 1), BTreeMap::new());
         ops.push(Op::Check(self.layout.session(self.id), ANY));
+        let mut eras = Vec::with_capacity(part.len());
         for LeaseNodes { name, lease, held, .. } in part {
             if held.is_some() {
                 ops.push(Op::Delete(self.layout.held(name), ANY));
             }
-            let era = write_era(lease.map_or(Era::default(), |lease| lease.era));
-            ops.push(match lease {
-                Some(node) => Op::Set(self.layout.lease(name), era.clone(), node.version),
-                None => Op::Create(self.layout.lease(name), era.clone()),
-            });
-            ops.push(Op::CreateEphemeral(self.layout.held(name), era));
+            let era = lease.map_or(Era::default(), |lease| lease.era);
+            let (first, era) = match lease {
+                _ if name.is_keyed() => self.prepare_key(connection, name, *lease, deadline).await?,
+                Some(node) => (vec![Op::Set(self.layout.lease(name), write_era(era), node.version)], era),
+                None => (vec![Op::Create(self.layout.lease(name), write_era(era))], era),
+            };
+            ops.extend(first);
+            eras.push(era);
+            ops.push(Op::CreateEphemeral(self.layout.held(name), write_era(era)));
             ops.push(Op::Set(self.layout.set(self.id), Vec::new(), ANY));
             if let Some(place) = self.places.path(self.id, name) {
                 places.insert(ops.len(), name);
@@ -333,6 +339,8 @@ impl Session {
             self.owned().remove(name);
         }
         let set = connection.commit(&ops, deadline).await.inspect_err(|fault| {
+            // A family may have been raised.
+            lock(&self.families).clear();
             // The session has let a turn pass, and so has lost its place.
             if let Fault::Node { at, .. } = fault
                 && let Some(name) = places.get(at)
@@ -345,9 +353,8 @@ impl Session {
         progress.steps.add(part.len() as u64, version(last));
         self.count(version(last));
         let mut owned = self.owned();
-        for LeaseNodes { name, lease, .. } in part {
-            let first = LeaseState { version: 0, era: Era::default() };
-            let node = lease.map_or(first, |lease| LeaseState { version: lease.version + 1, ..lease });
+        for (LeaseNodes { name, lease, .. }, era) in part.iter().zip(eras) {
+            let node = LeaseState { version: lease.map_or(0, |lease| lease.version + 1), era };
             let Some(token) = node.era.token(last.mzxid) else {
                 return Err(Fault::Failed(unreadable(&self.config, "a transaction has no number")));
             };
@@ -364,8 +371,15 @@ impl Session {
         let _turn = self.turn(deadline).await?;
         let grants: Vec<Grant> = grants.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect();
         let mut steps = Steps::default();
-        for batch in grants.chunks(BATCH) {
-            match self.release_batch(&connection, batch, &mut steps, deadline).await {
+        // Keyed locks sort last.
+        let (named, keys) = grants.split_at(grants.partition_point(|grant| !grant.name.is_keyed()));
+        for batch in named.chunks(BATCH).chain(keys.chunks(BATCH)) {
+            let released = if batch[0].name.is_keyed() {
+                self.release_keys(&connection, batch, &mut steps, deadline).await
+            } else {
+                self.release_batch(&connection, batch, &mut steps, deadline).await
+            };
+            match released {
                 Ok(true) => {}
                 Ok(false) => return self.over(Fault::Over, Released { step: None }),
                 Err(fault) => return self.over(fault, Released { step: None }),

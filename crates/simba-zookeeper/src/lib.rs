@@ -56,6 +56,7 @@ mod four_letter_words;
 mod free_leases;
 mod identity;
 mod keep_alive;
+mod keyed;
 mod layout;
 mod lease;
 mod ledger;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use simba_backend::{Effect, FencingToken, Grant, LeaseName, Version};
-use simba_store::Deadline;
+use simba_store::{Deadline, Era};
 use zookeeper_client::Stat;
 
 use crate::{
@@ -20,7 +20,7 @@ use crate::{
 /// The nodes of a lease.
 pub(crate) struct LeaseNodes {
     pub(crate) name: LeaseName,
-    /// The state of `lease/<name>`, if it exists.
+    /// The state of `lease/<name>`, if it exists. A keyed lock without a queue has the version [`ANY`].
     pub(crate) lease: Option<LeaseState>,
     pub(crate) held: Option<Stat>,
     /// How many sessions wait for the lease.
@@ -72,9 +72,10 @@ impl Session {
         let mut leases = Vec::with_capacity(names.len());
         for name in names {
             let lease = next();
+            let no_queue = name.is_keyed().then_some(LeaseState { version: ANY, era: Era::default() });
             leases.push(LeaseNodes {
                 name: name.clone(),
-                lease: lease.as_ref().map(LeaseState::of),
+                lease: lease.as_ref().map(LeaseState::of).or(no_queue),
                 held: next(),
                 waiting: lease.as_ref().map_or(0, waiting),
             });

@@ -28,7 +28,7 @@ impl Session {
         }
         let mut ops = vec![Op::Check(self.layout.session(self.id), ANY)];
         ops.extend(names.iter().map(|name| Op::CreateInOrder(self.layout.place(name, self.id))));
-        if let Ok(paths) = connection.create(&ops, deadline).await {
+        if let Ok(paths) = self.create_places(connection, &names, ops, deadline).await {
             let place = |(name, path)| Place { session: self.id, name, path };
             self.places.joined(names.into_iter().zip(paths).map(place).collect());
         }

@@ -63,6 +63,8 @@ pub(crate) struct Session {
     counted: Mutex<Option<Version>>,
     /// The owners of leases that were refused last. The next acquire reads them together with the leases.
     pub(crate) rivals: Mutex<BTreeSet<i64>>,
+    /// The records of the families whose keys it has acquired.
+    pub(crate) families: Mutex<BTreeMap<LeaseName, LeaseState>>,
     /// Calls that change what is owned take turns. A keep-alive never waits for them.
     pub(crate) turn: tokio::sync::Mutex<()>,
 }
@@ -166,6 +168,7 @@ impl Session {
             owned: Mutex::default(),
             counted: Mutex::default(),
             rivals: Mutex::default(),
+            families: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
         });
         tokio::spawn(end_in_time(Arc::downgrade(&session)));

@@ -85,6 +85,9 @@ fn apply(
         }
         if found == SchemaState::Present {
             log::info(format!("the tables of version {version} exist already"));
+            if let Err(failure) = store.apply_schema(limit).await {
+                log::warn(format!("cannot install the additions to the schema: {failure}"));
+            }
             return Ok(());
         }
         if found == SchemaState::Missing && !confirm.yes {

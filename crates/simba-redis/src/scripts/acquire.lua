@@ -53,7 +53,8 @@ local names, tokens, lasts = list(count), list(count), {}
 for i = 1, count do
   names[i] = ARGV[skipped + i]
 end
-local owners = read(terms, names)
+local owners, keys = read_terms(names)
+local counters = keys > 0 and {}
 for i = 1, count do
   local term = owners[i]
   owners[i], tokens[i] = term and sub(term, 1, 32), term and sub(term, 34)
@@ -83,7 +84,8 @@ local new_terms, new_leases, at, again, floor = list(2 * count), list(2 * count 
 for i = 1, count do
   local name = names[i]
   local owner, last, held = owners[i], tokens[i], again[name] and 'O' .. again[name]
-  if not owner then
+  local is_key, family = counters and is_keyed(name), nil
+  if not owner and not is_key then
     -- The name may be one that was forgotten.
     floor = floor or redis.call('HGET', terms, '=forgotten') or ''
     last = floor
@@ -96,10 +98,13 @@ for i = 1, count do
     if redis.call('HEXISTS', P .. 's:' .. owner, '=' .. name .. ' ' .. last) == 1 then
       held = holder(owner) and 'H' .. answer[owner] .. ':' .. last
     end
-  elseif redis.call('ZADD', P .. 'n', 0, name) == 0 then
+  elseif not is_key and redis.call('ZADD', P .. 'n', 0, name) == 0 then
     -- The record of an earlier term is lost. The new stamp tells its owner to compare.
     redis.call('HSETNX', terms, '', now)
     redis.call('HINCRBY', terms, '', 1)
+  end
+  if is_key and not held then
+    family, last = counter(counters, name)
   end
   if not held and queued[i] then
     -- A free lease may be kept for a session that was called from the queue.
@@ -119,6 +124,9 @@ for i = 1, count do
     if ARGV[2] == 'clock' and now > (tonumber(last) or 0) then
       token = since
     end
+    if family then
+      counters[family] = token
+    end
     won = won + 1
     new_terms[at], new_leases[at] = name, '=' .. name .. ' ' .. token
     new_terms[at + 1], new_leases[at + 1] = id .. ' ' .. token, since
@@ -130,7 +138,11 @@ for i = 1, count do
   outcomes[i + 1] = held or 'X'
 end
 if at > 1 then
-  write(terms, new_terms)
+  if counters then
+    write_terms(new_terms, counters)
+  else
+    write(terms, new_terms)
+  end
   new_leases[at], new_leases[at + 1] = 'life', sub(life, 1, 32) .. won
   write(mine, new_leases)
 end

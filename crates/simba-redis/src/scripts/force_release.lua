@@ -1,5 +1,5 @@
 -- ARGV: name, token. Returns F and the raised token, O and the token of another term, or N if the lease is free.
-local name, terms = ARGV[1], P .. 'terms'
+local name, terms = ARGV[1], terms_of(ARGV[1])
 local term = redis.call('HGET', terms, name) or ''
 local key, token = live(string.sub(term, 1, 32)), string.sub(term, 34)
 local field = '=' .. name .. ' ' .. token
@@ -11,7 +11,11 @@ if token ~= ARGV[2] then
 end
 -- The last token cannot rise. The lease is freed all the same, and nobody can acquire it again.
 token = next_token(token) or token
-redis.call('HSET', terms, name, string.sub(term, 1, 33) .. token)
+if is_keyed(name) then
+  redis.call('HDEL', terms, name)
+else
+  redis.call('HSET', terms, name, string.sub(term, 1, 33) .. token)
+end
 redis.call('HDEL', key, field)
 publish({ name })
 return { 'F', token }

@@ -8,11 +8,16 @@ end
 -- After every name with this prefix: no name has a byte of 255.
 local behind = '(' .. ARGV[1] .. '\255'
 local wanted, answer, names = tonumber(ARGV[3]), {}, nil
+-- Keyed locks have no index. The client sorts them, and picks its page.
+local keys = is_keyed(ARGV[1]) and {}
+for _, name in ipairs(keys and redis.call('HKEYS', KEYED) or {}) do
+  keys[#keys + 1] = sub(name, 1, #ARGV[1]) == ARGV[1] and name or nil
+end
 -- Names without a record do not count: only the last page may be short.
 repeat
-  names = redis.call('ZRANGEBYLEX', P .. 'n', from, behind, 'LIMIT', 0, wanted - #answer)
+  names = keys or redis.call('ZRANGEBYLEX', P .. 'n', from, behind, 'LIMIT', 0, wanted - #answer)
   for _, name in ipairs(names) do
-    local term = redis.call('HGET', P .. 'terms', name)
+    local term = redis.call('HGET', terms_of(name), name)
     if term then
       local owner, token = string.sub(term, 1, 32), string.sub(term, 34)
       local one, key, _, _, _, left = { name, token }, live(owner)
@@ -24,5 +29,5 @@ repeat
     end
     from = '(' .. name
   end
-until #names == 0 or #answer == wanted
+until keys or #names == 0 or #answer == wanted
 return answer

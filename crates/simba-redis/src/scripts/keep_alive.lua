@@ -7,6 +7,7 @@ if not mine then
 end
 redis.call('HSET', mine, 'life', string.format('%.0f', now + lease) .. string.sub(life, 17), 'ren', now)
 redis.call('PEXPIRE', mine, math.floor(lease / 1000) + 60000)
+sweep(false)
 -- Another stamp means that records were lost, by an eviction or by hand, so others may own the session's leases.
 local terms = P .. 'terms'
 local whole = redis.call('HGET', terms, '') == redis.call('HGET', mine, 'seen')
@@ -20,7 +21,7 @@ end
 local answer = { lease, 0 }
 for _, field in ipairs(redis.call('HKEYS', mine)) do
   local name, token = string.match(field, '^=(%S+) (%d+)$')
-  if name and (whole or redis.call('HGET', terms, name) == ARGV[1] .. ' ' .. token) then
+  if name and (whole or redis.call('HGET', terms_of(name), name) == ARGV[1] .. ' ' .. token) then
     answer[#answer + 1] = name
     answer[#answer + 1] = token
   elseif name then

@@ -4,4 +4,5 @@ redis.call('HSETNX', P .. 'terms', '', now)
 redis.call('HSET', key, 'life', string.format('%.0f%016.0f0', now + ARGV[2], ARGV[2]), 'ren', now,
   'seen', redis.call('HGET', P .. 'terms', ''), 'node', ARGV[3], 'host', ARGV[4], 'pid', ARGV[5], 'client', ARGV[6])
 redis.call('PEXPIRE', key, math.floor(ARGV[2] / 1000) + 60000)
+sweep(false)
 return 1

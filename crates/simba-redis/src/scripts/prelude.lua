@@ -60,6 +60,11 @@ local function write(key, fields)
   end
 end
 
+-- Whether a name begins with `~`; see keyed.lua.
+local function is_keyed(name)
+  return string.byte(name) == 126
+end
+
 local function has_queues()
   return redis.call('HLEN', P .. 'waits') > 0
 end
@@ -121,7 +126,7 @@ end
 local function publish(names)
   local free, queued = {}, with_queues(names)
   for i = 1, #names do
-    if not (queued[i] and call_next(names[i])) then
+    if not (queued[i] and call_next(names[i])) and not is_keyed(names[i]) then
       free[#free + 1] = names[i]
     end
   end

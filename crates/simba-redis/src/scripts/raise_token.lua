@@ -1,5 +1,5 @@
 -- ARGV: name, the least token that may stay, the new token. Returns the present token.
-local name, terms = ARGV[1], P .. 'terms'
+local name, terms = ARGV[1], terms_of(ARGV[1])
 local term = redis.call('HGET', terms, name)
 if not term then
   -- The name may be one that was forgotten.
@@ -7,7 +7,9 @@ if not term then
   if #floor > #new or #floor == #new and floor > new then
     new = floor
   end
-  redis.call('ZADD', P .. 'n', 0, name)
+  if not is_keyed(name) then
+    redis.call('ZADD', P .. 'n', 0, name)
+  end
   redis.call('HSET', terms, name, string.rep('0', 32) .. ' ' .. new)
   return new
 end

@@ -8,14 +8,15 @@ local count, ended = #ARGV - 2, 0
 for from = 3, #ARGV, PART do
   ended = ended + redis.call('HDEL', mine, unpack(ARGV, from, math.min(from + PART - 1, #ARGV)))
 end
-if ended == count and not has_queues() then
-  tell_all(count, ARGV[2])
+local keys = string.find(ARGV[2], '~', 1, true) and release_keys(ARGV[1], 3)
+if ended == count and (not keys or #keys == count) and not has_queues() then
+  tell_all(keys and 0 or count, ARGV[2])
 elseif ended > 0 then
   local freed, seen = {}, {}
   for i = 3, #ARGV do
     local name, token = string.match(ARGV[i], '^=(%S+)( .*)')
     -- If some terms had ended before, their leases may have new owners.
-    if not seen[name] and (ended == count or redis.call('HGET', P .. 'terms', name) == ARGV[1] .. token) then
+    if not seen[name] and (ended == count or keys and keys[name] or redis.call('HGET', P .. 'terms', name) == ARGV[1] .. token) then
       seen[name], freed[#freed + 1] = true, name
     end
   end

@@ -5,12 +5,13 @@ use std::{fmt, sync::Arc, time::Duration};
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken,
     Finding, Forced, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened,
-    Owner, PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
+    Owner, PlannedInstant, Profile, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile,
+    Version,
 };
-use simba_store::{Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
+use simba_store::{Deadline, Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
 
 use super::{
-    admin,
+    additions, admin,
     config::MysqlConfig,
     connection::{Access, ConnectionSlot, MysqlConnector, literal, run},
     doctor, identity, locks,
@@ -20,6 +21,7 @@ use super::{
 };
 use crate::{
     blockers::{self, Scope, Searches},
+    keyed::KeyedLocks,
     lock_wait::explained,
     names::StoredNames,
     parts,
@@ -39,6 +41,7 @@ struct Inner {
     /// For calls that leases must not wait for.
     admin: ConnectionSlot,
     searches: Searches,
+    keyed: KeyedLocks<MysqlConnector>,
     turnstile: Arc<dyn Turnstile>,
 }
 
@@ -61,7 +64,9 @@ impl MysqlBackend {
             [Stays::Long, Stays::Briefly, Stays::Briefly].map(|stays| ConnectionSlot::new(&connector, stays));
         let turnstile: Arc<dyn Turnstile> = Arc::new(NamedLocks::new(&connector));
         let searches = Searches::default();
-        Ok(Self(Arc::new(Inner { connector, names, sessions, leases, admin, searches, turnstile })))
+        let sweep = format!("call simba_keyed_sweep('{}{}')", names.prefix(), LeaseName::KEYED);
+        let keyed = KeyedLocks::new(&additions::KEYED, &leases, connector.config.create, sweep);
+        Ok(Self(Arc::new(Inner { connector, names, sessions, leases, admin, searches, keyed, turnstile })))
     }
 
     /// The configuration.
@@ -107,6 +112,10 @@ impl Backend for MysqlBackend {
         Capabilities { broadcast: false, consecutive_tokens: true, sees_foreign_changes: false }
     }
 
+    fn profile(&self) -> Profile {
+        Profile::with_keyed_locks(self)
+    }
+
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
         let micros = lease_micros(lease)?;
         let granted = Duration::from_micros(micros);
@@ -139,6 +148,7 @@ impl Backend for MysqlBackend {
         if has_owned && results.pop().is_some_and(|rows| !rows.is_empty()) {
             blockers::unblock_rows(&self.0.admin, limit);
         }
+        self.0.keyed.sweep_later(limit);
         self.parsed(replies::keep_alive(&results, &self.0.names))
     }
 
@@ -148,8 +158,11 @@ impl Backend for MysqlBackend {
         names: &[LeaseName],
         limit: Duration,
     ) -> Result<Acquired, Failure> {
-        let call =
-            |limit| parts::acquire(names, limit, |part, limit| self.acquire_part(session, part, limit));
+        let call = move |limit| {
+            self.0.keyed.acquire(names, limit, move |names, limit| async move {
+                parts::acquire(&names, limit, |part, limit| self.acquire_part(session, part, limit)).await
+            })
+        };
         self.0.searches.acquire(&self.0.leases, (&self.0.names, names), limit, call).await
     }
 
@@ -169,7 +182,10 @@ impl Backend for MysqlBackend {
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
         let text = format!("call simba_close(x'{session}')");
-        self.repeatable(&self.0.sessions, limit, text).await.map(|_lived| ())
+        let deadline = Deadline::after(limit);
+        self.repeatable(&self.0.sessions, limit, text).await?;
+        self.0.keyed.sweep_if_used(deadline).await;
+        Ok(())
     }
 
     async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
@@ -186,7 +202,11 @@ impl Backend for MysqlBackend {
     ) -> Result<Forced, Failure> {
         let text = format!("call simba_force_release('{}', {token})", self.key(name));
         let call = |limit| self.call(&self.0.admin, limit, text.clone());
+        let deadline = Deadline::after(limit);
         let results = blockers::force_release(&self.0.admin, self.key(name), limit, call).await?;
+        if name.is_keyed() {
+            self.0.keyed.sweep(deadline).await;
+        }
         self.parsed(admin::forced(&results))
     }
 
@@ -195,7 +215,9 @@ impl Backend for MysqlBackend {
     }
 
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
+        let deadline = Deadline::after(limit);
         let results = self.call(&self.0.admin, limit, format!("call simba_close(x'{session}')")).await?;
+        self.0.keyed.sweep(deadline).await;
         self.parsed(replies::truth(&results))
     }
 
@@ -259,7 +281,9 @@ impl Backend for MysqlBackend {
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
         // A connection that has seen the tables does not look again.
         let new = ConnectionSlot::new(&self.0.connector, Stays::Briefly);
-        run(&new, "do 0".to_owned(), Access::Create, limit).await.map(drop)
+        let deadline = Deadline::after(limit);
+        run(&new, "do 0".to_owned(), Access::Create, limit).await?;
+        crate::additions::apply(&new, additions::ALL, deadline).await
     }
 
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
@@ -283,11 +307,13 @@ impl MysqlBackend {
         names: &[LeaseName],
         limit: Duration,
     ) -> Result<Acquired, Failure> {
-        let text = if let [name] = names {
+        let has_keys = names.first().is_some_and(LeaseName::is_keyed);
+        let text = if let ([name], false) = (names, has_keys) {
             format!("call simba_acquire_one(x'{session}', '{}')", self.key(name))
         } else {
             let list: Vec<_> = names.iter().map(|name| format!("\"{}\"", self.key(name))).collect();
-            format!("call simba_acquire(x'{session}', '[{}]')", list.join(","))
+            let procedure = if has_keys { "simba_keyed_acquire" } else { "simba_acquire" };
+            format!("call {procedure}(x'{session}', '[{}]')", list.join(","))
         };
         let results = self.call(&self.0.leases, limit, text).await?;
         self.parsed(replies::acquired(&results, names.len()))
@@ -299,13 +325,15 @@ impl MysqlBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<(Released, i64), Failure> {
-        let text = if let [grant] = grants {
+        let has_keys = grants.iter().any(|grant| grant.name.is_keyed());
+        let text = if let ([grant], false) = (grants, has_keys) {
             let key = self.key(&grant.name);
             format!("call simba_release_one(x'{session}', '{key}', {})", grant.token)
         } else {
             let pair = |grant: &Grant| format!("[\"{}\",{}]", self.key(&grant.name), grant.token);
             let list: Vec<_> = grants.iter().map(pair).collect();
-            format!("call simba_release(x'{session}', '[{}]')", list.join(","))
+            let procedure = if has_keys { "simba_keyed_release" } else { "simba_release" };
+            format!("call {procedure}(x'{session}', '[{}]')", list.join(","))
         };
         let results = self.repeatable(&self.0.leases, limit, text).await?;
         self.parsed(replies::released(&results))

@@ -33,6 +33,7 @@
 //!
 //! `simba doctor` reports what applies to a server.
 
+mod additions;
 mod admin;
 mod backend;
 mod config;

@@ -1,6 +1,6 @@
 //! Parses the replies of the procedures into the types of the contract.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use mysql_async::{FromValueError, Row, prelude::FromValue};
 use simba_backend::{
@@ -73,7 +73,11 @@ pub(crate) fn acquired(results: &ResultSets, names: usize) -> Parsed<Acquired> {
 }
 
 fn outcome(row: &Row) -> Parsed<Outcome> {
-    let token = token(column(row, 0)?)?;
+    // A keyed lock that was released during the call has no row.
+    let Some(found) = column(row, 0)? else {
+        return Ok(Outcome::Held(Held { remaining: Some(Duration::ZERO), ..Held::default() }));
+    };
+    let token = token(found)?;
     if column(row, 1)? {
         return Ok(Outcome::Won { token });
     }

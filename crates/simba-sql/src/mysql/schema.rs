@@ -5,7 +5,8 @@ use simba_backend::Schema;
 /// The version of the tables and procedures that this crate uses.
 pub const VERSION: u32 = 3;
 
-const SQL: &str = include_str!("schema.sql");
+const BASE: &str = include_str!("schema.sql");
+const SQL: &str = concat!(include_str!("schema.sql"), include_str!("keyed.sql"));
 
 /// The procedures run with the rights of the calling user.
 const GRANTS: &str = "\
@@ -29,6 +30,10 @@ grant execute on procedure simba_finish to simba;
 grant execute on procedure simba_close to simba;
 grant execute on procedure simba_force_release to simba;
 grant execute on procedure simba_inspect to simba;
+grant delete on simba_lease to simba; -- for keyed locks
+grant execute on procedure simba_keyed_acquire to simba;
+grant execute on procedure simba_keyed_release to simba;
+grant execute on procedure simba_keyed_sweep to simba;
 ";
 
 /// The statements that create the tables and procedures, for applying them by hand.
@@ -45,10 +50,15 @@ pub(crate) fn schema() -> Schema {
     Schema { version: VERSION, sql: SQL.to_owned(), grants: Some(GRANTS.to_owned()) }
 }
 
-/// The single statements. Only the `mysql` prompt knows `delimiter`, not the server.
+/// The statements without the additions.
 pub(crate) fn statements() -> Vec<&'static str> {
+    statements_of(BASE)
+}
+
+/// The single statements. Only the `mysql` prompt knows `delimiter`, not the server.
+pub(crate) fn statements_of(sql: &str) -> Vec<&str> {
     let mut found = Vec::new();
-    for (index, part) in SQL.split("delimiter").enumerate() {
+    for (index, part) in sql.split("delimiter").enumerate() {
         let (mark, body) = match index {
             0 => (";", part),
             _ => part.trim_start_matches(' ').split_once('\n').unwrap_or((";", "")),

@@ -31,7 +31,7 @@ create table if not exists simba_session (
     client     varchar(255) character set utf8mb4 not null
 ) engine = InnoDB;
 
--- One row for each name. Rows are never deleted, so no token repeats. Names are compared byte for byte.
+-- One row for each name. Only rows of keyed locks are deleted, so no token repeats. Names are compared byte for byte.
 create table if not exists simba_lease (
     name        varchar(257) character set ascii collate ascii_bin primary key,
     token       bigint not null,

@@ -9,13 +9,15 @@ use std::{
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Finding, Forced,
     Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner,
-    PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
+    PlannedInstant, Profile, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
-use simba_store::{LastUse, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
+use simba_store::{
+    Deadline, LastUse, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
+};
 use tokio_postgres::{Row, types::Type};
 
 use super::{
-    admin,
+    additions, admin,
     calls::{Either, MarkedClient},
     config::PostgresConfig,
     connection::{self, ConnectionSlot, PostgresConnector},
@@ -27,6 +29,7 @@ use super::{
 };
 use crate::{
     blockers::{self, Scope, Searches},
+    keyed::KeyedLocks,
     lock_wait::explained,
     names::StoredNames,
     parts,
@@ -60,6 +63,7 @@ struct Inner {
     /// For calls that leases must not wait for.
     admin: ConnectionSlot,
     searches: Searches,
+    keyed: KeyedLocks<PostgresConnector>,
     /// The channel on which queues notify this client.
     channel: NotifyChannel,
 }
@@ -82,7 +86,21 @@ impl PostgresBackend {
             [Stays::Long, Stays::Briefly, Stays::Briefly].map(|stays| ConnectionSlot::new(&connector, stays));
         let (planned, channel) = (Mutex::default(), NotifyChannel::default());
         let searches = Searches::default();
-        Ok(Self(Arc::new(Inner { connector, names, sessions, leases, planned, admin, searches, channel })))
+        let PostgresConfig { create, broadcast, .. } = *connector.config();
+        let sweep =
+            format!("select simba_keyed_sweep('{}{}', {broadcast})::text", names.prefix(), LeaseName::KEYED);
+        let keyed = KeyedLocks::new(&additions::KEYED, &leases, create, sweep);
+        Ok(Self(Arc::new(Inner {
+            connector,
+            names,
+            sessions,
+            leases,
+            planned,
+            admin,
+            searches,
+            keyed,
+            channel,
+        })))
     }
 
     /// The configuration.
@@ -147,6 +165,10 @@ impl Backend for PostgresBackend {
         }
     }
 
+    fn profile(&self) -> Profile {
+        Profile::with_keyed_locks(self)
+    }
+
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
         let micros = lease_micros(lease)?;
         let granted = Duration::from_micros(micros);
@@ -202,6 +224,7 @@ impl Backend for PostgresBackend {
         if rows.first().is_some_and(|row| row.try_get(4).unwrap_or(false)) {
             blockers::unblock_rows(&self.0.admin, limit);
         }
+        self.0.keyed.sweep_later(limit);
         self.parsed(replies::keep_alive(&rows, &self.0.names))
     }
 
@@ -230,8 +253,12 @@ impl Backend for PostgresBackend {
         // A session that joins no queue need not say which names it tries once.
         let once = if listener.is_some() { self.keys(once.iter()) } else { Vec::new() };
         let queueing = QueueRequest { listener, once };
-        let call = |limit| {
-            parts::acquire(names, limit, |part, limit| self.acquire_part(session, part, &queueing, limit))
+        let queueing = &queueing;
+        let call = move |limit| {
+            self.0.keyed.acquire(names, limit, move |names, limit| async move {
+                parts::acquire(&names, limit, |part, limit| self.acquire_part(session, part, queueing, limit))
+                    .await
+            })
         };
         let acquired = self.0.searches.acquire(&self.0.leases, (&self.0.names, names), limit, call).await?;
         if waits && has_refusal(&acquired) {
@@ -273,7 +300,10 @@ impl Backend for PostgresBackend {
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
         let call = |limit| self.end(&self.0.sessions, session, limit);
-        again_if_cut(limit, call).await.map(|_lived| ())
+        let deadline = Deadline::after(limit);
+        again_if_cut(limit, call).await?;
+        self.0.keyed.sweep_if_used(deadline).await;
+        Ok(())
     }
 
     async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
@@ -306,7 +336,11 @@ impl Backend for PostgresBackend {
             "select * from simba_queue_force_release($1, $2, $4)",
         );
         let call = |limit| self.query_either(&self.0.admin, limit, FREE, params);
+        let deadline = Deadline::after(limit);
         let rows = blockers::force_release(&self.0.admin, self.0.names.key(name), limit, call).await?;
+        if name.is_keyed() {
+            self.0.keyed.sweep(deadline).await;
+        }
         self.parsed(admin::forced(&rows))
     }
 
@@ -315,7 +349,10 @@ impl Backend for PostgresBackend {
     }
 
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
-        self.end(&self.0.admin, session, limit).await
+        let deadline = Deadline::after(limit);
+        let lived = self.end(&self.0.admin, session, limit).await?;
+        self.0.keyed.sweep(deadline).await;
+        Ok(lived)
     }
 
     fn raises_tokens(&self) -> bool {
@@ -394,10 +431,12 @@ impl Backend for PostgresBackend {
     }
 
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
+        let deadline = Deadline::after(limit);
         connection::call(&self.0.admin, true, limit, |client| async move {
             apply(&client).await.map(|_version| ())
         })
-        .await
+        .await?;
+        crate::additions::apply(&self.0.admin, additions::ALL, deadline).await
     }
 
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
@@ -432,6 +471,9 @@ impl PostgresBackend {
         queueing: &QueueRequest,
         limit: Duration,
     ) -> Result<Acquired, Failure> {
+        if names.first().is_some_and(LeaseName::is_keyed) {
+            return self.acquire_keys(session, names, queueing, limit).await;
+        }
         if let [name] = names {
             return self.acquire_one(session, name, queueing, limit).await;
         }
@@ -459,6 +501,29 @@ impl PostgresBackend {
         };
         let rows = connection::call(&self.0.leases, false, limit, call).await?;
         self.parsed(replies::acquired(&rows, &keys))
+    }
+
+    async fn acquire_keys(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        queueing: &QueueRequest,
+        limit: Duration,
+    ) -> Result<Acquired, Failure> {
+        let params: &[Param<'_>] = &[
+            (&session.to_string(), Type::TEXT),
+            (&self.keys(names.iter()), Type::TEXT_ARRAY),
+            (&queueing.once, Type::TEXT_ARRAY),
+            (&queueing.listener, Type::INT8),
+            (&self.config().broadcast, Type::BOOL),
+            (&lock_wait(limit), Type::INT4),
+        ];
+        const ACQUIRE: Either = Either(
+            "select simba_keyed_acquire($1::text::uuid, $2, $3, $4, false, $5, $6)",
+            "select simba_keyed_acquire($1::text::uuid, $2, $3, $4, true, $5, $6)",
+        );
+        let rows = self.query_either(&self.0.leases, limit, ACQUIRE, params).await?;
+        self.parsed(replies::acquired_keys(&rows))
     }
 
     /// Whether the connection has young plans. The functions of older databases need a plan for the table as it is now. A connection
@@ -502,7 +567,8 @@ impl PostgresBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<(Released, i64), Failure> {
-        if let [grant] = grants {
+        let has_keys = grants.iter().any(|grant| grant.name.is_keyed());
+        if let ([grant], false) = (grants, has_keys) {
             return self.release_one(session, grant, limit).await;
         }
         let tokens: Vec<i64> = grants.iter().map(|grant| grant.token.as_i64()).collect();
@@ -517,7 +583,13 @@ impl PostgresBackend {
             "select * from simba_release($1::text::uuid, $2, $3, $4, $5)",
             "select * from simba_queue_release($1::text::uuid, $2, $3, $5)",
         );
-        let call = |limit| self.query_either(&self.0.leases, limit, RELEASE, params);
+        const WITH_KEYS: Either = Either(
+            "select *, simba_keyed_delete($2) from simba_release($1::text::uuid, $2, $3, $4, $5)",
+            "select *, simba_keyed_delete($2) from simba_queue_release($1::text::uuid, $2, $3, $5)",
+        );
+        let call = |limit| {
+            self.query_either(&self.0.leases, limit, if has_keys { WITH_KEYS } else { RELEASE }, params)
+        };
         let rows = again_if_cut(limit, call).await?;
         self.parsed(replies::released(&rows))
     }

@@ -35,6 +35,7 @@
 //!
 //! `simba doctor` reports what applies to a server.
 
+mod additions;
 mod admin;
 mod backend;
 mod calls;

@@ -113,6 +113,20 @@ pub(crate) fn acquired_one(rows: &[Row]) -> Parsed<Acquired> {
     Ok(Acquired::Judged { step, outcomes: vec![outcome] })
 }
 
+/// The reply for keyed locks: a row for each, in the form of one lease.
+pub(crate) fn acquired_keys(rows: &[Row]) -> Parsed<Acquired> {
+    let mut all = Acquired::Expired;
+    for row in rows.chunks(1) {
+        match (&mut all, acquired_one(row)?) {
+            (Acquired::Judged { outcomes, .. }, Acquired::Judged { outcomes: one, .. }) => {
+                outcomes.extend(one)
+            }
+            (_, first) => all = first,
+        }
+    }
+    Ok(all)
+}
+
 /// Rounded up, because the server rounds down.
 fn remaining(left_us: i64) -> Duration {
     micros(left_us.saturating_add(1))

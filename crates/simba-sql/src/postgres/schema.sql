@@ -34,7 +34,7 @@ create table simba_session (
     client     text not null
 ) with (fillfactor = 50);
 
--- One row for each name. Rows are never deleted, so no token repeats.
+-- One row for each name. Only rows of keyed locks are deleted, so no token repeats.
 create table simba_lease (
     name       text collate "C" primary key,        -- compared byte for byte; "namespace/name" in a namespace
     token      bigint not null,                     -- above 0

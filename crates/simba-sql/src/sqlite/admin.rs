@@ -7,7 +7,10 @@ use simba_backend::{
     FencingToken, Forced, HeldRecord, InspectQuery, Inspection, LeaseName, LeaseRecord, SessionId,
 };
 
-use super::statements::{Applied, Sql, Statements, bad_column, between, from_sql, read_owner, read_token};
+use super::{
+    keyed::delete_key,
+    statements::{Applied, Sql, Statements, bad_column, between, from_sql, read_owner, read_token},
+};
 
 impl Statements {
     pub(crate) fn inspect(&self, conn: &Connection, query: &InspectQuery) -> Sql<Inspection> {
@@ -83,6 +86,9 @@ impl Statements {
         }
         // The last token cannot rise. The lease is freed all the same, and nobody can acquire it again.
         let raised = token.next().unwrap_or(token);
+        if name.is_keyed() {
+            delete_key(tx, &key)?;
+        }
         tx.prepare_cached("update simba_lease set session = null, token = ?2 where name = ?1")?
             .execute(params![key, raised.as_i64()])?;
         self.prune_freed(tx)?;

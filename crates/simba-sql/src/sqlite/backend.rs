@@ -6,7 +6,7 @@ use rusqlite::{Connection, Transaction};
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Exactly, Examination, Failure, FencingToken, Forced,
     Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner,
-    PlannedInstant, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
+    PlannedInstant, Profile, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_store::{new_session_id, next_token};
 
@@ -114,6 +114,10 @@ impl SqliteBackend {
 impl Backend for SqliteBackend {
     fn capabilities(&self) -> Capabilities {
         Capabilities { broadcast: true, consecutive_tokens: true, sees_foreign_changes: true }
+    }
+
+    fn profile(&self) -> Profile {
+        Profile::with_keyed_locks(self)
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {

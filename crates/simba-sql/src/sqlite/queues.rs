@@ -13,6 +13,7 @@ use rusqlite::{OptionalExtension, Transaction, params};
 use simba_backend::{LeaseName, SessionId, Turn};
 
 use super::{
+    keyed::is_key,
     statements::{Applied, Sql, Statements, from_sql, nanos, sql_nanos},
     wakeup::send,
 };
@@ -181,7 +182,7 @@ impl Statements {
             )?
             .query_row([key], |row| row.get(0))
             .optional()?;
-        if is_free != Some(true) {
+        if !is_free.unwrap_or(is_key(key)) {
             return Ok(Vec::new());
         }
         let Some(first) = self.first(tx, key, 0)?.filter(|first| !first.is_notified) else {

@@ -19,7 +19,7 @@ create table simba_session (
     host       text not null
 ) without rowid;
 
--- One row for each name. Rows are never deleted, so no token repeats. A lease is free if its session is null or not in
+-- One row for each name. Only rows of keyed locks are deleted, so no token repeats. A lease is free if its session is null or not in
 -- simba_session.
 create table simba_lease (
     name        text primary key not null,          -- compared byte for byte; "namespace/name" in a namespace

@@ -12,7 +12,10 @@ use simba_backend::{
     SessionId, Version, VersionStep,
 };
 
-use super::clock::StoreClock;
+use super::{
+    clock::StoreClock,
+    keyed::{delete_keys, is_key},
+};
 use crate::names::StoredNames;
 
 /// How many expired sessions one call deletes at most, so that it stays short.
@@ -187,6 +190,8 @@ impl Statements {
         if deleted == 0 {
             return Ok(false);
         }
+        let keys =
+            delete_keys(tx, "select name from simba_lease where session = ?1 and instr(name, '=')", [id])?;
         let owned: i64 = tx
             .prepare_cached("select count(*) from (select 1 from simba_lease where session = ?1 limit ?2)")?
             .query_row(params![id, LISTED + 1], |row| row.get(0))?;
@@ -199,7 +204,7 @@ impl Statements {
             .execute([id])?;
         }
         self.prune_freed(tx)?;
-        Ok(self.leave_all_queues(tx, id)? || owned > 0)
+        Ok(self.leave_all_queues(tx, id)? || owned > 0 || keys > 0)
     }
 
     /// Deletes some expired sessions, so that those of dead owners do not accumulate.
@@ -217,7 +222,7 @@ impl Statements {
             }
         }
         drop(rows);
-        let mut freed = false;
+        let mut freed = self.sweep_keys(tx)?;
         for id in over {
             freed |= self.end_session(tx, &id)?;
         }
@@ -289,6 +294,9 @@ impl Statements {
             .query_row([key], read_lease)
             .optional()?;
         let Some(Lease { token, session, holder }) = found else {
+            if is_key(key) {
+                return self.take_key(tx, me, now, key, freed);
+            }
             tx.prepare_cached(
                 "insert into simba_lease (name, token, session, acquired_ns) values (?1, 1, ?2, ?3)",
             )?
@@ -320,6 +328,9 @@ impl Statements {
             // So its owner's next keep-alive finds nothing to renew.
             *freed |= self.end_session(tx, &session)?;
         }
+        if is_key(key) {
+            return self.take_key(tx, me, now, key, freed);
+        }
         if self.gives_way(tx, me, key, freed)? {
             return Ok(Outcome::Held(Held { token: Some(token), ..Held::default() }));
         }
@@ -349,6 +360,12 @@ impl Statements {
             "update simba_lease set session = null where name = ?1 and session = ?2 and token = ?3",
         )?;
         for grant in grants {
+            if grant.name.is_keyed() {
+                let select = "select name from simba_lease where name = ?1 and session = ?2 and token = ?3";
+                freed +=
+                    delete_keys(tx, select, params![self.names.key(&grant.name), me, grant.token.as_i64()])?;
+                continue;
+            }
             freed += statement.execute(params![self.names.key(&grant.name), me, grant.token.as_i64()])?;
         }
         drop(statement);

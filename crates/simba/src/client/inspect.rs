@@ -24,6 +24,8 @@ use crate::{
 
 /// The number of records in a page.
 const PAGE: u32 = 1_000;
+/// Redis and ZooKeeper read all held keyed locks for each page.
+const KEYED_PAGE: u32 = 10_000;
 /// The number of names that a store forgets at once. Redis serves nobody else for these one or two milliseconds.
 const FORGET_PAGE: u32 = 100;
 
@@ -209,7 +211,8 @@ impl Inspector {
         let mut all: Vec<LeaseRecord> = Vec::new();
         loop {
             let after = all.last().map(|record| record.name.clone());
-            let query = InspectQuery { prefix: prefix.to_owned(), after, limit: PAGE };
+            let limit = if prefix.starts_with(LeaseName::KEYED) { KEYED_PAGE } else { PAGE };
+            let query = InspectQuery { prefix: prefix.to_owned(), after, limit };
             let mut page = self.page(query).await?;
             let has_more = page.more && !page.leases.is_empty();
             all.append(&mut page.leases);

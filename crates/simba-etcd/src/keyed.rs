@@ -1,0 +1,97 @@
+//! Keyed locks (C18).
+//!
+//! They have `kh/NAME` and `kl/NAME` in place of `h/NAME` and `l/NAME`, which older versions would list and watch. A release deletes both.
+//! Tokens are revisions, as for all leases. `kl/~FAMILY` has the era of the whole family, and an acquire compares that it is unchanged.
+//!
+//! `kl/NAME` must outlive a session that etcd has ended too early (see `guard.rs`), so it is attached to no lease. After a crash, other
+//! clients delete it as soon as the guard is gone.
+
+use std::collections::{BTreeSet, HashMap};
+
+use simba_backend::{FencingToken, LeaseName};
+use simba_store::Era;
+
+use crate::{
+    context::Context,
+    failure::Fault,
+    layout::CHUNK,
+    owners::owners,
+    records::{LastTerm, name},
+    rpc::{Client, RangeRequest, TxnRequest, behind, delete, get, made_at, nested, put, read_at, written_at},
+};
+
+/// How many records a sweep reads at once.
+const PAGE: i64 = 1_000;
+
+/// The record of a family.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Family {
+    pub(crate) era: Era,
+    /// The revision that wrote it.
+    pub(crate) written: i64,
+}
+
+/// The families that this client has used, by their names.
+pub(crate) type Families = HashMap<String, Family>;
+
+/// Returns the family of a keyed lock, and creates a missing one.
+pub(crate) async fn family(
+    context: &Context,
+    client: &mut Client,
+    name: &LeaseName,
+) -> Result<Option<Family>, Fault> {
+    let Some(family) = name.family() else { return Ok(None) };
+    if let Some(known) = context.families(|families| families.get(family).copied()) {
+        return Ok(Some(known));
+    }
+    let key = context.layout.family(family);
+    let create = TxnRequest {
+        compare: vec![made_at(&key, 0)],
+        success: vec![put(&key, LastTerm::released(FencingToken::FIRST), 0)],
+        failure: Vec::new(),
+    };
+    let found =
+        client.call(TxnRequest { success: vec![nested(create), get(&key)], ..TxnRequest::default() }).await?;
+    let record = LastTerm::read(read_at(&found.responses, 1).first().ok_or("a family has no record")?)?;
+    let found = Family { era: Era::of(record.token), written: record.written };
+    context.families(|families| families.insert(family.to_owned(), found));
+    Ok(Some(found))
+}
+
+/// Deletes the records of keys whose sessions are over.
+pub(crate) async fn sweep(context: &Context, mut client: Client) -> Result<(), Fault> {
+    let layout = &context.layout;
+    let all = layout.records_like(LeaseName::KEYED);
+    let mut key: Vec<u8> = all.clone().into();
+    loop {
+        let page = client
+            .call(RangeRequest { key, range_end: behind(&all), limit: PAGE, ..RangeRequest::default() })
+            .await?;
+        let held = |record| {
+            let last = LastTerm::read(record).ok()?;
+            Some((name(record, &all).ok()?, last.owner?, last.written))
+        };
+        let mut terms: Vec<(LeaseName, i64, i64)> = page.kvs.iter().filter_map(held).collect();
+        let sessions: BTreeSet<i64> = terms.iter().map(|(_, owner, _)| *owner).collect();
+        let living = owners(context, &mut client, &sessions).await?;
+        terms.retain(|(_, owner, _)| !living.contains_key(owner));
+        for part in terms.chunks(CHUNK) {
+            let forget = |(name, owner, written): &(LeaseName, i64, i64)| {
+                let record = layout.record(name);
+                let compare = vec![
+                    written_at(&record, *written),
+                    made_at(&layout.holder(name), 0),
+                    made_at(&layout.guard(*owner), 0),
+                ];
+                nested(TxnRequest { compare, success: vec![delete(&record)], failure: Vec::new() })
+            };
+            client
+                .call(TxnRequest { success: part.iter().map(forget).collect(), ..TxnRequest::default() })
+                .await?;
+        }
+        match page.kvs.last() {
+            Some(last) if i64::try_from(page.kvs.len()) == Ok(PAGE) => key = [&last.key[..], &[0]].concat(),
+            _ => return Ok(()),
+        }
+    }
+}

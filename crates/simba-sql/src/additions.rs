@@ -1,0 +1,120 @@
+//! Optional tables and functions of PostgreSQL and MySQL, each with a version of its own in `simba_meta`.
+//!
+//! Older processes refuse any other number of the base schema, and some roles may not change tables. So a feature looks for its addition
+//! at its first call, installs it if it may, and otherwise says who can. All other features work without it.
+
+use std::{
+    future::Future,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
+
+use simba_backend::{Failure, FailureKind};
+use simba_store::{Deadline, Slot};
+
+use crate::blockers::Dialect;
+
+/// An addition to the schema.
+pub(crate) struct Addition {
+    /// The feature that needs it, in the plural.
+    pub(crate) feature: &'static str,
+    /// Selects a row of text if the addition has this version or a later one, and the user may use it.
+    pub(crate) find: &'static str,
+    /// Installs or upgrades it. It can be repeated, and records the version last.
+    pub(crate) sql: &'static str,
+}
+
+/// A server that can install additions.
+pub(crate) trait Installer: Dialect {
+    /// Installs an addition, unless another client has done so meanwhile.
+    fn install(
+        slot: &Slot<Self>,
+        addition: &Addition,
+        limit: Duration,
+    ) -> impl Future<Output = Result<(), Failure>> + Send;
+}
+
+/// An addition, and whether a backend has found it.
+pub(crate) struct Optional {
+    addition: &'static Addition,
+    is_found: AtomicBool,
+}
+
+impl Optional {
+    pub(crate) const fn new(addition: &'static Addition) -> Self {
+        Self { addition, is_found: AtomicBool::new(false) }
+    }
+
+    pub(crate) fn is_found(&self) -> bool {
+        self.is_found.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the addition can be used, after installing it if `create` allows that. Once it is found, this makes no call.
+    pub(crate) async fn require<D: Installer>(
+        &self,
+        slot: &Slot<D>,
+        create: bool,
+        limit: Duration,
+    ) -> Result<bool, Failure> {
+        if !self.is_found() {
+            // In a box, because every call would carry its size.
+            let found = Box::pin(find_or_install(slot, self.addition, create, limit)).await?;
+            self.is_found.store(found, Ordering::Relaxed);
+        }
+        Ok(self.is_found())
+    }
+
+    /// Passes on the failure of a call. If the addition may be gone, the next call looks for it again.
+    pub(crate) fn failed(&self, failure: Failure) -> Failure {
+        if matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable) {
+            self.is_found.store(false, Ordering::Relaxed);
+        }
+        failure
+    }
+
+    /// What to tell a user who cannot use the addition.
+    pub(crate) fn advice<D: Installer>(&self, slot: &Slot<D>) -> String {
+        advice(slot, self.addition)
+    }
+}
+
+fn advice<D: Installer>(slot: &Slot<D>, addition: &Addition) -> String {
+    format!(
+        "{}: {} need an addition to Simba's schema, and this user may not create or use it; run `simba schema apply` as the owner of \
+         the tables, and give this user the privileges that `simba schema grants` lists",
+        slot.connector().shown(),
+        addition.feature
+    )
+}
+
+async fn find_or_install<D: Installer>(
+    slot: &Slot<D>,
+    addition: &Addition,
+    create: bool,
+    limit: Duration,
+) -> Result<bool, Failure> {
+    let deadline = Deadline::after(limit);
+    let find = || async { Ok(!D::query(slot, addition.find.to_owned(), deadline.left()).await?.is_empty()) };
+    let found = find().await?;
+    if found || !create {
+        return Ok(found);
+    }
+    match D::install(slot, addition, deadline.left()).await {
+        Err(failure) if failure.kind != FailureKind::Denied => Err(failure),
+        Ok(()) | Err(_) => find().await,
+    }
+}
+
+/// Installs the additions that are missing. A user who may not do that can still use the base schema, and so only gets a warning.
+pub(crate) async fn apply<D: Installer>(
+    slot: &Slot<D>,
+    additions: &[&Addition],
+    deadline: Deadline,
+) -> Result<(), Failure> {
+    for addition in additions {
+        if !find_or_install(slot, addition, true, deadline.left()).await? {
+            tracing::warn!("{}", advice(slot, addition));
+        }
+    }
+    Ok(())
+}

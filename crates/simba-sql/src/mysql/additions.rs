@@ -1,0 +1,50 @@
+//! The optional parts of the schema, and how they are installed.
+
+use std::time::Duration;
+
+use simba_backend::{Effect, Failure, FailureKind};
+use simba_store::{Deadline, Stays};
+
+use super::{
+    connection::{Access, ConnectionSlot, MysqlConnector, run},
+    schema,
+};
+use crate::{
+    additions::{Addition, Installer},
+    blockers::Dialect,
+};
+
+/// All that `simba schema apply` installs. `schema.rs` lists their statements and grants too.
+pub(crate) const ALL: &[&Addition] = &[&KEYED];
+
+pub(crate) const KEYED: Addition = Addition {
+    feature: "keyed locks",
+    // A user sees only the procedures that it may execute, and a usual copy of a database has none.
+    find: "select value from simba_meta where name = 'keyed_locks' and (select count(*) from information_schema.routines \
+           where routine_schema = database() \
+           and routine_name in ('simba_keyed_acquire', 'simba_keyed_release', 'simba_keyed_sweep')) = 3",
+    sql: include_str!("keyed.sql"),
+};
+
+impl Installer for MysqlConnector {
+    /// On a connection of its own, whose end releases the lock that orders several clients.
+    async fn install(slot: &ConnectionSlot, addition: &Addition, limit: Duration) -> Result<(), Failure> {
+        let (own, deadline) = (ConnectionSlot::new(slot.connector(), Stays::Briefly), Deadline::after(limit));
+        let lock = format!(
+            "select 'yes' from dual where get_lock('simba_schema', {})",
+            limit.as_secs().clamp(1, 30)
+        );
+        if Self::query(&own, lock, limit).await?.is_empty() {
+            let text = format!(
+                "{}: another client is changing the schema; retrying",
+                slot.connector().config.shown()
+            );
+            return Err(Failure::new(FailureKind::Busy, Effect::None, text));
+        }
+        if Self::query(&own, addition.find.to_owned(), deadline.left()).await?.is_empty() {
+            run(&own, schema::statements_of(addition.sql).join(";\n"), Access::Write, deadline.left())
+                .await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,36 @@
+//! The optional parts of the schema, and how they are installed.
+
+use std::time::Duration;
+
+use simba_backend::Failure;
+
+use super::connection::{ConnectionSlot, PostgresConnector, call};
+use crate::additions::{Addition, Installer};
+
+/// All that `simba schema apply` installs. `schema.rs` lists their statements and grants too.
+pub(crate) const ALL: &[&Addition] = &[&KEYED];
+
+pub(crate) const KEYED: Addition = Addition {
+    feature: "keyed locks",
+    find: "select value from simba_meta where key = 'keyed_locks' and has_table_privilege('simba_lease', 'delete') \
+           and has_sequence_privilege(to_regclass('simba_keyed_token'), 'usage') \
+           and has_function_privilege(to_regproc('simba_keyed_acquire'), 'execute')",
+    sql: include_str!("keyed.sql"),
+};
+
+impl Installer for PostgresConnector {
+    /// In one transaction, and in the schema of the tables. It does nothing if the role may not create objects there.
+    async fn install(slot: &ConnectionSlot, addition: &Addition, limit: Duration) -> Result<(), Failure> {
+        let sql = format!(
+            "do $apply$\ndeclare\n\
+             place regnamespace := (select relnamespace from pg_class where oid = 'simba_meta'::regclass);\n\
+             begin\n\
+             if has_schema_privilege(place::oid, 'create') and has_table_privilege('simba_meta', 'insert') then\n\
+             perform pg_advisory_xact_lock(7821402657123);\n\
+             perform set_config('search_path', place || ', ' || current_setting('search_path'), true);\n\
+             if not exists ({}) then\nexecute $schema$\n{}\n$schema$;\nend if;\nend if;\nend $apply$",
+            addition.find, addition.sql
+        );
+        call(slot, false, limit, |client| async move { client.batch_execute(&sql).await }).await
+    }
+}

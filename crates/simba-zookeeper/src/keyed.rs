@@ -1,0 +1,176 @@
+//! Keyed locks (C18), in directories that older versions do not read.
+//!
+//! | node | kind | meaning |
+//! |---|---|---|
+//! | `held-keyed/~FAMILY=KEY` | ephemeral | as `held/<name>` |
+//! | `keyed/~FAMILY` | persistent | the era of the family's tokens. An acquire checks its version |
+//! | `keyed/~FAMILY=KEY` | container | the queue, while somebody waits. A release deletes an empty one, and otherwise the servers do |
+//!
+//! A key has no lasting node whose version could tell its terms apart. So an owner reads its node, and deletes it only if the session's
+//! `set` has not changed since. An operator first writes the node, which shows whether it is still the same one, and deletes that version.
+
+use simba_backend::{Effect, Grant, LeaseName};
+use simba_store::{Deadline, Era, Steps};
+use zookeeper_client::Stat;
+
+use crate::{
+    connection::{ANY, Connection, Op, Read},
+    failure::Fault,
+    layout::Layout,
+    mutex::lock,
+    records::{LeaseState, read_era, write_era},
+    session::{Session, version},
+};
+
+/// How often one call reads what others change.
+const ROUNDS: u32 = 50;
+
+impl Session {
+    /// The steps that precede the creation of a key's `held` node, and the era of its token. `queue` is the state of its container.
+    pub(crate) async fn prepare_key(
+        &self,
+        connection: &Connection,
+        name: &LeaseName,
+        queue: Option<LeaseState>,
+        deadline: Deadline,
+    ) -> Result<(Vec<Op>, Era), Fault> {
+        let record = name.family_record().unwrap_or_else(|| name.clone());
+        let family = self.family(connection, &record, deadline).await?;
+        let (mut ops, path) =
+            (vec![Op::Check(self.layout.lease(&record), family.version)], self.layout.lease(name));
+        // Waiters tell terms apart by the version of the container. Without one, the transaction proves that there still is none.
+        match queue.filter(|queue| queue.version != ANY) {
+            Some(queue) => ops.push(Op::Set(path, Vec::new(), queue.version)),
+            None => ops.extend([Op::Create(path.clone(), Vec::new()), Op::Delete(path, ANY)]),
+        }
+        Ok((ops, family.era))
+    }
+
+    /// The state of a family's record, which it creates if it is missing.
+    async fn family(
+        &self,
+        connection: &Connection,
+        record: &LeaseName,
+        deadline: Deadline,
+    ) -> Result<LeaseState, Fault> {
+        if let Some(known) = lock(&self.families).get(record) {
+            return Ok(*known);
+        }
+        let path = self.layout.lease(record);
+        loop {
+            let found = connection.read(&[Read::Stat(path.clone())], Effect::Unknown, deadline).await?;
+            if let Some(state) = found.first().and_then(|found| found.stat.as_ref()).map(LeaseState::of) {
+                lock(&self.families).insert(record.clone(), state);
+                return Ok(state);
+            }
+            connection.keyed_folders(deadline).await?;
+            match connection.commit(&[Op::Create(path.clone(), Vec::new())], deadline).await {
+                Ok(_) | Err(Fault::Node { .. }) => {}
+                Err(fault) => return Err(fault),
+            }
+        }
+    }
+
+    /// Carries out `ops`, which create places in the queues of `names`, after creating the containers that keys lack. Returns the places.
+    pub(crate) async fn create_places(
+        &self,
+        connection: &Connection,
+        names: &[LeaseName],
+        ops: Vec<Op>,
+        deadline: Deadline,
+    ) -> Result<Vec<String>, Fault> {
+        let queues: Vec<String> =
+            names.iter().filter(|name| name.is_keyed()).map(|name| self.layout.lease(name)).collect();
+        if queues.is_empty() {
+            return connection.create(&ops, deadline).await;
+        }
+        let reads: Vec<Read> = queues.iter().cloned().map(Read::Stat).collect();
+        for _ in 0..ROUNDS {
+            let found = connection.read(&reads, Effect::Unknown, deadline).await?;
+            let missing = queues.iter().zip(found).filter(|(_, found)| found.stat.is_none());
+            let mut all: Vec<Op> = missing.map(|(path, _)| Op::CreateContainer(path.clone())).collect();
+            let containers = all.len();
+            all.extend(ops.iter().cloned());
+            match connection.create(&all, deadline).await {
+                Ok(paths) => return Ok(paths.into_iter().skip(containers).collect()),
+                // Another session has created or deleted one. The first of `ops` checks this session.
+                Err(Fault::Node { at, .. }) if at != containers => {}
+                Err(fault) => return Err(fault),
+            }
+        }
+        Err(Fault::contended())
+    }
+
+    /// Returns whether the session lives.
+    pub(crate) async fn release_keys(
+        &self,
+        connection: &Connection,
+        grants: &[Grant],
+        steps: &mut Steps,
+        deadline: Deadline,
+    ) -> Result<bool, Fault> {
+        for Grant { name, token } in grants {
+            let mut owned = self.owned();
+            if owned.get(name).is_some_and(|lease| lease.token == *token) {
+                owned.remove(name);
+            }
+        }
+        let names: Vec<LeaseName> = grants.iter().map(|grant| grant.name.clone()).collect();
+        let set = self.layout.set(self.id);
+        for _ in 0..ROUNDS {
+            let Some((read_at, found)) = self.look(connection, &names, deadline).await? else {
+                return Ok(false);
+            };
+            let read_at = i32::try_from(read_at.0).unwrap_or(i32::MAX);
+            let mut ops = vec![Op::Check(self.layout.session(self.id), ANY), Op::Check(set.clone(), read_at)];
+            let mut freed = 0;
+            for (grant, nodes) in grants.iter().zip(found) {
+                let Some(queue) = nodes.owned_by(self.id, grant.token) else { continue };
+                ops.extend([
+                    Op::Delete(self.layout.held(&grant.name), ANY),
+                    Op::Set(set.clone(), Vec::new(), ANY),
+                ]);
+                if queue.version != ANY && nodes.waiting == 0 {
+                    ops.push(Op::Delete(self.layout.lease(&grant.name), ANY));
+                }
+                freed += 1;
+            }
+            if freed == 0 {
+                return Ok(true);
+            }
+            match connection.commit(&ops, deadline).await {
+                Ok(written) => {
+                    if let Some(after) = written.last().map(version) {
+                        steps.add(freed, after);
+                        self.count(after);
+                    }
+                    return Ok(true);
+                }
+                Err(Fault::Node { at: 0, .. }) => return Ok(false),
+                Err(Fault::Node { .. }) => {}
+                Err(fault) => return Err(fault),
+            }
+        }
+        Err(Fault::contended())
+    }
+}
+
+/// Deletes exactly these terms of keys, for an operator, in one transaction with `also`.
+pub(crate) async fn delete_terms(
+    connection: &Connection,
+    layout: &Layout,
+    terms: &[(&LeaseName, Stat)],
+    also: Option<Op>,
+    deadline: Deadline,
+) -> Result<(), Fault> {
+    let mark = |(name, held): &(&LeaseName, Stat)| {
+        Op::Set(layout.held(name), write_era(read_era(held)), held.version)
+    };
+    let marked = connection.commit(&terms.iter().map(mark).collect::<Vec<_>>(), deadline).await?;
+    if terms.iter().zip(&marked).any(|((_, held), marked)| held.czxid != marked.czxid) {
+        return Err(Fault::contended());
+    }
+    let deletes =
+        terms.iter().zip(marked).map(|((name, _), marked)| Op::Delete(layout.held(name), marked.version));
+    connection.commit(&deletes.chain(also).collect::<Vec<_>>(), deadline).await.map(drop)
+}
