@@ -64,7 +64,8 @@ async fn from_store(app: &App, read: impl FnOnce(&Scan) -> Value) -> Response {
 
 pub(crate) async fn leases(State(app): State<App>) -> Response {
     let lease = |record: &LeaseRecord| Lease::new(&record.name, Some(record));
-    from_store(&app, |scan| json!({ "leases": scan.leases.iter().map(lease).collect::<Vec<_>>() })).await
+    let families = |scan: &Scan| scan.families.iter().map(crate::view::Family::from).collect::<Vec<_>>();
+    from_store(&app, |scan| json!({ "leases": scan.leases.iter().map(lease).collect::<Vec<_>>(), "families": families(scan) })).await
 }
 
 pub(crate) async fn lease(State(app): State<App>, Path(name): Path<String>) -> Response {

@@ -87,7 +87,14 @@ mod tests {
 
     fn scan(second: u64, leases: Vec<LeaseRecord>) -> Scan {
         let at = Instant::from_nanos(second * 1_000_000_000);
-        Scan { at, now: PlannedInstant::MAX, leases, groups: Vec::new(), jobs: Vec::new() }
+        Scan {
+            at,
+            now: PlannedInstant::MAX,
+            leases,
+            groups: Vec::new(),
+            jobs: Vec::new(),
+            families: Vec::new(),
+        }
     }
 
     #[test]

@@ -41,6 +41,7 @@ mod api;
 mod changes;
 mod event_text;
 mod journal;
+mod lease_series;
 mod metrics;
 pub mod overview;
 mod page;

@@ -42,8 +42,12 @@ fn of_store(scan: Option<&Scan>) -> String {
         "Processes that hold leases or stand by.",
         one(sessions(&scan.leases).len()),
     );
-    let held = scan.leases.iter().filter(|record| !crate::view::is_idle(&record.name));
-    let held = held.map(|record| (name(&record.name), f64::from(u8::from(record.held.is_some()))));
+    let (held, omitted) = crate::lease_series::lease_series(scan);
+    gauge("simba_store_leases_omitted", "Free leases that have no series.", one(omitted));
+    let keys = scan.families.iter().map(|family| (name(&family.name), family.held as f64));
+    gauge("simba_store_keyed_locks_held", "Keys of the family that are held.", keys.collect());
+    let held =
+        held.into_iter().map(|record| (name(&record.name), f64::from(u8::from(record.held.is_some()))));
     gauge("simba_store_lease_held", "Whether somebody holds the lease.", held.collect());
     let partitions = scan.groups.iter().map(|group| (name(&group.name), f64::from(group.partitions)));
     gauge("simba_store_group_partitions", "Partitions of the group.", partitions.collect());

@@ -6,6 +6,7 @@ use simba::{
     Instant, LeaseRecord, PlannedInstant,
     clock::{BootClock, Clock},
     group::GroupRecord,
+    keyed::Family,
     schedule::ScheduleRecord,
 };
 
@@ -18,6 +19,7 @@ pub(crate) struct Scan {
     pub(crate) leases: Vec<LeaseRecord>,
     pub(crate) groups: Vec<GroupRecord>,
     pub(crate) jobs: Vec<ScheduleRecord>,
+    pub(crate) families: Vec<Family>,
 }
 
 impl Scan {

@@ -134,6 +134,7 @@ impl Store {
         let now = PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or(PlannedInstant::MAX);
         let leases = self.inspector.leases("").await?;
         let jobs = self.inspector.schedules("").await?;
-        Ok(Scan { at, now, groups: groups(&leases), leases, jobs })
+        let families = self.inspector.families().await?;
+        Ok(Scan { at, now, groups: groups(&leases), leases, jobs, families })
     }
 }

@@ -176,6 +176,27 @@ impl From<&Session> for Node {
     }
 }
 
+/// A family of keyed locks.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Family {
+    /// Its name.
+    pub name: String,
+    /// The number of keys that are held.
+    pub held: usize,
+    /// The number of sessions that hold them.
+    pub sessions: usize,
+    /// How long the oldest of these terms has lasted.
+    pub longest_ms: Option<u64>,
+}
+
+impl From<&simba::keyed::Family> for Family {
+    fn from(family: &simba::keyed::Family) -> Self {
+        let simba::keyed::Family { held, sessions, longest, .. } = *family;
+        Self { name: family.name.clone(), held, sessions, longest_ms: longest.map(millis) }
+    }
+}
+
 /// A partition group.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]

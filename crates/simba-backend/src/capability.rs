@@ -3,8 +3,7 @@
 
 use core::time::Duration;
 
-use crate::Expiry;
-use crate::Backend;
+use crate::{Backend, Expiry};
 
 /// The capabilities of a backend.
 ///

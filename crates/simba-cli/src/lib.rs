@@ -28,6 +28,7 @@ mod guard;
 mod http;
 mod identity;
 mod keeper;
+mod key;
 mod log;
 mod lost_data;
 mod lost_lease;
@@ -115,8 +116,8 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
     let (format, no_input) = (global.format(), global.no_input);
     let settings = || Settings::load(&global);
     match command {
-        Command::Run(args) => {
-            let settings = settings().inspect_err(|_| {
+        Command::Run(mut args) => {
+            let settings = args.key.apply(&mut args.name).and_then(|()| settings()).inspect_err(|_| {
                 args.result_file.iter().for_each(|path| result_file::write_not_run(path));
             })?;
             command::run::run(settings, &args)
@@ -132,11 +133,18 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Groups(args) => command::groups::groups(&settings()?, &args, format),
         Command::Resize(args) => command::groups::resize(&settings()?, &args, format),
         Command::Nodes => command::nodes::nodes(&settings()?, format),
-        Command::Who(args) => command::who::who(&settings()?, &args, format),
-        Command::Wait(args) => command::wait::wait(&settings()?, &args, format),
+        Command::Who(mut args) => {
+            args.key.apply(&mut args.name)?;
+            command::who::who(&settings()?, &args, format)
+        }
+        Command::Wait(mut args) => {
+            args.key.apply(&mut args.name)?;
+            command::wait::wait(&settings()?, &args, format)
+        }
         Command::StepDown(args) => command::handover::step_down(&settings()?, &args, format),
         Command::Drain(args) => command::handover::drain(settings(), &args, format),
-        Command::ForceRelease(args) => {
+        Command::ForceRelease(mut args) => {
+            args.key.apply(&mut args.name)?;
             command::force_release::force_release(&settings()?, &args, no_input, format)
         }
         Command::Tokens(what) => command::tokens::tokens(&settings()?, &what, no_input, format),

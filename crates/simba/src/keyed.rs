@@ -24,6 +24,7 @@ use std::{
 
 use crate::{
     client::{Inspector, Simba},
+    election::ElectionBuilder,
     error::Error,
     lock::Lock,
 };
@@ -47,11 +48,20 @@ impl Simba {
     /// # Errors
     /// [`Error::Name`], [`Error::NoKeyedLocks`], [`Error::Closed`], [`Error::Forked`].
     pub fn keyed_lock(&self, family: &str, key: impl AsRef<[u8]>) -> Result<Lock, Error> {
+        Ok(Lock::new(self.clone(), self.keyed_name(family, key.as_ref())?))
+    }
+
+    /// Returns a builder for an election on the lease of a [keyed lock](Self::keyed_lock), such as a leader for each tenant.
+    ///
+    /// # Errors
+    /// As for [`keyed_lock`](Self::keyed_lock).
+    pub fn keyed_election(&self, family: &str, key: impl AsRef<[u8]>) -> Result<ElectionBuilder, Error> {
+        Ok(ElectionBuilder::new(self.clone(), self.keyed_name(family, key.as_ref())?))
+    }
+
+    fn keyed_name(&self, family: &str, key: &[u8]) -> Result<LeaseName, Error> {
         self.shared().check()?;
-        if !self.shared().store.keeps_keyed_locks {
-            return Err(Error::NoKeyedLocks);
-        }
-        Ok(Lock::new(self.clone(), name(family, key)?))
+        if self.shared().store.keeps_keyed_locks { name(family, key) } else { Err(Error::NoKeyedLocks) }
     }
 }
 

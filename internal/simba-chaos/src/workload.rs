@@ -19,7 +19,8 @@ use tokio::{task::JoinHandle, time::sleep};
 
 use crate::history::{Event, Goal, LEASE, Record, after, now};
 
-const LOCKS: [&str; 2] = ["lock.0", "lock.1"];
+/// Two named locks, and two keyed ones of one family.
+const LOCKS: [&str; 4] = ["lock.0", "~keyed=0", "lock.1", "~keyed=1"];
 const ELECTION: &str = "election";
 const SCHEDULE: &str = "schedule";
 
@@ -140,10 +141,14 @@ fn schedule(simba: &Simba, reporter: Reporter) -> Result<(), Box<dyn Error>> {
 async fn take_locks(simba: &Simba, reporter: &Reporter) -> Result<Infallible, Box<dyn Error>> {
     loop {
         for name in LOCKS {
-            if let Err(error) = simba.lock(name)?.with(LEASE / 2, |term| reporter.work(term, STEP)).await {
+            let lock = match name.strip_prefix("~keyed=") {
+                Some(key) => simba.keyed_lock("keyed", key)?,
+                None => simba.lock(name)?,
+            };
+            if let Err(error) = lock.with(LEASE / 2, |term| reporter.work(term, STEP)).await {
                 reporter.info("lock_failed", error.to_string());
             }
-            sleep(2 * STEP).await;
+            sleep(STEP).await;
         }
     }
 }

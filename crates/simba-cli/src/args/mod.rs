@@ -214,6 +214,8 @@ pub(crate) enum OnLoss {
 pub(crate) struct RunArgs {
     /// The lease.
     pub(crate) name: LeaseName,
+    #[command(flatten)]
+    pub(crate) key: crate::key::KeyArg,
     /// Wait for the lease, and for a store that is asleep or restarts, for ever or at most this long.
     #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "forever", value_parser = parse_wait)]
     pub(crate) wait: Option<Wait>,

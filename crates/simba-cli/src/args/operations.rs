@@ -12,6 +12,9 @@ pub(crate) struct StatusArgs {
     /// List only names that begin with this.
     #[arg(value_name = "PREFIX", default_value = "")]
     pub(crate) prefix: String,
+    /// List the held keys of this family of keyed locks.
+    #[arg(long, value_name = "FAMILY", conflicts_with = "prefix")]
+    pub(crate) keys: Option<LeaseName>,
     /// List free leases too.
     #[arg(long)]
     pub(crate) all: bool,
@@ -61,6 +64,8 @@ pub(crate) struct ResizeArgs {
 pub(crate) struct WhoArgs {
     /// The lease.
     pub(crate) name: LeaseName,
+    #[command(flatten)]
+    pub(crate) key: crate::key::KeyArg,
     /// Print only this field.
     #[arg(long, value_enum, value_name = "FIELD")]
     pub(crate) field: Option<Field>,
@@ -71,6 +76,8 @@ pub(crate) struct WhoArgs {
 pub(crate) struct WaitArgs {
     /// The lease.
     pub(crate) name: LeaseName,
+    #[command(flatten)]
+    pub(crate) key: crate::key::KeyArg,
     /// Wait until the lease is free.
     #[arg(long)]
     pub(crate) free: bool,
@@ -89,6 +96,8 @@ pub(crate) struct WaitArgs {
 pub(crate) struct ForceReleaseArgs {
     /// The lease.
     pub(crate) name: LeaseName,
+    #[command(flatten)]
+    pub(crate) key: crate::key::KeyArg,
     /// The token of the term to end.
     #[arg(long, value_name = "TOKEN")]
     pub(crate) token: FencingToken,
@@ -116,6 +125,9 @@ pub(crate) enum TokensCommand {
 pub(crate) struct RaiseArgs {
     /// The lease.
     pub(crate) name: LeaseName,
+    /// NAME is a family of keyed locks. Raise the tokens of all its keys.
+    #[arg(long)]
+    pub(crate) family: bool,
     /// The highest token that the resource has accepted.
     #[arg(long, value_name = "TOKEN")]
     pub(crate) above: FencingToken,

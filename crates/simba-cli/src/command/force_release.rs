@@ -56,12 +56,15 @@ pub(crate) fn force_release(
     }
     match forced {
         Forced::Freed { token } => {
-            log::info(format!("{name} is free; its token was raised to {token}"));
+            let raised =
+                if name.is_keyed() { String::new() } else { format!("; its token was raised to {token}") };
+            log::info(format!("{name} is free{raised}"));
             Ok(ExitCode::SUCCESS)
         }
         Forced::Other { token: present } => {
+            let who = name.family().map_or_else(|| name.to_string(), |family| format!("{family} --key KEY"));
             let text = format!(
-                "{name} is held with token {present}, not {token}; nothing was changed; see `simba who {name}`"
+                "{name} is held with token {present}, not {token}; nothing was changed; see `simba who {who}`"
             );
             Err(Exit::new(NO, text))
         }

@@ -1,6 +1,6 @@
 //! Leases as the verbs read and show them.
 
-use simba::{HeldRecord, LeaseRecord};
+use simba::{HeldRecord, LeaseName, LeaseRecord};
 
 use crate::{
     duration::show,
@@ -42,6 +42,7 @@ pub(super) fn owner(held: &HeldRecord) -> String {
 /// A lease in a few lines.
 pub(super) fn describe(name: &str, record: Option<&LeaseRecord>) -> String {
     match record {
+        None if name.starts_with(LeaseName::KEYED) => format!("{name}: free"),
         None => format!("{name}: free, never held"),
         Some(LeaseRecord { token, held: None, .. }) => format!("{name}: free, last token {token}"),
         Some(LeaseRecord { token, held: Some(held), .. }) => format!(

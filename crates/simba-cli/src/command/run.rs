@@ -58,7 +58,7 @@ async fn decide_and_run(
     file: Option<&ResultFile>,
 ) -> Result<FinishedRun, Exit> {
     let events = keeper.client.events();
-    let election = keeper.client.election(args.name.as_str())?.ends_by_itself().start()?;
+    let election = args.key.election(&keeper.client, &args.name)?.ends_by_itself().start()?;
     let term = tokio::select! {
         biased;
         signal = signals.ending() => return Err(Exit::by_signal(signal)),

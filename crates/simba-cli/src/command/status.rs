@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use simba::{Identity, LeaseRecord};
-use simba_axum::view::{Lease, is_idle};
+use simba::{Identity, LeaseRecord, keyed::Family};
+use simba_axum::view::{self, Lease, is_idle};
 
 use super::leases::{owner, store_is_missing};
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
 };
 
 pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> Result<ExitCode, Exit> {
-    let (mut records, found) = read(settings, &args.prefix)?;
+    let (mut records, families, found) = read(settings, args)?;
     records.retain(|record| args.all || !is_idle(&record.name));
     if let Some(Err(failure)) = found.as_ref().map(|found| found.check(None)) {
         log::warn(failure.message);
@@ -27,8 +27,9 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
     let shown: Vec<&LeaseRecord> = records.iter().filter(|r| args.all || r.held.is_some()).collect();
     if format == Format::Json {
         let leases: Vec<_> = shown.iter().map(|record| Lease::new(&record.name, Some(record))).collect();
+        let families: Vec<_> = families.iter().map(view::Family::from).collect();
         output::json(
-            &serde_json::json!({ "v": 1, "leases": leases, "store_id": identity::json(found.as_ref()) }),
+            &serde_json::json!({ "v": 1, "leases": leases, "families": families, "store_id": identity::json(found.as_ref()) }),
         );
         return Ok(ExitCode::SUCCESS);
     }
@@ -36,20 +37,38 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
         let rows: Vec<[String; 5]> = shown.into_iter().map(row).collect();
         output::table(["LEASE", "OWNER", "TOKEN", "HELD FOR", "LEFT"], &rows, &[2]);
     }
+    if !families.is_empty() {
+        let rows: Vec<[String; 4]> = families.iter().map(family_row).collect();
+        output::table(["KEYED LOCKS", "HELD", "SESSIONS", "LONGEST"], &rows, &[1, 2]);
+    }
     let held = records.iter().filter(|record| record.held.is_some()).count();
     let id = found.and_then(|found| found.id()).map_or_else(String::new, |id| format!("; store {id}"));
     log::info(format!("{}: {}{id}", hide_in_url(&settings.url), summary(held, records.len() - held)));
     Ok(ExitCode::SUCCESS)
 }
 
-/// The leases, and which store has them if it says so.
-fn read(settings: &Settings, prefix: &str) -> Result<(Vec<LeaseRecord>, Option<Identity>), Exit> {
+/// The leases, the families of keyed locks, and which store has them if it says so.
+type Listing = (Vec<LeaseRecord>, Vec<Family>, Option<Identity>);
+
+fn read(settings: &Settings, args: &StatusArgs) -> Result<Listing, Exit> {
     if store_is_missing(settings) {
-        return Ok((Vec::new(), None));
+        return Ok((Vec::new(), Vec::new(), None));
     }
     // Two primaries are a warning here.
     let inspector = store::inspector(settings)?.compare_hosts(false);
-    block_on(async { Ok((inspector.leases(prefix).await?, inspector.identity().await.ok())) })
+    block_on(async {
+        let (leases, mut families) = match &args.keys {
+            Some(family) => (inspector.keyed_locks(family.as_str()).await?, Vec::new()),
+            None => (inspector.leases(&args.prefix).await?, inspector.families().await?),
+        };
+        families.retain(|family| family.name.starts_with(&args.prefix));
+        Ok((leases, families, inspector.identity().await.ok()))
+    })
+}
+
+fn family_row(family: &Family) -> [String; 4] {
+    let longest = family.longest.map_or_else(|| "-".to_owned(), show);
+    [family.name.clone(), family.held.to_string(), family.sessions.to_string(), longest]
 }
 
 fn summary(held: usize, free: usize) -> String {

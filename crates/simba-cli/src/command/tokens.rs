@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use simba::backend::FailureKind;
+use simba::{LeaseName, backend::FailureKind};
 
 use super::confirm::Confirm;
 use crate::{
@@ -30,15 +30,21 @@ pub(crate) fn tokens(
 
 fn raise(
     settings: &Settings,
-    RaiseArgs { name, above }: &RaiseArgs,
+    RaiseArgs { name, above, family }: &RaiseArgs,
     format: Format,
 ) -> Result<ExitCode, Exit> {
     let inspector = store::inspector(settings)?;
-    let token = block_on(async { Ok(inspector.raise_token(name.as_str(), *above).await?) })?;
+    let counter =
+        if *family { LeaseName::of_family(name.as_str()).map_err(simba::Error::from)? } else { name.clone() };
+    let token = block_on(async { Ok(inspector.raise_token(counter.as_str(), *above).await?) })?;
     if format == Format::Json {
         output::json(&serde_json::json!({ "v": 1, "name": name.as_str(), "token": token.to_string() }));
     }
-    log::info(format!("{name} has token {token} now; each later owner gets one above {above}"));
+    log::info(if *family {
+        format!("each later owner of a key of {name} gets a token above {above}")
+    } else {
+        format!("{name} has token {token} now; each later owner gets one above {above}")
+    });
     Ok(ExitCode::SUCCESS)
 }
 

@@ -17,6 +17,7 @@ mod hand_over;
 mod identity;
 mod jobs;
 mod join;
+mod keyed;
 mod login;
 mod native_clients;
 mod page;

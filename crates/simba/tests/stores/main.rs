@@ -31,6 +31,7 @@ mod crowd;
 mod faults;
 mod group;
 mod heal;
+mod keyed;
 #[cfg(any(
     feature = "redis",
     feature = "etcd",

@@ -1,0 +1,34 @@
+//! `--key`: the NAME of a command is a family of keyed locks, and the command concerns one of them.
+
+use std::{ffi::OsString, os::unix::ffi::OsStrExt};
+
+use clap::Args;
+use simba::{ElectionBuilder, LeaseName, Simba};
+
+use crate::exit::Exit;
+
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct KeyArg {
+    /// Use the keyed lock with this key in the family NAME. The store keeps nothing of it after its release. A key is any text of up to
+    /// 4096 bytes.
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
+    key: Option<OsString>,
+}
+
+impl KeyArg {
+    /// Replaces the name of a family by that of its lock, if there is a key.
+    pub(crate) fn apply(&self, name: &mut LeaseName) -> Result<(), Exit> {
+        if let Some(key) = &self.key {
+            *name = simba::keyed::name(name.as_str(), key.as_bytes())?;
+        }
+        Ok(())
+    }
+
+    /// The election for a name to which the key was [applied](Self::apply).
+    pub(crate) fn election(&self, client: &Simba, name: &LeaseName) -> Result<ElectionBuilder, simba::Error> {
+        match name.family().zip(self.key.as_ref()) {
+            Some((family, key)) => client.keyed_election(family, key.as_bytes()),
+            None => client.election(name.as_str()),
+        }
+    }
+}

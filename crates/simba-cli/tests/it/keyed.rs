@@ -1,0 +1,46 @@
+//! `--key`, and families in `status`.
+
+use std::{ffi::OsStr, os::unix::ffi::OsStrExt};
+
+use crate::stage::{LONG_LEASE, Running, Stage};
+
+const ADA: &str = "ada@example.com";
+
+#[test]
+fn a_key_is_a_lock_of_its_own_that_leaves_only_its_family() {
+    let stage = Stage::new();
+    let holder = stage.spawn(&["run", "account", "--key", ADA, LONG_LEASE, "-c", "touch up; sleep 600"]);
+    stage.until_there("up");
+    let run = |key: &[u8]| {
+        Running::of(
+            stage.simba(&["run", "account", "--key"]).arg(OsStr::from_bytes(key)).args(["--", "true"]),
+        )
+        .wait()
+    };
+    let busy = run(ADA.as_bytes());
+    assert!(busy.code == Some(75) && busy.err.contains(ADA), "{busy:?}");
+    for other in [&b"Ada@example.com"[..], b"", b"-x", b"a/b' \xff\n", &[b'x'; 4_096]] {
+        assert_eq!(run(other).code, Some(0), "{other:?}");
+    }
+    let long = run(&[b'x'; 4_097]);
+    assert!(long.code == Some(64) && long.err.contains("at most 4096"), "{long:?}");
+    assert_eq!(stage.run(&["run", "account", "--", "true"]).code, Some(0), "the plain lease is another one");
+
+    let status = stage.run(&["status", "--json"]).json();
+    assert_eq!(
+        (&status["families"][0]["name"], &status["families"][0]["held"]),
+        (&"account".into(), &1.into())
+    );
+    assert_eq!(status["leases"], serde_json::json!([]));
+    assert!(stage.run(&["status", "--keys", "account"]).out.contains(ADA));
+    let token = stage.run(&["who", "account", "--key", ADA, "--field", "token"]).out;
+    let forced = stage.run(&["force-release", "account", "--key", ADA, "--token", token.trim(), "--yes"]);
+    assert_eq!(forced.code, Some(0), "{forced:?}");
+    drop(holder);
+    let free = stage.run(&["who", "account", "--key", ADA]);
+    assert!(free.code == Some(1) && free.out.trim().ends_with(": free"), "{free:?}");
+
+    assert_eq!(stage.run(&["tokens", "raise", "account", "--family", "--above", "5000"]).code, Some(0));
+    let next = stage.run(&["run", "account", "--key", "new", "-c", "echo $SIMBA_TOKEN"]);
+    assert!(next.out.trim().parse::<u64>().is_ok_and(|token| token > 5_000), "{next:?}");
+}

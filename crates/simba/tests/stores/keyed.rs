@@ -1,0 +1,195 @@
+//! Keyed locks through the client: contention, healing, fenced transactions, and roles that may not change the schema.
+
+use crate::machine::{dormant, expiring, steady, until, wait};
+use crate::stage::Stage;
+use crate::support::LONG;
+use simba::{Event, FencedCell, Simba, Timing};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+fn node(url: &str, timing: Timing) -> Simba {
+    Simba::builder_from_url(url).unwrap().timing(timing).build().unwrap()
+}
+
+/// No retry is due while the test runs, so each waiter must learn of the release.
+fn waiters_follow_each_other(url: &str) {
+    let (ledger, is_busy) = (Arc::new(FencedCell::new(0)), Arc::new(AtomicBool::new(false)));
+    let nodes = [(); 3].map(|()| node(url, dormant()));
+    wait(async {
+        let mut tasks = tokio::task::JoinSet::new();
+        for simba in &nodes {
+            simba.ready(LONG).await.unwrap();
+            let (lock, ledger, is_busy) =
+                (simba.keyed_lock("account", [0xff; 300]).unwrap(), ledger.clone(), is_busy.clone());
+            tasks.spawn(async move {
+                for _ in 0..10 {
+                    let held = lock.acquire().await.unwrap();
+                    assert!(!is_busy.swap(true, Ordering::SeqCst), "two owners");
+                    ledger.write(held.token(), |count| *count += 1).unwrap();
+                    tokio::time::sleep(std::time::Duration::from_millis(3)).await;
+                    is_busy.store(false, Ordering::SeqCst);
+                    held.release().await.unwrap();
+                }
+            });
+        }
+        tasks.join_all().await;
+        assert_eq!(ledger.read(|count| *count), 30);
+        let left = nodes[0].inspect().leases("~").await.unwrap();
+        assert_eq!(left.iter().map(|record| record.name.as_str()).collect::<Vec<_>>(), ["~account"]);
+        for simba in &nodes {
+            simba.close().await;
+        }
+    });
+}
+
+/// The node has never seen the second key, whose resource has a high token all the same.
+fn a_family_heals<S: Stage>(store: &mut S, lose_everything: impl Fn(&mut S)) {
+    let lost = Arc::new(AtomicBool::new(false));
+    let (flag, simba) = (lost.clone(), Simba::builder_from_url(&store.url()).unwrap().timing(expiring()));
+    let simba = simba.on_event(move |event| {
+        flag.fetch_or(matches!(event, Event::SessionOpened { .. }), Ordering::SeqCst);
+    });
+    let simba = simba.build().unwrap();
+    let token = |key: &str| {
+        wait(async { simba.keyed_lock("account", key).unwrap().acquire().await.unwrap().token() })
+    };
+    let high = simba::FencingToken::new(token("first").get() + 3_003).unwrap();
+    wait(simba.inspect().limit(LONG).raise_token("~account=any", high)).unwrap();
+    let last = token("second");
+    assert!(last > high);
+    until("the first session is reported", || lost.swap(false, Ordering::SeqCst));
+    lose_everything(store);
+    until("a new session", || lost.load(Ordering::SeqCst));
+    assert!(token("third") > last);
+}
+
+macro_rules! on {
+    ($name:ident, $stage:ident) => {
+        #[test]
+        fn $name() {
+            use crate::stage::{Server, $stage};
+            let mut store = $stage::start();
+            waiters_follow_each_other(&store.url());
+            a_family_heals(&mut store, |server| {
+                server.process().kill();
+                server.start_empty();
+            });
+        }
+    };
+}
+
+#[cfg(feature = "redis")]
+on!(on_redis, Redis);
+#[cfg(feature = "postgres")]
+on!(on_postgres, Postgres);
+#[cfg(feature = "mysql")]
+on!(on_mariadb, MariaDb);
+#[cfg(feature = "etcd")]
+on!(on_etcd, Etcd);
+#[cfg(feature = "zookeeper")]
+on!(on_zookeeper, ZooKeeper);
+
+#[cfg(feature = "sqlite")]
+#[test]
+fn on_sqlite() {
+    let mut store = crate::stage::Sqlite::start();
+    waiters_follow_each_other(&store.url());
+    a_family_heals(&mut store, crate::heal::empty_a_file);
+}
+
+/// `restricted` has the privileges that earlier versions needed. `grant` gives it those that the owner's installation does not.
+#[cfg(any(feature = "postgres", feature = "mysql"))]
+async fn a_restricted_role_is_told_what_to_do(owner: &str, restricted: &str, grant: impl Fn()) {
+    let simba = node(restricted, steady());
+    let key = simba.keyed_lock("account", "ada").unwrap();
+    let refusal = key.try_acquire().await.unwrap_err().to_string();
+    assert!(refusal.contains("keyed locks need") && refusal.contains("simba schema apply"), "{refusal}");
+    assert!(simba.lock("plain").unwrap().try_acquire().await.unwrap().is_some());
+    assert_eq!(simba.inspect().families().await.unwrap(), []);
+    simba::open_store(owner, &simba::StoreOptions::default()).unwrap().apply_schema(LONG).await.unwrap();
+    grant();
+    key.acquire().await.unwrap().release().await.unwrap();
+    assert_eq!(simba.inspect().leases("~").await.unwrap().len(), 1);
+}
+
+#[cfg(feature = "postgres")]
+#[test]
+fn roles_and_fenced_transactions_on_postgres() {
+    use simba::postgres::{
+        fence::{LeaseCheck, check_lease},
+        tokio_postgres::{NoTls, connect},
+    };
+    let server = simba_services::Postgres::start();
+    let url = server.url("postgres");
+    wait(async {
+        let owner = node(&url, steady());
+        owner.ready(LONG).await.unwrap();
+        let role = "create role app login; grant select on simba_meta to app; grant all on simba_session to app; \
+                    grant select, insert, update on simba_lease, simba_fire to app";
+        assert_eq!(server.sql("postgres", role), "");
+        a_restricted_role_is_told_what_to_do(&url, &url.replace("//postgres@", "//app@"), || ()).await;
+
+        let (mut db, connection) = connect(&url, NoTls).await.unwrap();
+        tokio::spawn(connection);
+        let held = owner.keyed_lock("account", "o'brien").unwrap().acquire().await.unwrap();
+        let term = held.term().clone();
+        let work = db.transaction().await.unwrap();
+        assert_eq!(check_lease(&work, None, term.name(), term.token()).await.unwrap(), LeaseCheck::Owned);
+        // The row is locked, so the key stays taken until the next owner has terminated the transaction.
+        owner.inspect().evict(owner.snapshot().session.id.unwrap()).await.unwrap();
+        let next = node(&url, steady());
+        let next = next.keyed_lock("account", "o'brien").unwrap().acquire().await.unwrap();
+        assert!(next.token() > term.token() && work.commit().await.is_err());
+        let (mut db, connection) = connect(&url, NoTls).await.unwrap();
+        tokio::spawn(connection);
+        let late = db.transaction().await.unwrap();
+        assert_eq!(check_lease(&late, None, term.name(), term.token()).await.unwrap(), LeaseCheck::Over);
+    });
+}
+
+#[cfg(feature = "mysql")]
+#[test]
+fn roles_and_fenced_transactions_on_mariadb() {
+    use simba::mysql::{
+        fence::{LeaseCheck, check_lease},
+        mysql_async::{Conn, TxOpts},
+    };
+    let server = simba_services::MariaDb::start();
+    server.create_database("leases");
+    let url = server.url("leases");
+    let grants = simba::store_schema(&url).unwrap().unwrap().grants.unwrap();
+    let grants = grants
+        .replace(" simba;", " app;")
+        .replace("user simba ", "user app ")
+        .replace("choose the password yourself", "app");
+    let (keyed, base): (Vec<_>, Vec<_>) = grants.lines().partition(|line| line.contains("keyed"));
+    wait(async {
+        let owner = node(&url, steady());
+        owner.ready(LONG).await.unwrap();
+        // Other additions may be missing too.
+        base.iter().filter(|line| !line.starts_with("--")).for_each(|line| drop(server.sql("leases", line)));
+        let grant = || assert_eq!(server.sql("leases", &keyed.join("\n")), "");
+        a_restricted_role_is_told_what_to_do(&url, &url.replace("simba:simba", "app:app"), grant).await;
+
+        let mut db = Conn::from_url(url.as_str()).await.unwrap();
+        let held = owner.keyed_lock("account", "o'brien").unwrap().acquire().await.unwrap();
+        let term = held.term().clone();
+        let mut work = db.start_transaction(TxOpts::default()).await.unwrap();
+        assert_eq!(check_lease(&mut work, None, term.name(), term.token()).await.unwrap(), LeaseCheck::Owned);
+        // The row is locked, so the key stays taken until the next owner has terminated the transaction.
+        owner.inspect().evict(owner.snapshot().session.id.unwrap()).await.unwrap();
+        let next = node(&url, steady());
+        let next = next.keyed_lock("account", "o'brien").unwrap().acquire().await.unwrap();
+        assert!(next.token() > term.token() && work.commit().await.is_err());
+        let mut db = Conn::from_url(url.as_str()).await.unwrap();
+        let mut late = db.start_transaction(TxOpts::default()).await.unwrap();
+        assert_eq!(check_lease(&mut late, None, term.name(), term.token()).await.unwrap(), LeaseCheck::Over);
+    });
+}
+
+#[test]
+fn a_store_without_keyed_locks_refuses_them() {
+    let store = crate::support::FaultStore::new(crate::support::real_store());
+    let simba = Simba::builder(store).build().unwrap();
+    assert_eq!(simba.keyed_lock("account", "ada").unwrap_err(), simba::Error::NoKeyedLocks);
+}
