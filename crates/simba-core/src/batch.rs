@@ -20,25 +20,27 @@
 //! reply. That instant is earlier than the one at which the batch goes out, so no deadline becomes longer.
 //!
 //! # Limits
-//! One slow name must not delay the others for long: a foreign transaction may have locked its record, or the connection may have
-//! died. So a call holds the next one back for twice the time that the call before took, and for at most 100 ms.
+//! One slow name must not delay the others for long: a foreign transaction may have locked its record. So a call holds the next one
+//! back only until it is late: for three times the latency of the call before it, and for at most eight round trips of a keep-alive.
+//! The store may just have become slower, so each further call in flight makes that time four times as long.
 
 use alloc::{collections::VecDeque, vec::Vec};
 use core::time::Duration;
-use simba_backend::{Acquired, Failure, Released, SessionId, VersionStep};
+use simba_backend::{Acquired, Effect, Failure, Profile, Released, SessionId, VersionStep};
 
 use crate::{
     call::{CallId, Reply, Request},
-    pending::wrong_reply,
+    few::Few,
+    flow::max_batch,
+    pending::{timed_out, wrong_reply},
     time::Instant,
 };
 
-/// How long the first call holds the next one back.
-const LEAST: Duration = Duration::from_millis(10);
-const MOST: Duration = Duration::from_millis(100);
+/// No call is late before this time.
+const MIN_HOLD: Duration = Duration::from_millis(10);
 
-/// The most leases in one call. A larger one would keep the store busy for long.
-const MOST_LEASES: usize = 10_000;
+/// A large batch on a nearby store takes many round trips, so the round trip limits no hold below this.
+const NEARBY_HOLD: Duration = Duration::from_millis(100);
 
 /// A call to the store, as [`Output::Call`](crate::Output::Call) has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,19 +76,39 @@ pub type Answer = (CallId, Result<Reply, Failure>);
 /// let call = batches.next_call(now).expect("an open");
 /// assert!(matches!(call.request, Request::Open { .. }));
 /// ```
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Batches {
     ready: VecDeque<Call>,
     acquires: Lane,
     releases: Lane,
+    /// The last open or keep-alive, and when it went out. It waits for no other call, so it measures the round trip.
+    probe: Option<(CallId, Instant)>,
+}
+
+impl Default for Batches {
+    fn default() -> Self {
+        Self::new(&Profile::default())
+    }
 }
 
 impl Batches {
+    /// Batches within the limits of a store.
+    #[must_use]
+    pub fn new(profile: &Profile) -> Self {
+        Self {
+            ready: VecDeque::new(),
+            acquires: Lane::new(profile),
+            releases: Lane::new(profile),
+            probe: None,
+        }
+    }
+
     /// Batches that go out beside one other call, once they have so many leases.
     #[must_use]
     pub fn overlapping(from: usize) -> Self {
-        let lane = || Lane { overlaps_from: Some(from), ..Lane::default() };
-        Self { ready: VecDeque::new(), acquires: lane(), releases: lane() }
+        let mut profile = Profile::default();
+        profile.overlaps_from = Some(from);
+        Self::new(&profile)
     }
 
     /// Takes a call of the engine.
@@ -94,9 +116,11 @@ impl Batches {
         match call.request {
             Request::Acquire { .. } => self.acquires.add(now, call),
             Request::Release(_) => self.releases.add(now, call),
-            Request::Open { .. } | Request::KeepAlive { .. } | Request::Close { .. } => {
-                self.ready.push_back(call)
+            Request::Open { .. } | Request::KeepAlive { .. } => {
+                self.probe = Some((call.id, now));
+                self.ready.push_back(call);
             }
+            Request::Close { .. } => self.ready.push_back(call),
         }
     }
 
@@ -108,12 +132,33 @@ impl Batches {
             .or_else(|| self.acquires.next_call(now, &self.releases))
     }
 
-    /// The reply to a call, as one reply for each of its parts. Hand all of them to the engine before you take its outputs.
+    /// The reply to a call, as one reply for each of its parts, and a failure for each call that has timed out while it waited. Hand all
+    /// of them to the engine before you take its outputs.
     pub fn answer(&mut self, now: Instant, id: CallId, result: Result<Reply, Failure>) -> Vec<Answer> {
-        match self.releases.finish(now, id).or_else(|| self.acquires.finish(now, id)) {
-            Some(parts) if parts.len() > 1 => split(&parts, result),
-            Some(_) | None => alloc::vec![(id, result)],
+        let mut answers = Vec::new();
+        self.answer_into(now, id, result, &mut answers);
+        answers
+    }
+
+    /// Like [`answer`](Self::answer), into a list that the caller reuses.
+    pub fn answer_into(
+        &mut self,
+        now: Instant,
+        id: CallId,
+        result: Result<Reply, Failure>,
+        answers: &mut Vec<Answer>,
+    ) {
+        if let Some((_, sent_at)) = self.probe.take_if(|(probe, _)| *probe == id && result.is_ok()) {
+            self.acquires.round_trip = now.saturating_since(sent_at);
+            self.releases.round_trip = self.acquires.round_trip;
         }
+        let is_ok = result.is_ok();
+        match self.releases.finish(now, id, is_ok).or_else(|| self.acquires.finish(now, id, is_ok)) {
+            Some(parts) if parts.len() > 1 => answers.extend(split(&parts, result)),
+            Some(_) | None => answers.push((id, result)),
+        }
+        self.releases.expire(now, answers);
+        self.acquires.expire(now, answers);
     }
 
     /// When [`next_call`](Self::next_call) returns a call, if no reply comes before.
@@ -131,9 +176,11 @@ impl Batches {
 struct Lane {
     waiting: VecDeque<Waiting>,
     under_way: Vec<UnderWay>,
-    /// How long a call holds the next one back.
-    hold: Duration,
+    /// How long the last successful call of this kind took, and the last open or keep-alive.
+    latency: Option<Duration>,
+    round_trip: Duration,
     overlaps_from: Option<usize>,
+    max_batch: usize,
 }
 
 #[derive(Debug)]
@@ -144,7 +191,7 @@ struct Waiting {
 
 #[derive(Debug)]
 struct UnderWay {
-    parts: Vec<Part>,
+    parts: Few<Part>,
     sent_at: Instant,
     is_batch: bool,
 }
@@ -156,21 +203,40 @@ struct Part {
     leases: usize,
 }
 
-impl Default for Lane {
-    fn default() -> Self {
-        Self { waiting: VecDeque::new(), under_way: Vec::new(), hold: LEAST, overlaps_from: None }
+impl Waiting {
+    fn until(&self) -> Instant {
+        self.since.saturating_add(self.call.patience)
     }
 }
 
 impl Lane {
+    fn new(profile: &Profile) -> Self {
+        Self {
+            waiting: VecDeque::new(),
+            under_way: Vec::new(),
+            latency: None,
+            round_trip: Duration::ZERO,
+            overlaps_from: profile.overlaps_from,
+            max_batch: max_batch(profile),
+        }
+    }
+
     fn add(&mut self, now: Instant, call: Call) {
         self.waiting.push_back(Waiting { call, since: now });
     }
 
+    /// How long the newest call holds the next one back.
+    fn hold(&self) -> Duration {
+        let longest = self.round_trip.saturating_mul(8).max(NEARBY_HOLD);
+        let hold = self.latency.unwrap_or(self.round_trip).saturating_mul(3).clamp(MIN_HOLD, longest);
+        self.under_way.iter().skip(1).fold(hold, |hold, _| hold.saturating_mul(4))
+    }
+
     fn may_overlap(&self, other: &Self) -> bool {
-        let leases = || self.waiting.iter().map(|waiting| waiting.call.request.leases()).sum::<usize>();
+        let leases =
+            |from: usize| self.waiting.iter().take(from).map(|w| w.call.request.leases()).sum::<usize>();
         self.under_way.len() + other.under_way.len() == 1
-            && self.overlaps_from.is_some_and(|from| leases() >= from)
+            && self.overlaps_from.is_some_and(|from| leases(from) >= from)
     }
 
     fn next_wakeup(&self, other: &Self) -> Option<Instant> {
@@ -178,11 +244,13 @@ impl Lane {
         if self.may_overlap(other) {
             return Some(since);
         }
-        let own =
-            self.under_way.last().map_or(since, |newest| newest.sent_at.saturating_add(self.hold).max(since));
+        let own = self
+            .under_way
+            .last()
+            .map_or(since, |newest| newest.sent_at.saturating_add(self.hold()).max(since));
         // A stream of batches on the other lane holds a call back no longer than one of them.
         let batch = other.under_way.last().filter(|newest| newest.is_batch);
-        Some(batch.map_or(own, |batch| own.max(batch.sent_at.min(since).saturating_add(other.hold))))
+        Some(batch.map_or(own, |batch| own.max(batch.sent_at.min(since).saturating_add(other.hold()))))
     }
 
     fn next_call(&mut self, now: Instant, other: &Self) -> Option<Call> {
@@ -190,26 +258,34 @@ impl Lane {
         let (session, mut leases) = (self.waiting.front()?.call.request.session(), 0);
         let mut fits = |waiting: &&Waiting| {
             leases += waiting.call.request.leases();
-            waiting.call.request.session() == session && leases <= MOST_LEASES
+            waiting.call.request.session() == session && leases <= self.max_batch
         };
         // A single one may be larger.
         let count = self.waiting.iter().take_while(&mut fits).count().max(1);
-        let calls: Vec<Waiting> = self.waiting.drain(..count).collect();
         let part = |waiting: &Waiting| Part { id: waiting.call.id, leases: waiting.call.request.leases() };
-        let parts: Vec<Part> = calls.iter().map(part).collect();
-        let until = calls.iter().map(|waiting| waiting.since.saturating_add(waiting.call.patience)).max()?;
+        let parts: Few<Part> = self.waiting.range(..count).map(part).collect();
+        let until = self.waiting.range(..count).map(Waiting::until).max()?;
         let id = parts.first()?.id;
-        let request = Request::joint(calls.into_iter().map(|waiting| waiting.call.request))?;
+        let request = Request::joint(self.waiting.drain(..count).map(|waiting| waiting.call.request))?;
         self.under_way.push(UnderWay { parts, sent_at: now, is_batch: request.leases() > 1 });
         Some(Call { id, request, patience: until.saturating_since(now) })
     }
 
     /// The parts of a call that has its reply.
-    fn finish(&mut self, now: Instant, id: CallId) -> Option<Vec<Part>> {
+    fn finish(&mut self, now: Instant, id: CallId, has_succeeded: bool) -> Option<Few<Part>> {
         let is_it = |call: &UnderWay| call.parts.first().is_some_and(|part| part.id == id);
         let call = self.under_way.remove(self.under_way.iter().position(is_it)?);
-        self.hold = (now.saturating_since(call.sent_at) * 2).clamp(LEAST, MOST);
+        if has_succeeded {
+            self.latency = Some(now.saturating_since(call.sent_at));
+        }
         Some(call.parts)
+    }
+
+    /// Fails the calls that the engine no longer waits for, so that the store does not work for them.
+    fn expire(&mut self, now: Instant, answers: &mut Vec<Answer>) {
+        while let Some(waiting) = self.waiting.pop_front_if(|waiting| waiting.until() <= now) {
+            answers.push((waiting.call.id, Err(Failure { effect: Effect::None, ..timed_out() })));
+        }
     }
 }
 
@@ -252,7 +328,7 @@ impl Request {
             Self::Release(mut release) => {
                 for request in requests {
                     if let Self::Release(other) = request {
-                        release.join(other);
+                        release.join(&other);
                     }
                 }
                 Self::Release(release)

@@ -1,8 +1,10 @@
 //! Calls: what the engine asks of the store, and the replies.
 
-use alloc::{sync::Arc, vec::Vec};
+use alloc::sync::Arc;
 use core::time::Duration;
 use simba_backend::{Acquired, Grant, KeepAlive, LeaseName, Opened, Released, SessionId, Version};
+
+use crate::few::Few;
 
 /// The id of a call. The driver replies to each call exactly once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -43,7 +45,7 @@ pub enum Request {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Release {
     session: SessionId,
-    grants: Vec<Grant>,
+    grants: Few<Grant>,
 }
 
 impl Release {
@@ -52,8 +54,8 @@ impl Release {
     }
 
     /// Adds the leases of another batch of the same session.
-    pub(crate) fn join(&mut self, other: Self) {
-        self.grants.extend(other.grants);
+    pub(crate) fn join(&mut self, other: &Self) {
+        self.grants.extend(other.grants.iter().cloned());
     }
 
     /// The session that owns them.

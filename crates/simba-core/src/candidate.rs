@@ -1,4 +1,4 @@
-//! Candidates: when they try, and which wins become terms.
+//! Candidates: their attempts, and which wins become terms.
 //!
 //! # The problem
 //! A reply says "you own it". But it may be late. Since then the node may have tried again, or released the lease. If
@@ -23,38 +23,30 @@
 //! another session has the low token, it learns of the new one from its list; see [`crate::takeover`].
 //!
 //! # When candidates try
-//! All candidates that are due together share one call. After a refusal they wait for half a renew interval plus
-//! jitter. If the store returned how long the owner's session lives, they try at its end, if that is sooner.
-//!
-//! Candidates that are refused together wait together. Others join a planned instant that lies within their own
-//! range. So a node with ten thousand names makes as many calls as one with a single name.
-//!
-//! An announced release brings candidates forward, by a small random spread, so that they do not all reach the store
-//! in the same millisecond. A node's attempts after announcements are at least a spread apart, however many
-//! announcements come.
-//!
-//! A store with queues notifies one candidate. That one tries at once, because nobody else was notified. A lost notification costs
-//! time only: the candidate still tries by itself.
+//! Each has one retry time; see [`crate::waiting`]. All that are due together share one call, as far as the
+//! [window](crate::flow) allows.
 
 use alloc::{sync::Arc, vec::Vec};
-use simba_backend::{Acquired, Failure, FencingToken, Grant, Held, Hint, LeaseName};
-use simba_backend::{Outcome, SessionId, Turn, VersionStep};
+use core::time::Duration;
+use simba_backend::{Acquired, Failure, FailureKind, FencingToken, Grant, LeaseName};
+use simba_backend::{Outcome, SessionId, VersionStep};
 
 use crate::{
     call::{CallId, Reply, Request},
     election::{Notification, Phase},
     engine::{Engine, QueuedRelease},
+    few::Few,
+    flow::max_batch,
     mark::Mark,
     notice::{Notice, SessionEnd},
     output::Output,
     pending::{CallKind, timed_out, wrong_reply},
     session_state::Session,
+    takeover::Names,
     term::{LiveTerm, Releasable},
     time::Instant,
+    waiting::Round,
 };
-
-/// The most names in one call. Larger batches are split, so that no call keeps a store busy for long.
-const MAX_BATCH: usize = 10_000;
 
 /// Attempts.
 impl Engine {
@@ -64,137 +56,34 @@ impl Engine {
         self.elections.set_phase(slot, phase);
     }
 
-    /// Handles all elections that are due, and returns those that try now.
-    pub(crate) fn handle_due_elections(&mut self) -> Vec<u32> {
-        let mut attempts = Vec::new();
+    /// Ends the handovers and cooldowns whose time is over.
+    pub(crate) fn handle_due_elections(&mut self) {
         while let Some(slot) = self.elections.next_due(self.now) {
             match self.elections.get(slot).map(|e| e.phase()) {
-                Some(Phase::Waiting { .. }) => {
-                    // This takes it out of the index of wake-ups. `send_attempts` gives it its call.
-                    self.elections.set_phase(slot, Phase::Parked);
-                    attempts.push(slot);
-                }
                 Some(Phase::HandingOver(_)) => self.handover_timed_out(slot),
-                Some(Phase::CoolingDown { .. }) => self.contend(slot),
-                // These wait for no time, so none of them is in the index.
-                Some(Phase::Parked | Phase::Attempting(_) | Phase::Holding(_) | Phase::Draining(_))
-                | None => {
-                    debug_assert!(false, "an election is due that waits for nothing");
-                    return attempts;
-                }
+                _ => self.contend(slot),
             }
         }
-        attempts
     }
 
-    pub(crate) fn send_attempts(&mut self, attempts: Vec<u32>) {
-        if attempts.is_empty() {
-            return;
-        }
-        let patience = self.patience();
+    /// Sends the attempts that are due, the oldest first, while the window has room.
+    pub(crate) fn send_attempts(&mut self) {
         let Some(session) = self.live().map(|live| live.id) else { return };
-        self.last_attempt = Some(self.now);
-        // It was planned before this attempt, so it may be less than a spread after it.
-        self.hinted_at = None;
-        for slots in attempts.chunks(MAX_BATCH) {
-            let name = |&slot: &u32| self.elections.get(slot).map(|e| e.name.clone());
-            let names: Arc<[LeaseName]> = slots.iter().filter_map(name).collect();
-            let kind = CallKind::Acquire { session, names: Arc::clone(&names), slots: slots.into() };
-            let call = self.call(kind, Request::Acquire { session, names }, patience);
-            for &slot in slots {
-                self.elections.set_phase(slot, Phase::attempting(call, Notification::Nothing));
+        while self.elections.next_retry().is_some_and(|at| at <= self.now) {
+            let room = self.room_for_attempts().min(max_batch(&self.profile));
+            let slots: Few<u32> = self.elections.due_candidates(self.now).take(room).collect();
+            if slots.is_empty() {
+                return;
             }
-        }
-    }
-
-    /// When a candidate retries after a refusal or a failure.
-    pub(crate) fn retry_at(&mut self) -> Instant {
-        let from = self.now.saturating_add(self.timing.renew() / 2);
-        let to = from.saturating_add(self.timing.retry_jitter());
-        if let Some(joined) = self.elections.retry_between(from, to) {
-            self.mark(Mark::JoinedRetry);
-            return joined;
-        }
-        from.saturating_add(self.rng.below(self.timing.retry_jitter()))
-    }
-
-    /// When candidates try that hear of a release now: within a spread, and a spread after the last attempt.
-    fn hinted_at(&mut self) -> Instant {
-        if let Some(planned) = self.hinted_at.filter(|&at| at > self.now) {
-            return planned;
-        }
-        let spread = self.timing.spread();
-        let soon = self.now.saturating_add(self.rng.below(spread));
-        let paced = self.last_attempt.map_or(soon, |last| soon.max(last.saturating_add(spread)));
-        self.hinted_at = Some(paced);
-        paced
-    }
-
-    pub(crate) fn on_hint(&mut self, hint: &Hint) {
-        match hint {
-            Hint::Freed(name) => {
-                if let Some(slot) = self.elections.by_name(name) {
-                    self.hint_election(slot);
-                }
+            self.attempted();
+            let names: Arc<[LeaseName]> =
+                slots.iter().map(|&slot| self.elections.name(slot).clone()).collect();
+            let id = self.calls.next_id();
+            for &slot in slots.iter() {
+                self.elections.set_phase(slot, Phase::attempting(id, Notification::Nothing));
             }
-            Hint::Missed => {
-                for slot in self.elections.in_any_order() {
-                    self.hint_election(slot);
-                }
-            }
-        }
-    }
-
-    fn hint_election(&mut self, slot: u32) {
-        if self.elections.get(slot).is_some_and(|e| e.regressed) {
-            return;
-        }
-        match self.elections.get(slot).map(|e| e.phase()) {
-            Some(&Phase::Waiting { at }) => {
-                let soon = self.hinted_at();
-                if soon < at {
-                    self.elections.set_phase(slot, Phase::Waiting { at: soon });
-                }
-            }
-            Some(Phase::Attempting(attempt)) if attempt.notification == Notification::Nothing => {
-                let call: CallId = attempt.call;
-                self.mark(Mark::HintDuringAttempt);
-                self.elections.set_phase(slot, Phase::attempting(call, Notification::Freed));
-            }
-            Some(
-                Phase::Parked
-                | Phase::Attempting(_)
-                | Phase::Holding(_)
-                | Phase::HandingOver(_)
-                | Phase::Draining(_)
-                | Phase::CoolingDown { .. },
-            )
-            | None => {}
-        }
-    }
-
-    /// Returns `false` if this client is notified of a lease that it does not want.
-    pub(crate) fn on_turn(&mut self, turn: &Turn) -> bool {
-        if !self.is_current(turn.session) {
-            // Another client shares the store's connections, or the session is over and has no turns.
-            return true;
-        }
-        let Some(slot) = self.elections.by_name(&turn.name) else { return false };
-        let Some(election) = self.elections.get(slot).filter(|e| !e.regressed) else { return false };
-        let turn_at = self.now.saturating_add(turn.after);
-        match *election.phase() {
-            Phase::Waiting { at } => {
-                self.elections.set_phase(slot, Phase::Waiting { at: at.min(turn_at) });
-                true
-            }
-            Phase::Attempting(ref attempt) => {
-                let call: CallId = attempt.call;
-                self.elections.set_phase(slot, Phase::attempting(call, Notification::Turn(turn_at)));
-                true
-            }
-            // It has got the lease by itself.
-            Phase::Holding(_) | Phase::HandingOver(_) => true,
-            Phase::Parked | Phase::Draining(_) | Phase::CoolingDown { .. } => false,
+            let kind = CallKind::Acquire { session, names: Arc::clone(&names), slots };
+            self.call(kind, Request::Acquire { session, names }, self.patience());
         }
     }
 }
@@ -203,7 +92,7 @@ impl Engine {
 impl Engine {
     pub(crate) fn on_acquired(
         &mut self,
-        id: CallId,
+        (id, sent_at): (CallId, Instant),
         session: SessionId,
         names: &Arc<[LeaseName]>,
         slots: &[u32],
@@ -212,7 +101,7 @@ impl Engine {
         match result {
             Ok(Reply::Acquired(Acquired::Judged { step, outcomes })) if outcomes.len() == names.len() => {
                 self.apply_step(session, step);
-                self.judge_outcomes(id, session, names, slots, outcomes);
+                self.judge_outcomes((id, sent_at), session, names, slots, outcomes);
             }
             Ok(Reply::Acquired(Acquired::Expired)) => {
                 if self.is_current(session) {
@@ -236,15 +125,14 @@ impl Engine {
 
     fn judge_outcomes(
         &mut self,
-        id: CallId,
+        (id, sent_at): (CallId, Instant),
         session: SessionId,
         names: &[LeaseName],
         slots: &[u32],
         outcomes: Vec<Outcome>,
     ) {
-        // Drawn once for the whole reply, so that candidates that are refused together stay together.
-        let mut retry = None;
-        let mut aim_slot = None;
+        let mut round = Round::new(self.now.saturating_since(sent_at), names.len());
+        let mut releasing: Option<Names> = None;
         for ((name, &slot), outcome) in names.iter().zip(slots).zip(outcomes) {
             let current = self.attempt_of(slot, id);
             match outcome {
@@ -252,24 +140,15 @@ impl Engine {
                     if self.may_adopt(session, current.is_some(), slot, name, token) {
                         self.adopt(slot, session, token);
                     } else {
-                        self.refuse_win(session, current.is_some(), name, token);
+                        self.refuse_win(session, current.is_some(), name, token, &mut releasing);
                         if current.is_some() {
-                            let at = *retry.get_or_insert_with(|| self.retry_at());
-                            self.elections.set_phase(slot, Phase::Waiting { at });
+                            self.wait_after_failure(slot, false, &mut round);
                         }
                     }
                 }
                 Outcome::Held(held) => {
                     if let Some(notification) = current {
-                        let normal = *retry.get_or_insert_with(|| self.retry_at());
-                        // A notification only brings a candidate forward, however wide the spread is.
-                        let at = match notification {
-                            Notification::Nothing => normal,
-                            Notification::Freed => normal.min(self.hinted_at()),
-                            Notification::Turn(at) => normal.min(at),
-                        };
-                        let at = at.min(self.aim(&held, &mut aim_slot).unwrap_or(at));
-                        self.elections.set_phase(slot, Phase::Waiting { at });
+                        self.wait_after_refusal(slot, &held, notification, &mut round);
                         if let Some(token) = held.token {
                             self.see(slot, name, token);
                         }
@@ -287,21 +166,6 @@ impl Engine {
             Some(Phase::Attempting(attempt)) if attempt.call == id => Some(attempt.notification),
             _ => None,
         }
-    }
-
-    /// An instant shortly after the end of the owner's session, if the store returned that.
-    ///
-    /// It is at least a spread after the last attempt. A store that returns "no time left" again and again gets no
-    /// more calls.
-    fn aim(&mut self, held: &Held, slot: &mut Option<Instant>) -> Option<Instant> {
-        let remaining = held.remaining?;
-        let spread = self.timing.spread();
-        let soonest = *slot.get_or_insert_with(|| {
-            let drawn = self.now.saturating_add(self.rng.below(spread));
-            self.last_attempt.map_or(drawn, |last| drawn.max(last.saturating_add(spread)))
-        });
-        self.mark(Mark::AimedAtExpiry);
-        Some(soonest.saturating_add(remaining))
     }
 
     /// Whether a win may become a term.
@@ -372,12 +236,20 @@ impl Engine {
         let term = held.term(election.name.clone());
         self.elections.seen.see_family(term.name(), token);
         self.elections.set_phase(slot, Phase::Holding(held));
+        self.wait_succeeded(slot);
         self.push(Output::Elected { election: id, term });
     }
 
     /// Releases a win that does not become a term, unless it names the current term, or its release is already in
-    /// flight.
-    fn refuse_win(&mut self, session: SessionId, current: bool, name: &LeaseName, token: FencingToken) {
+    /// flight. `releasing` keeps the names of those releases for the other wins of the reply.
+    fn refuse_win(
+        &mut self,
+        session: SessionId,
+        current: bool,
+        name: &LeaseName,
+        token: FencingToken,
+        releasing: &mut Option<Names>,
+    ) {
         if !current {
             self.mark(Mark::LateWinReleased);
         }
@@ -391,7 +263,7 @@ impl Engine {
             self.mark(Mark::WonAgain);
             // If no release is in flight, it was lost, or the store has lost it. Without another one the lease would
             // stay ours on the store, and no node could win it.
-            if self.is_release_under_way(name) {
+            if releasing.get_or_insert_with(|| self.names_being_released()).contains(name) {
                 return;
             }
         }
@@ -404,13 +276,21 @@ impl Engine {
             return;
         }
         if self.is_current(session) {
-            self.floors.raise(&grant.name, grant.token);
+            self.floors.raise(&grant.name, grant.token, self.calls.next_id());
         }
-        self.queued.push(QueuedRelease { session, lease: Releasable::unadopted(grant), slot: None });
+        self.queued.push_back(QueuedRelease { session, lease: Releasable::unadopted(grant), slot: None });
     }
 
+    /// Lets the elections of a failed attempt wait for the next one.
     fn attempt_failed(&mut self, id: CallId, names: &Arc<[LeaseName]>, slots: &[u32], failure: Failure) {
-        if self.retry_attempts(id, slots) {
+        let (mut round, mut is_awaited) = (Round::new(Duration::ZERO, slots.len()), false);
+        for &slot in slots {
+            if self.attempt_of(slot, id).is_some() {
+                self.wait_after_failure(slot, failure.kind == FailureKind::TimedOut, &mut round);
+                is_awaited = true;
+            }
+        }
+        if is_awaited {
             self.push(Output::Notice(Notice::AttemptFailed { names: Arc::clone(names), failure }));
         }
     }
@@ -421,17 +301,5 @@ impl Engine {
         };
         let (names, slots) = (Arc::clone(names), slots.clone());
         self.attempt_failed(id, &names, &slots, timed_out());
-    }
-
-    /// Lets the elections of a failed attempt wait for the next one. Returns whether there were any.
-    fn retry_attempts(&mut self, id: CallId, slots: &[u32]) -> bool {
-        let mut retry = None;
-        for &slot in slots {
-            if self.attempt_of(slot, id).is_some() {
-                let at = *retry.get_or_insert_with(|| self.retry_at());
-                self.elections.set_phase(slot, Phase::Waiting { at });
-            }
-        }
-        retry.is_some()
     }
 }

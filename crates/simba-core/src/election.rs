@@ -10,6 +10,7 @@ use simba_backend::{FencingToken, LeaseName};
 
 use crate::{
     call::CallId,
+    few::Few,
     name_index::NameIndex,
     seen::SeenTokens,
     term::{EndedTerm, LiveTerm},
@@ -102,7 +103,7 @@ pub(crate) struct Handover {
     pub(crate) stage: Stage,
     pub(crate) then: After,
     /// The commands that wait for its end.
-    pub(crate) tickets: Vec<Ticket>,
+    pub(crate) tickets: Few<Ticket>,
 }
 
 /// How far a handover has come.
@@ -206,13 +207,37 @@ impl Election {
     }
 }
 
+/// The slots of the phases that wait for a time, in the order of those times.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Timers {
+    /// Candidates. One that is due stays here until the window has room.
+    retries: BTreeSet<(Instant, u32)>,
+    others: BTreeSet<(Instant, u32)>,
+}
+
+impl Timers {
+    const fn of(&mut self, phase: &Phase) -> &mut BTreeSet<(Instant, u32)> {
+        if matches!(phase, Phase::Waiting { .. }) { &mut self.retries } else { &mut self.others }
+    }
+
+    fn insert(&mut self, slot: u32, phase: &Phase) {
+        self.of(phase).extend(phase.wakes_at().map(|at| (at, slot)));
+    }
+
+    fn remove(&mut self, slot: u32, phase: &Phase) {
+        if let Some(at) = phase.wakes_at() {
+            self.of(phase).remove(&(at, slot));
+        }
+    }
+}
+
 /// The table of elections.
 #[derive(Debug)]
 pub(crate) struct Elections {
     slots: Vec<Option<Election>>,
     free: Vec<u32>,
     index: NameIndex,
-    wake: BTreeSet<(Instant, u32)>,
+    timers: Timers,
     generation: u32,
     /// What elections that are over had seen.
     pub(crate) seen: SeenTokens,
@@ -224,7 +249,7 @@ impl Elections {
             slots: Vec::new(),
             free: Vec::new(),
             index: NameIndex::new(seed),
-            wake: BTreeSet::new(),
+            timers: Timers::default(),
             generation: 0,
             seen: SeenTokens::default(),
         }
@@ -263,9 +288,7 @@ impl Elections {
 
     pub(crate) fn remove(&mut self, slot: u32) {
         if let Some(election) = self.slots.get_mut(slot as usize).and_then(Option::take) {
-            if let Some(at) = election.phase.wakes_at() {
-                self.wake.remove(&(at, slot));
-            }
+            self.timers.remove(slot, &election.phase);
             self.index.remove(&election.name, slot);
             self.free.push(slot);
             if let Some(highest) = election.highest {
@@ -276,6 +299,11 @@ impl Elections {
 
     pub(crate) fn get(&self, slot: u32) -> Option<&Election> {
         self.slots.get(slot as usize).and_then(Option::as_ref)
+    }
+
+    /// The name of an election that is in one of the indexes.
+    pub(crate) fn name(&self, slot: u32) -> &LeaseName {
+        &self.get(slot).expect("the indexes contain only elections of the table").name
     }
 
     /// To change anything but the phase, which only [`Elections::set_phase`] may do.
@@ -301,37 +329,35 @@ impl Elections {
         let Some(election) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else {
             return phase;
         };
-        let after = phase.wakes_at();
         let before = core::mem::replace(&mut election.phase, phase);
-        let was = before.wakes_at();
-        if was != after {
-            if let Some(at) = was {
-                self.wake.remove(&(at, slot));
-            }
-            if let Some(at) = after {
-                self.wake.insert((at, slot));
-            }
-        }
+        self.timers.remove(slot, &before);
+        self.timers.insert(slot, &election.phase);
         before
     }
 
-    /// The earliest instant at which the engine must act on an election.
+    /// The earliest end of a handover's wait or of a cooldown.
     pub(crate) fn next_wakeup(&self) -> Option<Instant> {
-        self.wake.first().map(|&(at, _)| at)
+        self.timers.others.first().map(|&(at, _)| at)
     }
 
-    /// An election that is due at `now`, if there is one. The caller moves it to another phase.
+    /// A handover or a cooldown that is due at `now`, if there is one. The caller moves it to another phase.
     pub(crate) fn next_due(&self, now: Instant) -> Option<u32> {
-        self.wake.first().filter(|&&(at, _)| at <= now).map(|&(_, slot)| slot)
+        self.timers.others.first().filter(|&&(at, _)| at <= now).map(|&(_, slot)| slot)
+    }
+
+    /// The earliest retry time of a candidate.
+    pub(crate) fn next_retry(&self) -> Option<Instant> {
+        self.timers.retries.first().map(|&(at, _)| at)
+    }
+
+    /// The candidates that are due at `now`, the oldest first.
+    pub(crate) fn due_candidates(&self, now: Instant) -> impl Iterator<Item = u32> {
+        self.timers.retries.iter().take_while(move |&&(at, _)| at <= now).map(|&(_, slot)| slot)
     }
 
     /// An instant in `[from, to)` at which another candidate tries.
     pub(crate) fn retry_between(&self, from: Instant, to: Instant) -> Option<Instant> {
-        // Other kinds of waits may hide one. A longer search costs more than a shared call saves.
-        let near = self.wake.range((from, 0)..(to, 0)).take(8);
-        near.copied()
-            .find(|&(_, slot)| matches!(self.get(slot).map(Election::phase), Some(Phase::Waiting { .. })))
-            .map(|(at, _)| at)
+        self.timers.retries.range((from, 0)..(to, 0)).next().map(|&(at, _)| at)
     }
 
     /// The slots, for work whose results have no order.
@@ -360,9 +386,9 @@ impl Elections {
 
     /// Compares the indexes with the table itself.
     pub(crate) fn check(&self) -> Result<(), alloc::string::String> {
-        let fold: BTreeSet<_> =
-            self.occupied().filter_map(|(s, e)| e.phase.wakes_at().map(|at| (at, s))).collect();
-        if fold != self.wake {
+        let mut timers = Timers::default();
+        self.occupied().for_each(|(slot, e)| timers.insert(slot, &e.phase));
+        if timers != self.timers {
             return Err("the index of wake-ups differs from the phases".to_string());
         }
         if self.occupied().count() != self.index.len()

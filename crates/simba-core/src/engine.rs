@@ -3,13 +3,14 @@
 
 use alloc::{collections::VecDeque, vec::Vec};
 use core::time::Duration;
-use simba_backend::{Failure, Hint, LeaseName, SessionId, Turn};
+use simba_backend::{Failure, Hint, LeaseName, Profile, SessionId, Turn};
 
 use crate::{
     Timing,
     call::{CallId, Reply, Request},
     election::{Election, ElectionId, Elections, Phase, StartError, StartOptions, Ticket},
     floor::Floors,
+    flow::Flow,
     mark::{Mark, Marks},
     output::Output,
     pending::{CallKind, Calls},
@@ -18,6 +19,8 @@ use crate::{
     snapshot::{ElectionView, Role, SessionStatus, SessionView, Snapshot},
     term::{Releasable, TermId},
     time::Instant,
+    turnstile::Contention,
+    waiting::Waiting,
 };
 
 /// One client's sessions, elections and terms.
@@ -27,7 +30,8 @@ use crate::{
 ///    and releases then share one call.
 /// 2. If [`next_wakeup`](Self::next_wakeup) is not after the current instant, call
 ///    [`handle_wakeup`](Self::handle_wakeup).
-/// 3. Take every output with [`poll_output`](Self::poll_output) and execute it, in order.
+/// 3. Take every output with [`poll_output`](Self::poll_output) and execute it, in order. Then do the same with
+///    [`poll_wait`](Self::poll_wait).
 /// 4. Wait for the next input, at most until `next_wakeup`.
 ///
 /// An early wake-up is harmless. All instants must come from one clock that never goes back. If one is smaller than
@@ -55,10 +59,11 @@ pub struct Engine {
     pub(crate) elections: Elections,
     pub(crate) calls: Calls,
     pub(crate) floors: Floors,
-    pub(crate) queued: Vec<QueuedRelease>,
-    /// When the last acquire call went out, and when candidates try that have heard of a release.
-    pub(crate) last_attempt: Option<Instant>,
-    pub(crate) hinted_at: Option<Instant>,
+    pub(crate) queued: VecDeque<QueuedRelease>,
+    pub(crate) next_backlog_pass: Instant,
+    pub(crate) profile: Profile,
+    pub(crate) flow: Flow,
+    pub(crate) waiting: Waiting,
     pub(crate) closing: Option<Vec<Ticket>>,
     pub(crate) next_serial: u64,
     next_ticket: u64,
@@ -67,7 +72,7 @@ pub struct Engine {
 }
 
 /// The capacity that an empty queue keeps.
-const ROOM_KEPT: usize = 256;
+pub(crate) const ROOM_KEPT: usize = 256;
 
 /// A release that goes out with the next batch.
 #[derive(Debug)]
@@ -91,15 +96,27 @@ impl Engine {
             elections: Elections::new(seed),
             calls: Calls::default(),
             floors: Floors::default(),
-            queued: Vec::new(),
-            last_attempt: None,
-            hinted_at: None,
+            queued: VecDeque::new(),
+            next_backlog_pass: now,
+            profile: Profile::default(),
+            flow: Flow::new(),
+            waiting: Waiting::default(),
             closing: None,
             next_serial: 0,
             next_ticket: 0,
             outputs: VecDeque::new(),
             marks: Marks::default(),
         }
+    }
+
+    /// Adapts a new engine to its store: the engine keeps to the limits of the profile, polls if the store sends no notifications, and
+    /// has [actions](Self::poll_wait) for waiting candidates.
+    #[must_use]
+    pub fn with_store(mut self, profile: &Profile, has_turnstile: bool) -> Self {
+        self.profile = *profile;
+        self.waiting.knows_store = true;
+        self.waiting.contention = has_turnstile.then(Contention::default);
+        self
     }
 
     /// Starts an election: the client contends for this lease.
@@ -193,18 +210,25 @@ impl Engine {
             self.settle();
             return;
         };
+        if result.is_ok() {
+            let is_keep_alive = matches!(pending.kind, CallKind::KeepAlive { .. });
+            self.flow.replied(self.now.saturating_since(pending.sent_at), is_keep_alive);
+        }
+        if pending.is_in_window() && !pending.abandoned {
+            self.resize_window(pending.load, pending.sent_at, result.is_ok());
+        }
         match pending.kind {
             CallKind::Open => self.on_opened(id, &pending, result),
             CallKind::KeepAlive { session } => self.on_kept_alive(id, session, pending.sent_at, result),
             CallKind::Acquire { session, names, slots } => {
-                self.on_acquired(id, session, &names, &slots, result)
+                self.on_acquired((id, pending.sent_at), session, &names, &slots, result)
             }
             CallKind::Release { session, grants, slots } => {
                 self.on_released(id, session, &grants, &slots, result)
             }
             CallKind::Close => self.on_closed(id),
         }
-        self.floors.prune(self.calls.oldest_acquire());
+        self.floors.prune(self.calls.oldest());
         self.settle();
     }
 
@@ -246,10 +270,10 @@ impl Engine {
         while let Some(id) = self.calls.next_due(self.now) {
             self.give_up(id);
         }
-        let attempts = self.handle_due_elections();
+        self.handle_due_elections();
         self.handle_session_timers();
         self.flush_releases();
-        self.send_attempts(attempts);
+        self.send_attempts();
         self.settle();
     }
 }
@@ -270,8 +294,10 @@ impl Engine {
     /// only.
     #[must_use]
     pub fn next_wakeup(&self) -> Option<Instant> {
-        let queued = (!self.queued.is_empty()).then_some(self.now);
-        [queued, self.elections.next_wakeup(), self.calls.next_give_up(), self.session_wakeup()]
+        let can_release = !self.queued.is_empty() && self.room_for_releases() > 0;
+        let queued = (can_release || !self.waiting.actions.is_empty()).then_some(self.now);
+        let retry = self.elections.next_retry().filter(|_| self.room_for_attempts() > 0);
+        [queued, retry, self.elections.next_wakeup(), self.calls.next_give_up(), self.session_wakeup()]
             .into_iter()
             .flatten()
             .min()
@@ -390,6 +416,9 @@ impl Engine {
     /// Stops waiting for a call. A later reply still counts.
     fn give_up(&mut self, id: CallId) {
         self.calls.abandon(id);
+        if let Some(pending) = self.calls.get(id).filter(|pending| pending.is_in_window()) {
+            self.resize_window(pending.load, pending.sent_at, false);
+        }
         let Some(pending) = self.calls.get(id) else { return };
         match pending.kind {
             CallKind::Open => self.open_gave_up(id),
@@ -401,7 +430,7 @@ impl Engine {
     }
 
     /// Runs after each input, and finishes a close that has nothing left to wait for.
-    fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         self.go_on_closing();
         #[cfg(debug_assertions)]
         if self.elections.len() <= 16 {

@@ -13,7 +13,8 @@
 //! # Limits
 //! A client may use millions of names in one session. An entry is no longer needed once the store has confirmed the
 //! release and has replied to each acquire that was sent before the confirmation: no later reply can contain that
-//! token. The last [`KEPT`] such entries stay all the same. They cost little, and reveal a store that loses writes.
+//! token. If the release's reply is lost, a later list without that token confirms it. The last [`KEPT`] such entries
+//! stay all the same. They cost little, and reveal a store that loses writes.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use simba_backend::{FencingToken, LeaseName};
@@ -23,36 +24,69 @@ use crate::{call::CallId, name_key::NameKey};
 /// How many confirmed entries stay.
 const KEPT: usize = 4_096;
 
+#[derive(Debug)]
+struct Floor {
+    token: FencingToken,
+    /// Until the release is confirmed: calls with this id or a later one were sent after the store had granted the token.
+    unconfirmed: Option<CallId>,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Floors {
-    floor: BTreeMap<NameKey, FencingToken>,
+    floor: BTreeMap<NameKey, Floor>,
     /// Confirmed releases, oldest first. Acquires with this id or a later one were sent after the confirmation.
     confirmed: VecDeque<(CallId, NameKey, FencingToken)>,
 }
 
 impl Floors {
     pub(crate) fn get(&self, name: &LeaseName) -> Option<FencingToken> {
-        self.floor.get(&NameKey::of(name)).copied()
+        self.floor.get(&NameKey::of(name)).map(|floor| floor.token)
     }
 
-    pub(crate) fn raise(&mut self, name: &LeaseName, token: FencingToken) {
-        let floor = self.floor.entry(NameKey::of(name)).or_insert(token);
-        *floor = token.max(*floor);
+    /// `next` is the id of the next call.
+    pub(crate) fn raise(&mut self, name: &LeaseName, token: FencingToken, next: CallId) {
+        let floor = self.floor.entry(NameKey::of(name)).or_insert(Floor { token, unconfirmed: None });
+        if token >= floor.token {
+            *floor = Floor { token, unconfirmed: Some(next) };
+        }
     }
 
     /// Records that the store has confirmed the release of `token`. `next` is the id of the next call.
     pub(crate) fn confirm(&mut self, name: &LeaseName, token: FencingToken, next: CallId) {
-        self.confirmed.push_back((next, NameKey::of(name), token));
+        let key = NameKey::of(name);
+        if let Some(floor) = self.floor.get_mut(&key).filter(|floor| floor.token == token) {
+            floor.unconfirmed = None;
+            self.confirmed.push_back((next, key, token));
+        }
     }
 
-    /// Drops entries that no reply can contain any more. `oldest` is the oldest acquire without a reply.
+    /// Confirms the releases of the tokens that the list of the keep-alive `asked` no longer has. A list from before a grant proves
+    /// nothing about it.
+    pub(crate) fn confirm_unlisted(
+        &mut self,
+        listed: &BTreeMap<LeaseName, FencingToken>,
+        asked: CallId,
+        next: CallId,
+    ) {
+        for (key, floor) in &mut self.floor {
+            if floor.unconfirmed.is_some_and(|since| since <= asked)
+                && listed.get(key.name()) != Some(&floor.token)
+            {
+                floor.unconfirmed = None;
+                self.confirmed.push_back((next, key.clone(), floor.token));
+            }
+        }
+    }
+
+    /// Drops entries that no reply can contain any more. `oldest` is the oldest call without a reply.
     pub(crate) fn prune(&mut self, oldest: Option<CallId>) {
         while self.confirmed.len() > KEPT {
             let done = self.confirmed.front().is_some_and(|(next, ..)| oldest.is_none_or(|o| o >= *next));
             let Some((_, name, token)) = (if done { self.confirmed.pop_front() } else { None }) else {
                 return;
             };
-            if self.floor.get(&name) == Some(&token) {
+            if self.floor.get(&name).is_some_and(|floor| floor.token == token && floor.unconfirmed.is_none())
+            {
                 self.floor.remove(&name);
             }
         }
@@ -78,7 +112,7 @@ mod tests {
         let mut floors = Floors::default();
         for n in 0..20_000u64 {
             let name = LeaseName::new(&format!("job-{n}")).unwrap();
-            floors.raise(&name, FencingToken::FIRST);
+            floors.raise(&name, FencingToken::FIRST, CallId(n));
             floors.confirm(&name, FencingToken::FIRST, CallId(n + 1));
             // During the first half an acquire from the very beginning has no reply: every entry must stay.
             floors.prune(if n < 10_000 { Some(CallId(0)) } else { None });

@@ -10,7 +10,8 @@
 //! 2. The node keeps the lease and renews the session, until the work has returned. It waits no longer than until the
 //!    deadline *as of the stop*. The renewals move the session's deadline, but not this limit: otherwise work that
 //!    never returns would keep the lease for ever.
-//! 3. The engine sends the release with the term's token, together with all others that are due.
+//! 3. The engine sends the release with the term's token, together with all others that are due and fit into the
+//!    [window](crate::flow).
 //! 4. The listener hears of the end ([`Output::Revoked`]).
 //! 5. The stop is complete ([`Output::Finished`]) once the store has replied or the call has timed out. So after an
 //!    awaited stop of a leader the lease is free, and every stop completes. A stop during an attempt completes at
@@ -23,14 +24,18 @@
 //! # Limits
 //! If the reply to a release is lost, the release may not have happened. The next keep-alive returns the list of our
 //! leases, and the engine releases it again. At the latest the lease is free when the session ends.
+//!
+//! If a release times out, the stops that wait for room in the window complete too. Their releases follow later.
 
-use alloc::{boxed::Box, vec::Vec};
-use simba_backend::{Failure, Grant, Released, SessionId};
+use alloc::boxed::Box;
+use simba_backend::{Failure, FailureKind, Grant, Released, SessionId};
 
 use crate::{
     call::{CallId, Release, Reply, Request},
     election::{After, Draining, Handover, Phase, Stage, Ticket},
-    engine::{Engine, QueuedRelease},
+    engine::{Engine, QueuedRelease, ROOM_KEPT},
+    few::Few,
+    flow::max_batch,
     mark::Mark,
     notice::{Notice, SessionEnd},
     output::Output,
@@ -61,6 +66,7 @@ impl Engine {
     }
 
     fn remove_election(&mut self, slot: u32, ticket: Option<Ticket>) {
+        self.stop_waiting(slot);
         self.elections.remove(slot);
         self.finish(ticket);
     }
@@ -83,6 +89,8 @@ impl Engine {
             Some(Phase::Parked | Phase::Waiting { .. } | Phase::Attempting(_)) => {
                 self.mark(Mark::StepDownWithoutTerm);
                 self.elections.set_phase(slot, Phase::CoolingDown { until });
+                let wait = self.stop_waiting(slot);
+                self.set_wait(self.elections.id(slot), wait);
                 self.finish(ticket);
             }
             None => self.finish(ticket),
@@ -216,30 +224,32 @@ impl Engine {
         handover.stage = Stage::Queued;
         let name = self.elections.get(slot).map(|e| e.name.clone());
         if let (Some(session), Some(name)) = (self.live().map(|live| live.id), name) {
-            self.floors.raise(&name, handover.ended.token);
+            self.floors.raise(&name, handover.ended.token, self.calls.next_id());
             let lease = Releasable::ended(name, &handover.ended);
-            self.queued.push(QueuedRelease { session, lease, slot: Some(slot) });
+            self.queued.push_back(QueuedRelease { session, lease, slot: Some(slot) });
         }
         self.elections.set_phase(slot, Phase::HandingOver(handover));
     }
 
-    /// Sends all queued releases, one call for each session, and notifies the listeners.
+    /// Sends queued releases in their order while the window has room, and notifies the listeners.
     pub(crate) fn flush_releases(&mut self) {
-        while let Some(session) = self.queued.first().map(|queued| queued.session) {
-            let all = core::mem::take(&mut self.queued);
-            let (batch, rest): (Vec<_>, Vec<_>) =
-                all.into_iter().partition(|queued| queued.session == session);
-            self.queued = rest;
-            self.send_release(session, batch);
+        while let Some(session) = self.queued.front().map(|queued| queued.session) {
+            let room = self.room_for_releases().min(max_batch(&self.profile));
+            match self.queued.iter().take(room).take_while(|queued| queued.session == session).count() {
+                0 => return,
+                count => self.send_release(session, count),
+            }
         }
+        self.queued.shrink_to(ROOM_KEPT);
     }
 
-    fn send_release(&mut self, session: SessionId, batch: Vec<QueuedRelease>) {
-        let slots: Vec<u32> = batch.iter().filter_map(|queued| queued.slot).collect();
-        let release = Release::new(session, batch.into_iter().map(|queued| queued.lease));
-        let kind = CallKind::Release { session, grants: release.grants().to_vec(), slots: slots.clone() };
+    fn send_release(&mut self, session: SessionId, count: usize) {
+        let slots: Few<u32> = self.queued.iter().take(count).filter_map(|queued| queued.slot).collect();
+        let release = Release::new(session, self.queued.drain(..count).map(|queued| queued.lease));
+        let grants = release.grants().iter().cloned().collect();
+        let kind = CallKind::Release { session, grants, slots: slots.clone() };
         let call = self.call(kind, Request::Release(release), self.patience());
-        for slot in slots {
+        for &slot in slots.iter() {
             let Phase::HandingOver(mut handover) = self.elections.set_phase(slot, Phase::Parked) else {
                 continue;
             };
@@ -275,6 +285,9 @@ impl Engine {
             Ok(_) => self.release_failed(session),
             Err(failure) => {
                 self.release_failed(session);
+                if failure.kind == FailureKind::TimedOut {
+                    self.finish_backlog();
+                }
                 self.push(Output::Notice(Notice::ReleaseFailed { failure }));
             }
         }
@@ -297,6 +310,22 @@ impl Engine {
         self.release_failed(session);
         self.push(Output::Notice(Notice::ReleaseFailed { failure: timed_out() }));
         self.finish_releasing(id, &slots);
+        self.finish_backlog();
+    }
+
+    /// Completes the handovers whose releases do not fit into the window. Otherwise each would wait for all timeouts before its own.
+    fn finish_backlog(&mut self) {
+        // Thousands of calls may time out together, and one pass serves them all.
+        if self.now < self.next_backlog_pass {
+            return;
+        }
+        self.next_backlog_pass = self.now.saturating_add(self.patience() / 4);
+        for index in self.room_for_releases()..self.queued.len() {
+            if let Some(slot) = self.queued[index].slot.take() {
+                self.push_revoked(slot);
+                self.finish_handover(slot);
+            }
+        }
     }
 
     fn finish_releasing(&mut self, id: CallId, slots: &[u32]) {
@@ -315,7 +344,7 @@ impl Engine {
         let serial = handover.ended.id.serial;
         let running = self.elections.get(slot).is_some_and(|e| e.running);
         match handover.then {
-            After::Remove => self.elections.remove(slot),
+            After::Remove => self.remove_election(slot, None),
             After::CoolDown(until) => {
                 if running {
                     self.elections.set_phase(slot, Phase::Draining(Box::new(Draining { serial, until })));
@@ -324,7 +353,7 @@ impl Engine {
                 }
             }
         }
-        for ticket in handover.tickets {
+        for &ticket in handover.tickets.iter() {
             self.push(Output::Finished { ticket });
         }
     }

@@ -20,7 +20,9 @@
 //! |---|---|
 //! | `deadline`, `validity` | how long a term is valid, and how readers see it |
 //! | `session` | when to open, renew and give up a session |
-//! | `candidate` | when candidates try, and which wins become terms |
+//! | `candidate` | which wins become terms |
+//! | `waiting`, `turnstile` | when candidates try |
+//! | `flow` | how many leases are in flight |
 //! | `floor` | which tokens can belong to no later term |
 //! | `takeover` | what follows from the store's list of our leases |
 //! | `handover` | the order of stop, step-down and release |
@@ -44,7 +46,9 @@ mod data;
 mod deadline;
 mod election;
 mod engine;
+mod few;
 mod floor;
+mod flow;
 pub mod group;
 mod handover;
 mod last_run;
@@ -64,7 +68,9 @@ mod takeover;
 mod term;
 mod time;
 mod timing;
+mod turnstile;
 mod validity;
+mod waiting;
 
 pub use call::{CallId, Release, Reply, Request};
 pub use deadline::local_validity;
@@ -77,4 +83,6 @@ pub use snapshot::{ElectionView, Role, SessionStatus, SessionView, Snapshot};
 pub use term::{RevokeReason, Term, TermId};
 pub use time::Instant;
 pub use timing::{Drift, DriftError, Timing, TimingBuilder, TimingError, TimingWarning};
+pub use turnstile::Visit;
 pub use validity::{DeadlineCell, DeadlineWriter, Latched};
+pub use waiting::{Wait, WaitAction};

@@ -4,14 +4,13 @@
 //! the reply arrives: the engine must release a lease that it wins late.
 
 use alloc::{
-    boxed::Box,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     vec::Vec,
 };
 use simba_backend::{Effect, Failure, FailureKind, Grant, LeaseName, SessionId};
 
-use crate::{call::CallId, time::Instant};
+use crate::{call::CallId, few::Few, time::Instant};
 
 /// One call in flight.
 #[derive(Debug)]
@@ -20,6 +19,8 @@ pub(crate) struct Pending {
     pub(crate) sent_at: Instant,
     pub(crate) give_up_at: Instant,
     pub(crate) abandoned: bool,
+    /// The leases in flight when it was sent, with its own.
+    pub(crate) load: usize,
 }
 
 /// What the call does, and for which elections.
@@ -27,8 +28,8 @@ pub(crate) struct Pending {
 pub(crate) enum CallKind {
     Open,
     KeepAlive { session: SessionId },
-    Acquire { session: SessionId, names: Arc<[LeaseName]>, slots: Box<[u32]> },
-    Release { session: SessionId, grants: Vec<Grant>, slots: Vec<u32> },
+    Acquire { session: SessionId, names: Arc<[LeaseName]>, slots: Few<u32> },
+    Release { session: SessionId, grants: Few<Grant>, slots: Few<u32> },
     Close,
 }
 
@@ -38,6 +39,20 @@ pub(crate) struct Calls {
     pending: BTreeMap<CallId, Pending>,
     waiting: BTreeSet<(Instant, CallId)>,
     next: u64,
+    /// The leases in the acquires and in the releases that are not abandoned.
+    acquiring: usize,
+    releasing: usize,
+}
+
+impl CallKind {
+    /// How many leases it acquires, and how many it releases.
+    fn leases(&self) -> (usize, usize) {
+        match self {
+            Self::Acquire { names, .. } => (names.len(), 0),
+            Self::Release { grants, .. } => (0, grants.len()),
+            Self::Open | Self::KeepAlive { .. } | Self::Close => (0, 0),
+        }
+    }
 }
 
 impl Calls {
@@ -45,7 +60,10 @@ impl Calls {
         let id = self.next_id();
         self.next += 1;
         self.waiting.insert((give_up_at, id));
-        self.pending.insert(id, Pending { kind, sent_at, give_up_at, abandoned: false });
+        let (acquires, releases) = kind.leases();
+        self.acquiring += acquires;
+        self.releasing += releases;
+        self.pending.insert(id, Pending { kind, sent_at, give_up_at, abandoned: false, load: self.load() });
         id
     }
 
@@ -57,7 +75,7 @@ impl Calls {
     /// Removes the entry of a call that has its reply.
     pub(crate) fn finish(&mut self, id: CallId) -> Option<Pending> {
         let pending = self.pending.remove(&id)?;
-        self.waiting.remove(&(pending.give_up_at, id));
+        self.stop_waiting(id, pending.give_up_at, pending.kind.leases());
         Some(pending)
     }
 
@@ -65,8 +83,25 @@ impl Calls {
     pub(crate) fn abandon(&mut self, id: CallId) {
         if let Some(pending) = self.pending.get_mut(&id) {
             pending.abandoned = true;
-            self.waiting.remove(&(pending.give_up_at, id));
+            let (give_up_at, leases) = (pending.give_up_at, pending.kind.leases());
+            self.stop_waiting(id, give_up_at, leases);
         }
+    }
+
+    fn stop_waiting(&mut self, id: CallId, give_up_at: Instant, (acquires, releases): (usize, usize)) {
+        if self.waiting.remove(&(give_up_at, id)) {
+            self.acquiring -= acquires;
+            self.releasing -= releases;
+        }
+    }
+
+    /// The leases in all calls that are not abandoned.
+    pub(crate) const fn load(&self) -> usize {
+        self.acquiring + self.releasing
+    }
+
+    pub(crate) const fn releasing(&self) -> usize {
+        self.releasing
     }
 
     /// Stops waiting for all calls of a session.
@@ -91,9 +126,9 @@ impl Calls {
         self.pending.get(&id)
     }
 
-    /// The oldest acquire without a reply.
-    pub(crate) fn oldest_acquire(&self) -> Option<CallId> {
-        self.pending.iter().find(|(_, p)| matches!(p.kind, CallKind::Acquire { .. })).map(|(id, _)| *id)
+    /// The oldest call without a reply.
+    pub(crate) fn oldest(&self) -> Option<CallId> {
+        self.pending.keys().next().copied()
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Pending> {
@@ -106,6 +141,10 @@ impl Calls {
 }
 
 impl Pending {
+    pub(crate) const fn is_in_window(&self) -> bool {
+        matches!(self.kind, CallKind::Acquire { .. } | CallKind::Release { .. })
+    }
+
     pub(crate) const fn session(&self) -> Option<SessionId> {
         match self.kind {
             CallKind::KeepAlive { session }

@@ -237,7 +237,7 @@ impl Engine {
         match (result, in_flight) {
             (Ok(Reply::KeepAlive(KeepAlive::Alive { remaining, owned })), Some(in_flight)) => {
                 if self.renew(sent_at, remaining) {
-                    self.compare_owned(owned, in_flight.later_terms);
+                    self.compare_owned(id, owned, in_flight.later_terms);
                 }
             }
             (Ok(Reply::KeepAlive(KeepAlive::Expired)), in_flight) => {

@@ -26,24 +26,36 @@
 //! Some changes may reach the store's records without raising the session's version. The engine sees them only when
 //! it gets the list for another reason.
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 use simba_backend::{FencingToken, Grant, LeaseName, Owned, Version};
 
 use crate::{
-    election::Phase, engine::Engine, mark::Mark, notice::Notice, output::Output, pending::CallKind,
+    call::CallId,
+    election::Phase,
+    engine::Engine,
+    mark::Mark,
+    notice::Notice,
+    output::Output,
+    pending::{CallKind, Pending},
     term::RevokeReason,
 };
 
+pub(crate) type Names = BTreeSet<LeaseName>;
+
 impl Engine {
-    /// Compares a keep-alive's list with our terms. Those with the serial `later_terms` or a later one began after it
-    /// was sent.
-    pub(crate) fn compare_owned(&mut self, owned: Owned, later_terms: u64) {
+    /// Compares the list of the keep-alive `id` with our terms. Those with the serial `later_terms` or a later one
+    /// began after it was sent.
+    pub(crate) fn compare_owned(&mut self, id: CallId, owned: Owned, later_terms: u64) {
         let (version, leases) = match owned {
             Owned::Unchanged => return,
             Owned::Listed { version, leases } => (version, leases),
         };
         let listed: BTreeMap<LeaseName, FencingToken> =
             leases.into_iter().map(|g| (g.name, g.token)).collect();
+        self.floors.confirm_unlisted(&listed, id, self.calls.next_id());
         let all_held_judged = self.judge_held(&listed, later_terms);
         let all_listed_judged = self.judge_listed(listed);
         let complete = all_held_judged && all_listed_judged;
@@ -83,13 +95,15 @@ impl Engine {
         let Some(session) = self.live().map(|live| live.id) else { return true };
         let mut complete = true;
         let mut orphans = Vec::new();
+        // Calls that have timed out count too.
+        let under_way = self.names_in(|_| true);
         for (name, token) in listed {
             let owned = self.elections.by_name(&name).and_then(|s| self.elections.get(s));
             match owned.and_then(|e| e.phase().owned()) {
                 Some((_, held)) if held == token => {}
                 // The term began after the store had read the list.
                 Some(_) => complete = false,
-                None if self.is_under_way(&name) => complete = false,
+                None if under_way.contains(&name) => complete = false,
                 None => orphans.push(Grant { name, token }),
             }
         }
@@ -102,26 +116,21 @@ impl Engine {
         complete
     }
 
-    /// Whether a release for this name is queued, or in flight and not timed out.
-    pub(crate) fn is_release_under_way(&self, name: &LeaseName) -> bool {
-        self.queued.iter().any(|queued| queued.lease.grant().name == *name)
-            || self.calls.iter().any(|pending| match &pending.kind {
-                CallKind::Release { grants, .. } => {
-                    !pending.abandoned && grants.iter().any(|grant| grant.name == *name)
-                }
-                CallKind::Acquire { .. } | CallKind::Open | CallKind::KeepAlive { .. } | CallKind::Close => {
-                    false
-                }
-            })
+    /// The names with a release that is queued, or in flight and not timed out.
+    pub(crate) fn names_being_released(&self) -> Names {
+        self.names_in(|pending| matches!(pending.kind, CallKind::Release { .. }) && !pending.abandoned)
     }
 
-    /// Whether an attempt or a release for this name has no reply, including those that have timed out.
-    fn is_under_way(&self, name: &LeaseName) -> bool {
-        self.queued.iter().any(|queued| queued.lease.grant().name == *name)
-            || self.calls.iter().any(|pending| match &pending.kind {
-                CallKind::Acquire { names, .. } => names.contains(name),
-                CallKind::Release { grants, .. } => grants.iter().any(|grant| grant.name == *name),
-                CallKind::Open | CallKind::KeepAlive { .. } | CallKind::Close => false,
-            })
+    /// The names in queued releases, and in these of the calls without a reply.
+    fn names_in(&self, is_wanted: impl Fn(&Pending) -> bool) -> Names {
+        let mut all: Names = self.queued.iter().map(|queued| queued.lease.grant().name.clone()).collect();
+        for pending in self.calls.iter().filter(|pending| is_wanted(pending)) {
+            match &pending.kind {
+                CallKind::Acquire { names, .. } => all.extend(names.iter().cloned()),
+                CallKind::Release { grants, .. } => all.extend(grants.iter().map(|grant| grant.name.clone())),
+                CallKind::Open | CallKind::KeepAlive { .. } | CallKind::Close => {}
+            }
+        }
+        all
     }
 }

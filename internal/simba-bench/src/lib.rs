@@ -4,10 +4,12 @@
 //! With names of parts or of stores, it measures only these, and puts their rows in the place of the former ones.
 
 mod alloc;
+mod burst;
 mod client;
 mod clock;
 mod contended;
 mod crowd;
+mod distance;
 mod engine;
 mod floors;
 mod load;
@@ -62,6 +64,8 @@ pub const ENGINE_SECTIONS: &[Section] = &[Section("Engine and clock", engine)];
 
 pub const STORE_SECTIONS: &[Section] = &[
     Section("Short locks", short::all),
+    Section("Locks over a slow link", distance::all),
+    Section("Many locks at once", burst::all),
     Section("Many clients on one name", crowd::all),
     Section("A crowd at the same instant", rush::all),
     Section("Closing in a crowd", crowd::close_all),
@@ -90,7 +94,7 @@ fn stores(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 
 const FILE: &str = "docs/contributing/benchmarks.md";
 const STORES: [&str; 7] = ["memory", "sqlite", "redis", "postgres", "mariadb", "zookeeper", "etcd"];
-const PARTS: [&str; 5] = ["engine", "calls", "locks", "crowd", "rush"];
+const PARTS: [&str; 7] = ["engine", "calls", "locks", "distance", "burst", "crowd", "rush"];
 
 /// What is to be measured: all, or what was named.
 struct Wanted(Vec<String>);

@@ -32,9 +32,12 @@ fn measure(runtime: &Runtime, url: &str, count: usize) -> Result<String> {
     let clients: Vec<Simba> = clients(runtime, url, count)?;
     let lock = |client: &Simba| Ok(client.lock(&format!("rush-{count}"))?);
     let locks: Vec<Lock> = clients.iter().map(lock).collect::<Result<_>>()?;
+    let session = |client: &Simba| client.snapshot().session.id;
+    let sessions: Vec<_> = clients.iter().map(session).collect();
     let cell: String = runtime.block_on(rush(locks));
+    let expired = clients.iter().zip(sessions).filter(|(client, before)| session(client) != *before).count();
     runtime.block_on(closed(&clients));
-    Ok(cell)
+    Ok(format!("{cell}, {expired}"))
 }
 
 /// Returns the time until each client has had the lock. Those that have had it ask again.

@@ -125,12 +125,52 @@ fn a_slow_call_holds_the_next_one_back_only_for_a_moment() {
     // Both replies find their calls, in any order.
     assert_eq!(batches.answer(at(11), next.id, Ok(judged((0, 1), &[1])))[0].0, next.id);
     assert_eq!(batches.answer(at(3_000), slow, Ok(judged((1, 2), &[1])))[0].0, slow);
-    // A store that always takes long gets larger batches. But nothing waits for more than 100 ms.
+    // A store that always takes long gets larger batches. But on a nearby store nothing waits for more than 100 ms.
     for (call, goes) in acquires(&mut Rig::live(), &["c", "d"]).into_iter().zip([true, false]) {
         batches.add(at(4_000), call);
         assert_eq!(batches.next_call(at(4_000)).is_some(), goes);
     }
     assert_eq!(batches.next_wakeup(), Some(at(4_100)));
+}
+
+/// Otherwise calls would pile up before the one connection.
+#[test]
+fn a_call_to_a_distant_store_is_late_only_after_three_round_trips() {
+    let (mut rig, mut batches) = (Rig::live(), Batches::default());
+    rig.advance(5_000);
+    let (id, request, patience) = rig.calls.pop().expect("a keep-alive");
+    batches.add(at(0), Call { id, request, patience });
+    batches.next_call(at(0)).expect("at once");
+    batches.answer(at(300), id, Ok(alive(15_000, simba_backend::Owned::Unchanged)));
+    for call in acquires(&mut rig, &["a", "b"]) {
+        batches.add(at(1_000), call);
+        batches.next_call(at(1_000));
+    }
+    assert_eq!(batches.next_wakeup(), Some(at(1_900)));
+}
+
+#[test]
+fn few_calls_pile_up_before_a_silent_store_and_expired_ones_are_never_sent() {
+    let wanted: Vec<String> = (0..200).map(|number| format!("job-{number}")).collect();
+    let calls = acquires(&mut Rig::live(), &wanted.iter().map(String::as_str).collect::<Vec<_>>());
+    let (mut batches, mut sent) = (Batches::default(), Vec::new());
+    for (call, now) in calls.into_iter().zip((0..).step_by(10)) {
+        batches.add(at(now), call);
+        sent.extend(batches.next_call(at(now)).map(|call| (now, call.id)));
+    }
+    assert_eq!(sent.iter().map(|(now, _)| *now).collect::<Vec<_>>(), [0, 10, 50, 210, 850]);
+    let answers = batches.answer(at(7_000), sent[0].1, Err(failed()));
+    assert_eq!(answers.len(), 1 + 114, "those that came after 850 ms");
+    assert_eq!(batches.next_wakeup(), None);
+}
+
+#[test]
+fn a_joint_call_keeps_to_the_stores_batch_size() {
+    let mut profile = simba_backend::Profile::default();
+    profile.max_batch = Some(2);
+    let mut batches = Batches::new(&profile);
+    acquires(&mut Rig::live(), &["a", "b", "c"]).into_iter().for_each(|call| batches.add(at(0), call));
+    assert_eq!(names(&batches.next_call(at(0)).expect("at once")), ["a", "b"]);
 }
 
 /// The limit of a joint call is the longest of its parts, counted from the instant at which the engine sent each.

@@ -2,11 +2,11 @@
 
 use simba_backend::{
     Acquired, Effect, Failure, FailureKind, FencingToken, Grant, Held, KeepAlive, LeaseName, Opened, Outcome,
-    Owned, Released, SessionId, Version, VersionStep,
+    Owned, Profile, Released, SessionId, Version, VersionStep,
 };
 use simba_core::{
     CallId, ElectionId, Engine, Instant, Notice, Output, Reply, Request, RevokeReason, StartOptions, Term,
-    TermId, Ticket, Timing,
+    TermId, Ticket, Timing, WaitAction,
 };
 use std::{cell::Cell, rc::Rc, time::Duration};
 
@@ -33,6 +33,7 @@ pub(crate) struct Rig {
     pub(crate) events: Vec<Event>,
     pub(crate) notices: Vec<Notice>,
     pub(crate) terms: Vec<Term>,
+    pub(crate) actions: Vec<WaitAction>,
     /// Calls that have not been answered, oldest first.
     pub(crate) calls: Vec<(CallId, Request, Duration)>,
     version: u64,
@@ -44,9 +45,23 @@ impl Rig {
     }
 
     pub(crate) fn with(timing: Timing) -> Self {
+        Self::around(|start| Engine::new(timing, 7, start))
+    }
+
+    /// A live rig whose engine knows its store.
+    pub(crate) fn on(profile: &Profile, has_turnstile: bool) -> Self {
+        let mut rig =
+            Self::around(|start| Engine::new(Timing::default(), 7, start).with_store(profile, has_turnstile));
+        rig.open(15_000);
+        rig.events.clear();
+        rig
+    }
+
+    fn around(engine: impl FnOnce(Instant) -> Engine) -> Self {
         let start = 1_000 * MS;
         let mut rig = Self {
-            engine: Engine::new(timing, 7, Instant::from_nanos(start)),
+            engine: engine(Instant::from_nanos(start)),
+            actions: Vec::new(),
             now: Rc::new(Cell::new(start)),
             sessions: 0,
             events: Vec::new(),
@@ -119,6 +134,7 @@ impl Rig {
     }
 
     fn drain(&mut self) {
+        self.actions.extend(std::iter::from_fn(|| self.engine.poll_wait()));
         while let Some(output) = self.engine.poll_output() {
             let event = match output {
                 Output::Call { id, request, patience } => {

@@ -15,7 +15,7 @@
 --                               who was called; for each who waits `<number>` with its session and channel, and `<session>` with its
 --                               number; turn: the session that was called, and until when the lease is kept for it
 --   <prefix>waits        hash   a field for each name that has a queue. It may be missing after a long time; then all hear of a release
---   <prefix>freed        channel  names of released leases for which nobody waits in a queue; an empty message stands for many
+--   <prefix>freed        channel  names of released leases for which nobody waits in a queue; an empty message stands for a large session
 --   <prefix>turn:<id>    channel  calls for the sessions of one client: session, 0 if it is its turn or 1 if it is the next, and name
 --
 -- A session is alive while its hash exists and its expiry lies in the future. The first script that finds it expired deletes it,
@@ -118,7 +118,7 @@ end
 -- Tells everybody of so many released leases, in one message. A user without the right to the channels can still use leases.
 local function tell_all(count, names)
   if count > 0 then
-    redis.pcall('PUBLISH', P .. 'freed', count > 64 and '' or names)
+    redis.pcall('PUBLISH', P .. 'freed', names)
   end
 end
 

@@ -88,9 +88,8 @@ begin
             free := free || given;
         end if;
     end loop;
-    if free is not null then
-        perform simba_tell(free);
-    end if;
+    -- One message for "many" would make every waiting client try all its leases.
+    perform pg_notify('simba_freed', name) from unnest(free) as name;
 end $$;
 
 -- Calls those who wait for the leases of a session that is over.
@@ -458,5 +457,5 @@ begin
     end loop;
 end $$;
 
-insert into simba_meta (key, value) values ('queues', '1'), ('queue_functions', '4')
+insert into simba_meta (key, value) values ('queues', '1'), ('queue_functions', '5')
 on conflict (key) do update set value = excluded.value;

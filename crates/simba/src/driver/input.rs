@@ -4,7 +4,7 @@ use simba_backend::{
     Claim, Claimed, DynBackend, Failure, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Grant, Held,
     Hint, Identity, InspectQuery, Inspection, LeaseName, PlannedInstant, Repeat, SessionId, StoreId, Turn,
 };
-use simba_core::{CallId, ElectionId, Reply, RevokeReason, Term, TermId};
+use simba_core::{CallId, ElectionId, Reply, RevokeReason, Term, TermId, Wait};
 use std::{
     future::Future,
     pin::Pin,
@@ -77,10 +77,8 @@ pub(crate) enum Input {
 
 /// Receives the state changes of one election from the driver. It runs on the engine's thread, so it neither blocks nor runs user code.
 pub(crate) trait ElectionObserver: Send {
-    fn name(&self) -> &LeaseName;
-
-    /// Whether the election waits for a lease that somebody else has. Otherwise it tries once.
-    fn waits(&self) -> bool;
+    /// How the election waits for a lease that somebody else has.
+    fn wait(&self) -> Wait;
 
     /// A term has begun. Returns whether anybody learns of it.
     fn elected(&mut self, term: Term) -> bool;

@@ -4,10 +4,8 @@
 //! The engine and the store's connections run on a thread of their own with a current-thread runtime. So user code that
 //! blocks every other thread cannot make a keep-alive late. No user code runs on that thread.
 
-mod crowds;
 mod event_name;
 mod events;
-mod guesses;
 mod hints;
 mod identity;
 mod input;
@@ -15,7 +13,6 @@ mod lockout;
 mod loss;
 mod low_tokens;
 mod measured;
-mod places;
 mod process;
 mod registration;
 mod renewals;
@@ -25,6 +22,7 @@ mod task;
 mod terms;
 mod timeout;
 mod timers;
+mod waits;
 mod wake;
 mod wakers;
 

@@ -15,7 +15,6 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    crowds::Crowds,
     events::{Event, Publisher},
     identity::KnownStore,
     input::{Input, LedgerCall, LedgerReply},
@@ -55,7 +54,6 @@ pub(crate) struct Shared {
     /// The tasks that wait for locks.
     pub(crate) queues: Arc<Queues>,
     pub(crate) wakers: Arc<Wakers>,
-    pub(crate) crowds: Option<Crowds>,
     pub(crate) counters: Counters,
     pub(crate) renewals: Renewals,
     pub(crate) ended: EndedTerms,

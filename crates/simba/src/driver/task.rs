@@ -1,7 +1,7 @@
 //! The loop of the engine.
 
 use foldhash::HashMap;
-use simba_backend::{DynBackend, Held, Hint, LeaseName, Owner, StoreId};
+use simba_backend::{DynBackend, LeaseName, Owner, StoreId};
 use simba_core::{
     ElectionId, Engine, Instant, Notice, Output, SessionEnd, SessionStatus, StartOptions, TermId, Ticket,
     Timing,
@@ -11,29 +11,23 @@ use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, atomic::AtomicBool},
 };
-use tokio::{
-    sync::{mpsc, oneshot, watch},
-    task::AbortHandle,
-};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    crowds::Crowds,
     events::{Event, Publisher},
-    guesses::Guesses,
-    hints,
     identity::KnownStore,
     input::{ElectionObserver, FailedAttempt, Input, LateId},
     lockout::Lockout,
     loss::EndedTerms,
     low_tokens::LowTokens,
-    places::JoinedQueues,
     process::Process,
     renewals::Renewals,
     shared::{Session, Shared},
     store_calls,
     terms::TermTable,
     timers::Timers,
+    waits::Waits,
     wake,
 };
 use crate::{clock::ClientClock, counters::Counters, user_code::caught_sync, wait::lock};
@@ -70,10 +64,7 @@ pub(crate) struct Driver {
     /// Timers on the client's clock, ordered by deadline.
     sleepers: BTreeMap<Instant, Vec<oneshot::Sender<()>>>,
     timers: Timers,
-    watch: Option<AbortHandle>,
-    seed: u64,
-    places: JoinedQueues,
-    guesses: Guesses,
+    waits: Waits,
     low_tokens: LowTokens,
     lockout: Lockout,
     /// When the next turn begins at the latest, unless the process stands still.
@@ -93,12 +84,15 @@ impl Driver {
         let Parts { id, owner, timing, clock, seed, backend, store_id } = parts;
         let (inputs, queue) = mpsc::unbounded_channel();
         let closed = CancellationToken::new();
+        let profile = backend.profile();
+        let engine =
+            Engine::new(timing, seed, clock.now()).with_store(&profile, backend.turnstile().is_some());
         let shared = Arc::new(Shared {
             id,
             process: Process::new(owner.pid),
             node: owner.node.clone(),
             timing,
-            engine: Mutex::new(Engine::new(timing, seed, clock.now())),
+            engine: Mutex::new(engine),
             clock,
             terms: TermTable::default(),
             store: KnownStore::new(store_id, &*backend),
@@ -111,7 +105,6 @@ impl Driver {
             at_close: Mutex::default(),
             queues: Arc::default(),
             wakers: Arc::default(),
-            crowds: Crowds::on(&backend),
             counters: Counters::default(),
             renewals: Renewals::default(),
             ended: EndedTerms::default(),
@@ -126,24 +119,20 @@ impl Driver {
                 }
             }));
         }
-        let overlaps_from: Option<usize> = backend.profile().overlaps_from;
         let driver = Self {
             shared: Arc::clone(&shared),
             queue,
             backlog: Vec::new(),
+            waits: Waits::new(&backend, seed),
             backend,
             owner: Arc::new(owner),
-            batches: overlaps_from.map_or_else(Batches::default, Batches::overlapping),
-            overlaps_from,
+            batches: Batches::new(&profile),
+            overlaps_from: profile.overlaps_from,
             elections: HashMap::default(),
             held: HashMap::default(),
             tickets: HashMap::default(),
             sleepers: BTreeMap::new(),
             timers: Timers::default(),
-            watch: None,
-            seed,
-            places: JoinedQueues::default(),
-            guesses: Guesses::new(&timing),
             low_tokens: LowTokens::default(),
             lockout: Lockout::new(&timing),
             due: shared.clock.now(),
@@ -203,11 +192,7 @@ impl Driver {
             let Ok(input) = self.queue.try_recv() else { break };
             self.take(input);
         }
-        let guessed = self.guesses.due(self.shared.clock.now());
         let now = self.engine(|engine, now| {
-            for name in guessed {
-                engine.handle_hint(now, &Hint::Freed(name));
-            }
             if engine.next_wakeup().is_some_and(|at| at <= now) {
                 engine.handle_wakeup(now);
             }
@@ -218,6 +203,7 @@ impl Driver {
         while let Some(output) = self.next_output() {
             self.carry_out(output);
         }
+        self.waits.carry_out(&self.shared);
         let now = self.shared.clock.now();
         self.make_calls(now);
         self.timers.start();
@@ -231,7 +217,7 @@ impl Driver {
     fn make_calls(&mut self, now: Instant) -> bool {
         let mut has_called: bool = false;
         while let Some(call) = self.batches.next_call(now) {
-            let once: Vec<LeaseName> = self.places.once_in(&call.request);
+            let once: Vec<LeaseName> = lock(&self.shared.engine).once_in(&call.request);
             store_calls::make(&self.shared, &self.backend, &self.owner, call, once);
             has_called = true;
         }
@@ -245,7 +231,7 @@ impl Driver {
         }
         let engine = lock(&self.shared.engine).next_wakeup();
         let sleeper = self.sleepers.first_key_value().map(|(at, _)| *at);
-        let others = [sleeper, self.guesses.next_wakeup(), self.batches.next_wakeup()];
+        let others = [sleeper, self.batches.next_wakeup()];
         let at = others.into_iter().chain([engine]).flatten().min();
         self.due = wake::latest(&self.shared.clock, self.due, at);
         self.wait_until(at).await;
@@ -302,7 +288,6 @@ impl Driver {
             }
             Input::StepDown { id, cooldown, done } => {
                 if let Some(&id) = id.get() {
-                    self.gives_up(id);
                     let ticket = self.engine(|engine, now| engine.step_down(now, id, cooldown));
                     self.tickets.insert(ticket, Waiting::StepDown(id, done));
                 }
@@ -352,9 +337,7 @@ impl Driver {
         let pause = self.shared.pause_of(&name);
         match self.engine(|engine, now| engine.start(now, name, StartOptions { work: true })) {
             Ok(id) => {
-                if !observer.waits() {
-                    self.places.tries_once(observer.name().clone());
-                }
+                lock(&self.shared.engine).set_wait(id, observer.wait());
                 let first = late.set(id);
                 debug_assert!(first.is_ok(), "the driver starts each election once");
                 self.elections.insert(id, observer);
@@ -370,19 +353,8 @@ impl Driver {
 
     fn stop(&mut self, id: &LateId) {
         if let Some(&id) = id.get() {
-            self.gives_up(id);
             let ticket: Ticket = self.engine(|engine, now| engine.stop(now, id));
             self.tickets.insert(ticket, Waiting::Stop(id));
-        }
-    }
-
-    /// An election stops waiting, so it leaves the queue of the store.
-    fn gives_up(&mut self, id: ElectionId) {
-        if let Some(observer) = self.elections.get(&id)
-            && self.places.ends(observer.name())
-            && let Some(session) = self.engine(|engine, _| engine.session().id)
-        {
-            store_calls::leave_queue(&self.shared, &self.backend, session, observer.name().clone());
         }
     }
 
@@ -395,8 +367,6 @@ impl Driver {
                 self.lockout.accepted();
                 let id = term.id();
                 self.low_tokens.over(term.name());
-                self.places.ends(term.name());
-                self.guesses.ends(term.name());
                 self.held.insert(id, election);
                 if !self.elections.get_mut(&election).is_some_and(|observer| observer.elected(term)) {
                     self.backlog.push(Input::Refused(id));
@@ -425,8 +395,6 @@ impl Driver {
         match self.tickets.remove(&ticket) {
             Some(Waiting::Stop(id)) => {
                 if let Some(observer) = self.elections.remove(&id) {
-                    self.places.over(observer.name());
-                    self.guesses.ends(observer.name());
                     observer.over();
                 }
             }
@@ -475,7 +443,6 @@ impl Driver {
                 session.send_modify(|now| now.last_failure = Some(failure.clone()));
             }
             Notice::Refused { name, held } => {
-                self.wait_for(name, held);
                 self.report_failed(name, &|| FailedAttempt::Refused(held.clone()));
             }
             Notice::AttemptFailed { names, failure } => {
@@ -502,18 +469,6 @@ impl Driver {
         }
     }
 
-    /// Somebody else has the lease. From now on this client wants to hear of releases.
-    fn wait_for(&mut self, name: &LeaseName, held: &Held) {
-        if self.backend.profile().keeps_queues {
-            self.places.refused(name);
-        }
-        if !self.backend.profile().capabilities.broadcast {
-            self.guesses.refused(self.shared.clock.now(), name, held.token);
-        } else if self.watch.is_none() {
-            self.watch = Some(hints::watch(&self.shared, &self.backend, self.seed));
-        }
-    }
-
     fn report_failed(&self, name: &LeaseName, attempt: &dyn Fn() -> FailedAttempt) {
         let id = self.engine(|engine, _| engine.election(name));
         if let Some(observer) = id.and_then(|id| self.elections.get(&id)) {
@@ -522,9 +477,7 @@ impl Driver {
     }
 
     fn mark_closed(&mut self) {
-        if let Some(watch) = self.watch.take() {
-            watch.abort();
-        }
+        self.waits.close();
         self.shared.mark_closing();
         self.shared.session.send_modify(|now| now.status = SessionStatus::Closed);
         self.shared.events.end();

@@ -86,8 +86,8 @@ pub(super) struct State {
     streams: Vec<TermStream>,
     /// The deadline of the last term as it was when the engine ended it. The lease is kept no longer for work in a handover.
     kept_until: Option<Instant>,
-    /// The place in the queue for the name, and that in the store's turnstile, if this is a lock.
-    place: Option<(Arc<QueuePlace>, Option<DropGuard>)>,
+    /// The place in the queue for the name, if this is a lock.
+    place: Option<QueuePlace>,
 }
 
 struct TermStream {
@@ -265,11 +265,11 @@ impl Contender {
         self.put_back(streams);
     }
 
-    /// Keeps the places of a lock until the name can be used again.
-    pub(crate) fn keep_until_end(&self, place: Arc<QueuePlace>, turnstile: Option<DropGuard>) {
+    /// Keeps the place of a lock until the name can be used again.
+    pub(crate) fn keep_until_end(&self, place: QueuePlace) {
         let mut state = lock(&self.state);
         if !matches!(state.leadership, Leadership::Over) {
-            state.place = Some((place, turnstile));
+            state.place = Some(place);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use futures_channel::mpsc;
 use simba_backend::LeaseName;
-use simba_core::{RevokeReason, TermId};
+use simba_core::{RevokeReason, TermId, Wait};
 use std::sync::Arc;
 use tokio_util::sync::DropGuard;
 
@@ -36,9 +36,7 @@ pub(crate) enum Attempts {
     /// Nobody hears of them, and the election goes on.
     Unreported,
     /// The reader of the mailbox hears of each.
-    Reported,
-    /// The reader hears of the first one, and gives up.
-    Once,
+    Reported(Wait),
 }
 
 pub(super) struct Reporter {
@@ -89,12 +87,8 @@ impl Reporter {
 }
 
 impl ElectionObserver for Reporter {
-    fn name(&self) -> &LeaseName {
-        &self.contender.name
-    }
-
-    fn waits(&self) -> bool {
-        self.attempts != Attempts::Once
+    fn wait(&self) -> Wait {
+        if let Attempts::Reported(wait) = self.attempts { wait } else { Wait::Standby }
     }
 
     fn elected(&mut self, term: simba_core::Term) -> bool {

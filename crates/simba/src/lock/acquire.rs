@@ -1,20 +1,17 @@
 //! Waiting for a lock: first in the queue of this client's tasks, then at the store.
 
-use simba_backend::{Admission, LeaseName};
-use simba_core::Instant;
+use simba_backend::LeaseName;
+use simba_core::{Instant, Wait};
 use std::{
     future::{Future, IntoFuture, pending, poll_fn},
     pin::{Pin, pin},
-    sync::Arc,
     task::Poll,
     time::Duration,
 };
-use tokio_util::sync::DropGuard;
 
 use super::{
     error::{InTheWay, LockError},
     term::LockTerm,
-    turnstile::Visit,
 };
 use crate::{
     client::Simba,
@@ -112,11 +109,11 @@ impl Lock {
         if !place.try_turn() {
             return Ok(None);
         }
-        attempt.contend(Arc::new(place), None, Attempts::Once)?;
+        attempt.contend(place, Wait::Once)?;
         let step: Step = self.client.shared().wakers.join(pin!(attempt.next())).await?;
         match step {
             Step::Won(term) => Ok(Some(*term)),
-            Step::Refused | Step::Overtaken => Ok(None),
+            Step::Refused => Ok(None),
             Step::Failed | Step::OutOfTime => Err(attempt.late()),
         }
     }
@@ -221,8 +218,6 @@ impl IntoFuture for Acquire {
 enum Step {
     Won(Box<LockTerm>),
     Refused,
-    /// Refused again, and another term has begun meanwhile.
-    Overtaken,
     Failed,
     OutOfTime,
 }
@@ -231,10 +226,6 @@ enum Step {
 struct Attempt<'a> {
     lock: &'a Lock,
     begun: Instant,
-    /// The task does not return to the turnstile before this instant.
-    polls_until: Instant,
-    /// How often the turnstile has not admitted the task.
-    missed_visits: u32,
     limit: Option<Duration>,
     /// Never resolves without a limit.
     timeout: Pin<Box<dyn Future<Output = ()> + Send>>,
@@ -252,34 +243,18 @@ impl<'a> Attempt<'a> {
             None => Box::pin(pending()),
         };
         let begun: Instant = shared.clock.now();
-        Ok(Self {
-            lock,
-            begun,
-            polls_until: begun,
-            missed_visits: 0,
-            limit,
-            timeout,
-            mailbox: None,
-            last: None,
-        })
+        Ok(Self { lock, begun, limit, timeout, mailbox: None, last: None })
     }
 
-    /// Waits for the earlier tasks of this client, then at the turnstile if the lock is crowded, then for the lease.
+    /// Waits for the earlier tasks of this client, then for the lease.
     async fn acquire(&mut self) -> Result<LockTerm, LockError> {
         let mut place = QueuePlace::join(&self.lock.client.shared().queues, &self.lock.name);
         self.in_time(place.turn()).await.ok_or_else(|| self.timed_out(InTheWay::ThisClient))?;
-        let place: Arc<QueuePlace> = Arc::new(place);
-        self.visit_turnstile(&place).await?;
-        if self.mailbox.is_none() {
-            self.contend(Arc::clone(&place), None, Attempts::Reported)?;
-        }
+        let until = self.limit.map_or(Instant::MAX, |limit| self.begun.saturating_add(limit));
+        self.contend(place, if self.lock.is_note { Wait::Standby } else { Wait::Lock { until } })?;
         loop {
             match self.next().await? {
                 Step::Won(term) => return Ok(*term),
-                Step::Overtaken => {
-                    self.met_a_crowd();
-                    self.visit_turnstile(&place).await?;
-                }
                 Step::Refused | Step::Failed => {}
                 Step::OutOfTime => return Err(self.late()),
             }
@@ -295,49 +270,12 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    fn met_a_crowd(&self) {
-        let shared = self.lock.client.shared();
-        if let Some(crowds) = shared.crowds.as_ref().filter(|_| !self.lock.is_note) {
-            crowds.met(shared.clock.now(), &self.lock.name, None);
-        }
-    }
-
-    /// If the lock is crowded: stops competing, waits at the turnstile, and competes from there.
-    async fn visit_turnstile(&mut self, place: &Arc<QueuePlace>) -> Result<(), LockError> {
-        let shared = self.lock.client.shared();
-        let now: Instant = shared.clock.now();
-        if now < self.polls_until {
-            return Ok(());
-        }
-        let left = self.limit.map(|limit| limit.saturating_sub(now.saturating_since(self.begun)));
-        let Some(visit) = Visit::plan(shared, &self.lock.name, left, self.missed_visits) else {
-            return Ok(());
-        };
-        let stopped = self.mailbox.take().map(|mailbox| mailbox.contender().over.clone());
-        // In a box, because every acquire would carry its size.
-        let entered = Box::pin(async move {
-            if let Some(stopped) = stopped {
-                stopped.cancelled().await;
-            }
-            visit.enter().await
-        });
-        let inside: Option<DropGuard> = self.in_time(entered).await.ok_or_else(|| self.late())?;
-        self.missed_visits = self.missed_visits.saturating_add(u32::from(inside.is_none()));
-        let polls_from: Instant = if inside.is_some() { shared.clock.now() } else { now };
-        self.polls_until = polls_from.saturating_add(Admission::LASTS);
-        Ok(self.contend(Arc::clone(place), inside, Attempts::Reported)?)
-    }
-
-    /// Competes for the lease. The places in the queue and in the turnstile are kept until the election is over.
-    fn contend(
-        &mut self,
-        place: Arc<QueuePlace>,
-        turnstile: Option<DropGuard>,
-        attempts: Attempts,
-    ) -> Result<(), Error> {
+    /// Competes for the lease. The place in the queue is kept until the election is over.
+    fn contend(&mut self, place: QueuePlace, wait: Wait) -> Result<(), Error> {
         let finishes = if self.lock.is_note { Finishes::Note } else { Finishes::Term };
-        let mailbox = Mailbox::start(&self.lock.client, self.lock.name.clone(), attempts, finishes)?;
-        mailbox.contender().keep_until_end(place, turnstile);
+        let mailbox =
+            Mailbox::start(&self.lock.client, self.lock.name.clone(), Attempts::Reported(wait), finishes)?;
+        mailbox.contender().keep_until_end(place);
         self.mailbox = Some(mailbox);
         Ok(())
     }
@@ -359,14 +297,9 @@ impl<'a> Attempt<'a> {
                     return Ok(Step::Won(Box::new(held)));
                 }
                 Some(Message::NotElected(attempt)) => {
-                    let step = match (&self.last, &attempt) {
-                        (Some(FailedAttempt::Refused(before)), FailedAttempt::Refused(held))
-                            if before.token != held.token =>
-                        {
-                            Step::Overtaken
-                        }
-                        (_, FailedAttempt::Refused(_)) => Step::Refused,
-                        (_, FailedAttempt::Failed(_)) => Step::Failed,
+                    let step = match &attempt {
+                        FailedAttempt::Refused(_) => Step::Refused,
+                        FailedAttempt::Failed(_) => Step::Failed,
                     };
                     self.last = Some(attempt);
                     return Ok(step);

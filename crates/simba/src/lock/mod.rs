@@ -15,7 +15,6 @@ mod acquire;
 mod error;
 mod many;
 mod term;
-mod turnstile;
 
 pub use acquire::{Acquire, Lock};
 pub use error::{InTheWay, LockError};

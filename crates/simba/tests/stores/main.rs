@@ -32,6 +32,8 @@ mod faults;
 mod group;
 mod heal;
 mod keyed;
+#[cfg(all(feature = "redis", feature = "postgres", feature = "etcd"))]
+mod load;
 #[cfg(any(
     feature = "redis",
     feature = "etcd",

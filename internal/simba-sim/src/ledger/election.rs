@@ -24,6 +24,8 @@ pub(crate) struct Election {
     early: [Option<u64>; 2],
     /// When it tries again, if the attempt under way is refused: it was called since.
     called: Option<u64>,
+    /// How many attempts have timed out since the last refusal, term or step-down.
+    timeouts: u32,
 }
 
 /// A term that is held.
@@ -80,9 +82,9 @@ impl State {
 }
 
 impl Election {
-    pub(super) fn wake_by(&self) -> Option<u64> {
+    pub(super) fn wake_by(&self, has_room: bool) -> Option<u64> {
         match &self.state {
-            State::Idle { try_by } => *try_by,
+            State::Idle { try_by } => try_by.filter(|_| has_room),
             State::Cool { until } => Some(*until),
             State::Handover(handover) => handover.working_until,
             State::Attempt(_) | State::Won(_) | State::Held(_) | State::Drain { .. } => None,
@@ -103,6 +105,7 @@ impl Ledger {
             cool_until: 0,
             early: [None; 2],
             called: None,
+            timeouts: 0,
         });
     }
 
@@ -133,6 +136,7 @@ impl Ledger {
         };
         let Some(election) = &mut self.elections[name] else { return };
         election.cool_until = election.cool_until.max(until);
+        election.timeouts = 0;
         match &mut election.state {
             State::Held(_) => return self.give_up_term(name, RevokeReason::SteppedDown, Some(until), ticket),
             State::Handover(handover) => {
@@ -298,7 +302,9 @@ impl Ledger {
 
     /// A refusal is older than the call that came after its attempt.
     fn refused_before_call(&mut self, name: usize) {
-        let called = self.elections[name].as_mut().and_then(|election| election.called.take());
+        let Some(election) = &mut self.elections[name] else { return };
+        let called = election.called.take();
+        election.timeouts = 0;
         self.back_to_waiting(name);
         if let Some(at) = called
             && let Some(Election { state: State::Idle { try_by: Some(by) }, .. }) = &mut self.elections[name]
@@ -307,10 +313,19 @@ impl Ledger {
         }
     }
 
-    pub(super) fn attempt_failed(&mut self, id: CallId) {
+    pub(super) fn attempt_failed(&mut self, id: CallId, has_timed_out: bool) {
         for name in 0..self.names.len() {
             if self.is_attempt(name, id) {
                 self.back_to_waiting(name);
+                let Some(election) = self.elections[name].as_mut().filter(|_| has_timed_out) else {
+                    continue;
+                };
+                election.timeouts += 1;
+                if let State::Idle { try_by: Some(by) } = &mut election.state
+                    && election.timeouts >= 2
+                {
+                    *by = by.saturating_add(nanos(self.timing.renew() * 3 / 2));
+                }
             }
         }
     }
@@ -395,6 +410,7 @@ impl Ledger {
         self.highest[name] = Some(term.token());
         election.running = election.work;
         election.silent = false;
+        election.timeouts = 0;
         Ok(())
     }
 }

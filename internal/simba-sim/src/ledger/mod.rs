@@ -182,7 +182,7 @@ impl Ledger {
         match kind {
             CallKind::Open if self.open == Some(id) => self.open_failed(),
             CallKind::KeepAlive(session) => self.keep_alive_failed(id, session),
-            CallKind::Acquire(..) => self.attempt_failed(id),
+            CallKind::Acquire(..) => self.attempt_failed(id, true),
             CallKind::Release(..) => self.release_answered(id),
             CallKind::Close => self.close_answered(id),
             CallKind::Open => {}
@@ -342,7 +342,14 @@ impl Ledger {
     pub(crate) fn wake_by(&self) -> Option<u64> {
         let calls = self.calls.values().filter(|c| !c.over).map(|c| c.give_up);
         let open = (self.session.is_none() && self.open.is_none() && !self.closing).then_some(self.open_by);
-        let elections = self.elections.iter().flatten().filter_map(Election::wake_by);
+        // The window always has room for 32 leases. Beyond that a candidate may wait for a reply.
+        let leases = |call: &Call| match &call.kind {
+            CallKind::Acquire(_, names) => names.len(),
+            CallKind::Release(_, grants) => grants.len(),
+            _ => 0,
+        };
+        let has_room = self.calls.values().filter(|c| !c.over).map(leases).sum::<usize>() < 32;
+        let elections = self.elections.iter().flatten().filter_map(|election| election.wake_by(has_room));
         let session = self.session.as_ref().map(|s| s.wake_by());
         calls.chain(open).chain(elections).chain(session).min()
     }

@@ -54,7 +54,8 @@ impl Ledger {
                     self.judged(id, session, &names, outcomes);
                 }
                 Ok(Reply::Acquired(Acquired::Expired)) => self.told_expired(session),
-                Ok(_) | Err(_) => self.attempt_failed(id),
+                Ok(_) => self.attempt_failed(id, false),
+                Err(failure) => self.attempt_failed(id, failure.kind == simba_backend::FailureKind::TimedOut),
             },
             CallKind::Release(session, _) => {
                 if matches!(result, Ok(Reply::Released(released)) if released.step.is_none()) {

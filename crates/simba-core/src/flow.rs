@@ -1,0 +1,101 @@
+//! Flow control: how many leases the engine has in flight.
+//!
+//! # The problem
+//! A store serves calls at a limited rate. If the engine sends more than the store serves within a call's time limit, calls time out.
+//! Their work is wasted, their wins must be released, and the retries add to the load. Throughput collapses, and keep-alives fail too.
+//!
+//! # The idea
+//! Acquires and releases share a **window**: the most leases in flight. Candidates and releases that do not fit stay in the engine, in
+//! order, where no time limit runs. Releases go first, because they free leases for others.
+//!
+//! Each reply measures the store. If `n` leases were in flight and the reply took `t`, the store serves at least `n` leases in `t`. The
+//! window is what it serves in the **target time**: a quarter of the time limit, and more on a link whose round trips alone need it. A
+//! quick reply can only widen the window, and a slow reply or a timeout only narrows it. Each call has its own reply, so a timeout loses
+//! no finished work.
+//!
+//! Keep-alives never wait for the window. While one is late or has failed, the window has its minimum, so that the store catches up.
+//!
+//! # Limits
+//! A client controls only its own load. [`crate::waiting`] reduces the retries of many clients that wait for one lease.
+
+use core::time::Duration;
+use simba_backend::Profile;
+
+use crate::{engine::Engine, time::Instant};
+
+/// The most leases in one call, unless the store's profile has another limit.
+const MAX_BATCH: usize = 10_000;
+
+/// The window before the first reply.
+const INITIAL_WINDOW: usize = 256;
+
+/// A smaller window would not make a reply quicker, and a few slow names could fill it.
+const MIN_WINDOW: usize = 32;
+
+pub(crate) fn max_batch(profile: &Profile) -> usize {
+    profile.max_batch.unwrap_or(MAX_BATCH).max(1)
+}
+
+#[derive(Debug)]
+pub(crate) struct Flow {
+    window: usize,
+    round_trip: Option<Duration>,
+}
+
+impl Flow {
+    pub(crate) const fn new() -> Self {
+        Self { window: INITIAL_WINDOW, round_trip: None }
+    }
+
+    /// The latency of the store without load: that of the quickest recent call.
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.round_trip.unwrap_or_default()
+    }
+
+    /// Takes the latency of a successful call. Only keep-alives raise the estimate, and slowly, so that load does not look like distance.
+    pub(crate) fn replied(&mut self, took: Duration, is_keep_alive: bool) {
+        let known = self.round_trip.map_or(took, |known| known.min(took));
+        self.round_trip = Some(if is_keep_alive { known + (took - known) / 16 } else { known });
+    }
+
+    /// A batch may wait for two other calls before its own round trip.
+    fn target(&self, limit: Duration) -> Duration {
+        (limit / 4).saturating_add(self.round_trip().saturating_mul(3)).min(limit / 2)
+    }
+}
+
+impl Engine {
+    /// Resizes the window after a reply or a timeout. `load` leases were in flight when the call was sent.
+    pub(crate) fn resize_window(&mut self, load: usize, sent_at: Instant, has_succeeded: bool) {
+        let Some(target) = self.live().map(|live| self.flow.target(live.period)) else { return };
+        let took = self.now.saturating_since(sent_at);
+        let served = target.as_nanos().saturating_mul(load as u128) / took.as_nanos().max(1);
+        let served = usize::try_from(served).unwrap_or(usize::MAX);
+        if took > target {
+            self.flow.window = served;
+        } else if has_succeeded {
+            self.flow.window = self.flow.window.max(served);
+        }
+    }
+
+    fn window(&self) -> usize {
+        let is_renewal_late = self.live().is_some_and(|live| {
+            let sent = live.keep_alive.as_ref().and_then(|keep_alive| self.calls.get(keep_alive.call));
+            let waited = sent.map(|pending| self.now.saturating_since(pending.sent_at));
+            live.suspended || waited.is_some_and(|waited| waited > self.flow.target(live.period) / 2)
+        });
+        let window = if is_renewal_late { MIN_WINDOW } else { self.flow.window.max(MIN_WINDOW) };
+        // One batch at the store, and one that waits for it.
+        window.min(max_batch(&self.profile).saturating_mul(2))
+    }
+
+    /// How many more leases may be released now. A close waits for one time limit at most: the end of the session frees the rest.
+    pub(crate) fn room_for_releases(&self) -> usize {
+        if self.closing.is_some() { usize::MAX } else { self.window().saturating_sub(self.calls.releasing()) }
+    }
+
+    /// How many more candidates may try now.
+    pub(crate) fn room_for_attempts(&self) -> usize {
+        self.window().saturating_sub(self.calls.load())
+    }
+}

@@ -1,0 +1,158 @@
+//! Waiting at the [turnstile](simba_backend::Turnstile) of a contended lock.
+//!
+//! # The problem
+//! MySQL and MariaDB announce no releases. If many clients poll for one lock, they keep the server busy, and the last owner often wins
+//! again.
+//!
+//! # The idea
+//! A candidate that sees the lock go to another client stops polling, and waits at the turnstile. It tries when it is admitted, and leaves
+//! after its release. So a release wakes one client, and causes one attempt. An uncontended lock costs nothing.
+//!
+//! # Limits
+//! A turnstile may be stuck while the lock is free. So a candidate waits there for a part of its time, and then tries. If the lock has
+//! moved on, the line is only long: the candidate returns at once, and waits twice as long. It has lost its place then. So the next
+//! one allows for twice the time that the last admission took.
+
+use alloc::collections::BTreeMap;
+use core::time::Duration;
+use simba_backend::{Admission, LeaseName};
+
+use crate::{
+    election::{ElectionId, Phase},
+    engine::Engine,
+    time::Instant,
+    waiting::{Wait, WaitAction},
+};
+
+/// The longest first wait at a turnstile whose line was short.
+const FIRST_WAIT: Duration = Duration::from_secs(10);
+
+/// The longest wait at any turnstile.
+const LONGEST_WAIT: Duration = Duration::from_secs(40);
+
+/// How long a lock counts as contended after this client has encountered another one there.
+const CONTENDED: Duration = Duration::from_secs(2);
+
+/// How long the client avoids a turnstile that has failed. The server may have none, or no connection to spare.
+const AVOIDED: Duration = Duration::from_secs(10);
+
+/// The outcome of [`WaitAction::EnterTurnstile`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Visit {
+    /// The client is admitted.
+    Admitted {
+        /// Whether another client was there first.
+        has_waited: bool,
+    },
+    /// The wait is over without an admission.
+    Missed,
+    /// The store refused the call, or did not reply.
+    Failed,
+}
+
+/// The locks that many clients want at the moment.
+#[derive(Debug, Default)]
+pub(crate) struct Contention {
+    /// When this client last encountered another one there, and how long it waited for its last admission.
+    locks: BTreeMap<LeaseName, (Instant, Duration)>,
+    prune_at: Instant,
+    avoided_until: Instant,
+}
+
+impl Contention {
+    fn record(&mut self, now: Instant, name: &LeaseName, waited: Option<Duration>) {
+        let waited = waited.or_else(|| Some(self.locks.get(name)?.1)).unwrap_or_default();
+        if now >= self.prune_at {
+            self.locks.retain(|_, (at, _)| now.saturating_since(*at) < CONTENDED);
+            self.prune_at = now.saturating_add(CONTENDED);
+        }
+        self.locks.insert(name.clone(), (now, waited));
+    }
+}
+
+/// The visits of one candidate.
+#[derive(Debug, Default)]
+pub(crate) struct Visits {
+    /// When the last one began or was admitted, and its outcome once it has one.
+    last: Option<(Instant, Option<Visit>)>,
+    missed: u32,
+}
+
+impl Visits {
+    pub(crate) const fn has_begun(&self) -> bool {
+        self.last.is_some()
+    }
+
+    pub(crate) fn is_admitted(&self, now: Instant) -> bool {
+        matches!(self.last, Some((_, Some(Visit::Admitted { .. })))) && self.is_recent(now)
+    }
+
+    /// Whether the last visit is still running, or too recent for another.
+    fn is_recent(&self, now: Instant) -> bool {
+        self.last
+            .is_some_and(|(at, outcome)| outcome.is_none() || now.saturating_since(at) < Admission::LASTS)
+    }
+}
+
+impl Engine {
+    /// Takes the outcome of a visit to the turnstile. The candidate tries at once, whatever it is.
+    pub fn handle_admission(&mut self, now: Instant, election: ElectionId, visit: Visit) {
+        self.advance(now);
+        if let Some(slot) = self.elections.find(election) {
+            self.on_admission(slot, visit);
+        }
+        self.settle();
+    }
+
+    fn on_admission(&mut self, slot: u32, visit: Visit) {
+        let Some(visits) = self.waiting.waiters.get_mut(&slot).map(|waiter| &mut waiter.visits) else {
+            return;
+        };
+        let (Some((begun, None)), Some(contention)) = (visits.last, &mut self.waiting.contention) else {
+            return;
+        };
+        let is_admitted = matches!(visit, Visit::Admitted { .. });
+        visits.last = Some((if is_admitted { self.now } else { begun }, Some(visit)));
+        visits.missed = visits.missed.saturating_add(u32::from(!is_admitted));
+        match visit {
+            Visit::Admitted { has_waited: true } => {
+                contention.record(
+                    self.now,
+                    self.elections.name(slot),
+                    Some(self.now.saturating_since(begun)),
+                );
+            }
+            Visit::Failed => contention.avoided_until = self.now.saturating_add(AVOIDED),
+            Visit::Admitted { has_waited: false } | Visit::Missed => {}
+        }
+        if matches!(self.elections.get(slot).map(|e| e.phase()), Some(Phase::Waiting { .. })) {
+            self.contend(slot);
+        }
+    }
+
+    /// The lease has gone to another client while this candidate waited. Returns the same as [`Self::enter_turnstile`].
+    pub(crate) fn on_overtaken(&mut self, slot: u32) -> Option<Instant> {
+        let Wait::Lock { .. } = self.waiting.waiters.get(&slot)?.wait else { return None };
+        self.waiting.contention.as_mut()?.record(self.now, self.elections.name(slot), None);
+        self.enter_turnstile(slot)
+    }
+
+    /// Sends the candidate of a contended lock to the turnstile. Returns when it tries if the visit has no outcome.
+    pub(crate) fn enter_turnstile(&mut self, slot: u32) -> Option<Instant> {
+        let (now, name) = (self.now, self.elections.name(slot));
+        let contention = self.waiting.contention.as_ref().filter(|c| now >= c.avoided_until)?;
+        let &(_, waited) =
+            contention.locks.get(name).filter(|(at, _)| now.saturating_since(*at) < CONTENDED)?;
+        let waiter = self.waiting.waiters.get_mut(&slot).filter(|waiter| !waiter.visits.is_recent(now))?;
+        let Wait::Lock { until } = waiter.wait else { return None };
+        let wait = FIRST_WAIT
+            .max(waited.saturating_mul(2))
+            .saturating_mul(2_u32.saturating_pow(waiter.visits.missed));
+        let wait = wait.min(LONGEST_WAIT).min(until.saturating_since(now) / 2);
+        waiter.visits.last = Some((now, None));
+        let election = self.elections.id(slot);
+        self.waiting.actions.push_back(WaitAction::EnterTurnstile { election, name: name.clone(), wait });
+        Some(now.saturating_add(wait + wait / 4))
+    }
+}

@@ -1,0 +1,391 @@
+//! The waiting policy: each candidate has one retry time. Stores only report events, which bring that time forward.
+//!
+//! | situation | the candidate tries |
+//! |---|---|
+//! | it was refused, or its attempt failed | after half a renew interval plus jitter |
+//! | twice in a row its attempt timed out, or a store that notifies it gave the lease to others | one and a half renew intervals later than that |
+//! | the store returned how long the owner's session lives | at its end, if that is sooner |
+//! | the store sends no notifications | after a quarter of the time for which it has known the term, if that is sooner |
+//! | a release is announced to all | within the spread, and a spread after the node's last attempt |
+//! | it is notified in a queue, or admitted by a [turnstile](crate::turnstile) | at once |
+//!
+//! Only the last two are faster than the store's [`min_poll_interval`](simba_backend::Profile::min_poll_interval). A lost notification
+//! costs time only.
+//!
+//! Candidates that are refused together wait together. Others join a planned instant that lies within their own range. So a node
+//! with ten thousand names makes as many calls as one with a single name.
+//!
+//! **Polling.** A term that has lasted long will probably go on, so the interval grows with its age. After ten seconds, which is about
+//! 25 attempts, only the normal retry is left. All candidates know the same term, so those who have waited long have no disadvantage.
+//! The interval also grows with the store's latency, so that many waiters do not overload it.
+//!
+//! **Queues.** A refused candidate gets a place, if the store has queues. When it stops waiting it must leave, or the store would notify
+//! it in vain while others wait.
+
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    vec::Vec,
+};
+use core::time::Duration;
+use simba_backend::{FencingToken, Held, Hint, LeaseName, SessionId, Turn};
+
+use crate::{
+    call::{CallId, Request},
+    election::{ElectionId, Notification, Phase},
+    engine::Engine,
+    mark::Mark,
+    time::Instant,
+    turnstile::{Contention, Visits},
+};
+
+/// The first poll after a refusal. Many clients of one database may wait.
+const FIRST_POLL: Duration = Duration::from_millis(25);
+
+/// The poll of the one client that a turnstile has admitted, while the owner is one that has not come through it.
+const ADMITTED_POLL: Duration = Duration::from_millis(10);
+
+/// The longest poll interval. A database that sleeps when nobody uses it must not be woken for polls.
+const LAST_POLL: Duration = Duration::from_millis(2_500);
+
+/// How much longer the interval is for each lease that the client waits for, because a call for many takes longer.
+const POLL_PER_LEASE: Duration = Duration::from_micros(250);
+
+/// An attempt that takes this much longer than its round trips indicates overload.
+const SLOW: Duration = Duration::from_millis(50);
+
+/// The next poll then waits so many times the excess.
+const RELIEF: u32 = 8;
+
+/// How an election waits for a lease that another client holds; see [`Engine::set_wait`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Wait {
+    /// For as long as it takes. It joins the store's queue, or polls.
+    #[default]
+    Standby,
+    /// Not at all: its caller stops it after the first attempt. It joins no queue.
+    Once,
+    /// As a lock that is held briefly. Under contention it also uses the store's turnstile.
+    Lock {
+        /// When its caller gives up, or [`Instant::MAX`].
+        until: Instant,
+    },
+}
+
+/// What the driver does for waiting candidates; see [`Engine::poll_wait`]. Safety depends on none of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WaitAction {
+    /// Watch the store from now on. Comes once, after the first refusal.
+    Watch,
+    /// Leave the queue of a lease, if the store keeps queues.
+    LeaveQueue {
+        /// The session that may have a place.
+        session: SessionId,
+        /// The lease.
+        name: LeaseName,
+    },
+    /// Wait at the turnstile, and report to [`Engine::handle_admission`]. Stay for at most
+    /// [`Admission::LASTS`](simba_backend::Admission::LASTS).
+    EnterTurnstile {
+        /// The election. This replaces its earlier visit.
+        election: ElectionId,
+        /// The lease.
+        name: LeaseName,
+        /// The longest wait.
+        wait: Duration,
+    },
+    /// Leave the turnstile, or stop waiting at it.
+    LeaveTurnstile {
+        /// The election.
+        election: ElectionId,
+    },
+}
+
+/// All that the engine remembers for waiting.
+#[derive(Debug, Default)]
+pub(crate) struct Waiting {
+    /// By slot. An uncontended election usually has no entry.
+    pub(crate) waiters: BTreeMap<u32, Waiter>,
+    pub(crate) actions: VecDeque<WaitAction>,
+    /// `None` if the store has no turnstile.
+    pub(crate) contention: Option<Contention>,
+    /// Whether the driver has described its store. Otherwise the engine does not poll, and has no actions.
+    pub(crate) knows_store: bool,
+    has_watch: bool,
+    is_watch_running: bool,
+    /// When the last acquire call went out, and when candidates try that have heard of a release.
+    last_attempt: Option<Instant>,
+    hinted_at: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Waiter {
+    pub(crate) wait: Wait,
+    /// The token in the last refusal, and when the candidate first saw it.
+    term: Option<(Option<FencingToken>, Instant)>,
+    /// How many attempts in a row have timed out, or have found another term while notifications arrive.
+    setbacks: u8,
+    pub(crate) visits: Visits,
+}
+
+/// What the candidates of one reply share, so that they stay together.
+pub(crate) struct Round {
+    took: Duration,
+    leases: usize,
+    retry: Option<Instant>,
+    aim: Option<Instant>,
+}
+
+impl Round {
+    pub(crate) const fn new(took: Duration, leases: usize) -> Self {
+        Self { took, leases, retry: None, aim: None }
+    }
+}
+
+/// For the driver.
+impl Engine {
+    /// Sets how an election waits. Call it right after [`start`](Self::start).
+    pub fn set_wait(&mut self, election: ElectionId, wait: Wait) {
+        let is_default = wait == Wait::Standby || (wait != Wait::Once && self.waiting.contention.is_none());
+        let Some(slot) = self.elections.find(election).filter(|_| !is_default) else { return };
+        self.waiting.waiters.entry(slot).or_default().wait = wait;
+        if matches!(self.elections.get(slot).map(|e| e.phase()), Some(Phase::Waiting { .. }))
+            && let Some(at) = self.enter_turnstile(slot)
+        {
+            self.elections.set_phase(slot, Phase::Waiting { at });
+        }
+    }
+
+    /// Takes the next action. Only an engine [with a store](Self::with_store) has any.
+    pub fn poll_wait(&mut self) -> Option<WaitAction> {
+        self.waiting.actions.pop_front()
+    }
+
+    /// The names of an acquire for which nobody waits, so that they join no queue.
+    #[must_use]
+    pub fn once_in(&self, request: &Request) -> Vec<LeaseName> {
+        let Request::Acquire { names, .. } = request else { return Vec::new() };
+        let is_once = |slot: u32| self.waiting.waiters.get(&slot).is_some_and(|w| w.wait == Wait::Once);
+        names.iter().filter(|name| self.elections.by_name(name).is_none_or(is_once)).cloned().collect()
+    }
+
+    /// The watch has ended. The next one begins with [`Hint::Missed`].
+    pub const fn handle_watch_ended(&mut self) {
+        self.waiting.is_watch_running = false;
+    }
+}
+
+/// The retry time.
+impl Engine {
+    pub(crate) const fn attempted(&mut self) {
+        self.waiting.last_attempt = Some(self.now);
+        // It was planned before this attempt, so it may be less than a spread after it.
+        self.waiting.hinted_at = None;
+    }
+
+    /// The normal retry.
+    pub(crate) fn retry_at(&mut self) -> Instant {
+        let from = self.now.saturating_add((self.timing.renew() / 2).max(self.profile.min_poll_interval));
+        let jitter = self.timing.retry_jitter();
+        self.join_or_draw(from, jitter, jitter)
+    }
+
+    /// The retry time of another candidate within `range` after `from`, or else a random one within `jitter`.
+    fn join_or_draw(&mut self, from: Instant, range: Duration, jitter: Duration) -> Instant {
+        if let Some(joined) = self.elections.retry_between(from, from.saturating_add(range)) {
+            self.mark(Mark::JoinedRetry);
+            return joined;
+        }
+        from.saturating_add(self.rng.below(jitter))
+    }
+
+    fn backed_off(&mut self, setbacks: u8, round: &mut Round) -> Instant {
+        let normal = *round.retry.get_or_insert_with(|| self.retry_at());
+        if setbacks < 2 { normal } else { normal.saturating_add(self.timing.renew() * 3 / 2) }
+    }
+
+    /// Plans the retry after an attempt that failed, or won a token that cannot be adopted.
+    pub(crate) fn wait_after_failure(&mut self, slot: u32, has_timed_out: bool, round: &mut Round) {
+        let mut setbacks = 0;
+        if has_timed_out {
+            let waiter = self.waiting.waiters.entry(slot).or_default();
+            waiter.setbacks = waiter.setbacks.saturating_add(1);
+            setbacks = waiter.setbacks;
+        }
+        let at = self.backed_off(setbacks, round);
+        self.elections.set_phase(slot, Phase::Waiting { at });
+    }
+
+    /// Plans the retry after a refusal. `notification` came while the attempt was in flight.
+    pub(crate) fn wait_after_refusal(
+        &mut self,
+        slot: u32,
+        held: &Held,
+        notification: Notification,
+        round: &mut Round,
+    ) {
+        let (now, waiting) = (self.now, &mut self.waiting);
+        let notifies = self.profile.capabilities.broadcast;
+        if notifies && !core::mem::replace(&mut waiting.has_watch, true) {
+            waiting.actions.push_back(WaitAction::Watch);
+        }
+        let polls = waiting.knows_store && !notifies;
+        let waiter = waiting.waiters.entry(slot).or_default();
+        let has_moved = waiter.term.take_if(|(token, _)| *token != held.token).is_some();
+        let (_, since) = *waiter.term.get_or_insert((held.token, now));
+        let is_passed = has_moved && waiting.is_watch_running;
+        waiter.setbacks = if is_passed { waiter.setbacks.saturating_add(1) } else { 0 };
+        let (setbacks, is_admitted) = (waiter.setbacks, waiter.visits.is_admitted(now));
+
+        let visit_ends = if has_moved { self.on_overtaken(slot) } else { None };
+        let own = visit_ends.unwrap_or_else(|| {
+            let normal = self.backed_off(setbacks, round);
+            let poll =
+                if is_admitted { ADMITTED_POLL } else { FIRST_POLL.max(now.saturating_since(since) / 4) };
+            let poll = if polls { self.poll_at(poll, round) } else { None };
+            [poll, self.aim(held, round)].into_iter().flatten().fold(normal, Instant::min)
+        });
+        // A notification only brings a candidate forward, however wide the spread is.
+        let at = match notification {
+            Notification::Nothing => own,
+            Notification::Freed => own.min(self.hinted_at()),
+            Notification::Turn(at) => own.min(at),
+        };
+        self.elections.set_phase(slot, Phase::Waiting { at });
+    }
+
+    /// The next poll, after at least `interval`; `None` if only the normal retry is left.
+    fn poll_at(&mut self, interval: Duration, round: &Round) -> Option<Instant> {
+        let usual = self.flow.round_trip().saturating_mul(4).saturating_add(SLOW);
+        let relief = round.took.saturating_sub(usual).saturating_mul(RELIEF).max(round.took);
+        let leases = u32::try_from(self.waiting.waiters.len().max(round.leases)).unwrap_or(u32::MAX);
+        let spread = self.timing.spread();
+        let least = [relief, POLL_PER_LEASE.saturating_mul(leases), self.profile.min_poll_interval, spread];
+        let interval = least.into_iter().fold(interval, Duration::max);
+        (interval < LAST_POLL.min(self.timing.renew() / 2))
+            .then(|| self.join_or_draw(self.now.saturating_add(interval), spread + interval / 4, spread))
+    }
+
+    /// An instant shortly after the end of the owner's session, if the store returned that. A store that returns "no time left" again and
+    /// again gets one call per spread.
+    fn aim(&mut self, held: &Held, round: &mut Round) -> Option<Instant> {
+        let remaining = held.remaining?.max(self.profile.min_poll_interval);
+        self.mark(Mark::AimedAtExpiry);
+        Some(round.aim.get_or_insert_with(|| self.within_spread()).saturating_add(remaining))
+    }
+
+    /// A random instant within a spread, and at least a spread after the last attempt.
+    fn within_spread(&mut self) -> Instant {
+        let spread = self.timing.spread();
+        let soon = self.now.saturating_add(self.rng.below(spread));
+        self.waiting.last_attempt.map_or(soon, |last| soon.max(last.saturating_add(spread)))
+    }
+
+    /// When candidates try that hear of a release now.
+    fn hinted_at(&mut self) -> Instant {
+        let planned = self.waiting.hinted_at.filter(|&at| at > self.now);
+        let at = planned.unwrap_or_else(|| self.within_spread());
+        *self.waiting.hinted_at.insert(at)
+    }
+}
+
+/// The end of a wait.
+impl Engine {
+    /// The election has won, so the store has taken it out of the queue. It stays in the turnstile until after its release.
+    pub(crate) fn wait_succeeded(&mut self, slot: u32) {
+        let Some(waiter) = self.waiting.waiters.get_mut(&slot) else { return };
+        (waiter.term, waiter.setbacks) = (None, 0);
+        if waiter.wait == Wait::Standby {
+            self.waiting.waiters.remove(&slot);
+        }
+    }
+
+    /// The election stops waiting, and leaves the queue and the turnstile. Returns how it waited.
+    pub(crate) fn stop_waiting(&mut self, slot: u32) -> Wait {
+        let Some(waiter) = self.waiting.waiters.remove(&slot) else { return Wait::Standby };
+        let may_be_queued = self.waiting.has_watch && waiter.term.is_some() && waiter.wait != Wait::Once;
+        // A close ends the session, and its places with it.
+        if let Some(session) = self.live().map(|live| live.id).filter(|_| self.closing.is_none())
+            && let Some(election) = self.elections.get(slot).filter(|_| may_be_queued)
+        {
+            self.waiting.actions.push_back(WaitAction::LeaveQueue { session, name: election.name.clone() });
+        }
+        if waiter.visits.has_begun() {
+            self.waiting.actions.push_back(WaitAction::LeaveTurnstile { election: self.elections.id(slot) });
+        }
+        waiter.wait
+    }
+}
+
+/// Notifications.
+impl Engine {
+    pub(crate) fn on_hint(&mut self, hint: &Hint) {
+        match hint {
+            Hint::Freed(name) => {
+                if let Some(slot) = self.elections.by_name(name) {
+                    self.hint_election(slot);
+                }
+            }
+            Hint::Missed => {
+                self.waiting.is_watch_running = self.waiting.has_watch;
+                for slot in self.elections.in_any_order() {
+                    self.hint_election(slot);
+                }
+            }
+        }
+    }
+
+    fn hint_election(&mut self, slot: u32) {
+        if self.elections.get(slot).is_some_and(|e| e.regressed) {
+            return;
+        }
+        match self.elections.get(slot).map(|e| e.phase()) {
+            Some(&Phase::Waiting { at }) => {
+                let soon = self.hinted_at();
+                if soon < at {
+                    self.elections.set_phase(slot, Phase::Waiting { at: soon });
+                }
+            }
+            Some(Phase::Attempting(attempt)) if attempt.notification == Notification::Nothing => {
+                let call: CallId = attempt.call;
+                self.mark(Mark::HintDuringAttempt);
+                self.elections.set_phase(slot, Phase::attempting(call, Notification::Freed));
+            }
+            Some(
+                Phase::Parked
+                | Phase::Attempting(_)
+                | Phase::Holding(_)
+                | Phase::HandingOver(_)
+                | Phase::Draining(_)
+                | Phase::CoolingDown { .. },
+            )
+            | None => {}
+        }
+    }
+
+    /// Returns `false` if this client is notified of a lease that it does not want.
+    pub(crate) fn on_turn(&mut self, turn: &Turn) -> bool {
+        if !self.is_current(turn.session) {
+            // Another client shares the store's connections, or the session is over and has no turns.
+            return true;
+        }
+        let Some(slot) = self.elections.by_name(&turn.name) else { return false };
+        let Some(election) = self.elections.get(slot).filter(|e| !e.regressed) else { return false };
+        let turn_at = self.now.saturating_add(turn.after);
+        match *election.phase() {
+            Phase::Waiting { at } => {
+                self.elections.set_phase(slot, Phase::Waiting { at: at.min(turn_at) });
+                true
+            }
+            Phase::Attempting(ref attempt) => {
+                let call: CallId = attempt.call;
+                self.elections.set_phase(slot, Phase::attempting(call, Notification::Turn(turn_at)));
+                true
+            }
+            // It has got the lease by itself.
+            Phase::Holding(_) | Phase::HandingOver(_) => true,
+            Phase::Parked | Phase::Draining(_) | Phase::CoolingDown { .. } => false,
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! The waiting policy: polls, backoff, queues and the turnstile.
+
+use crate::rig::*;
+use simba_backend::{Acquired, Held, Hint, Outcome, Profile, VersionStep};
+use simba_core::{ElectionId, Instant, Reply, Request, StartOptions, Visit, Wait, WaitAction};
+
+fn notifying() -> Rig {
+    let mut profile = Profile::default();
+    profile.capabilities.broadcast = true;
+    Rig::on(&profile, false)
+}
+
+fn polling() -> Rig {
+    Rig::on(&Profile::default(), false)
+}
+
+fn start(rig: &mut Rig, wait: Wait) -> ElectionId {
+    let election = rig.engine.start(rig.now(), lease("job"), StartOptions::default()).expect("free");
+    rig.engine.set_wait(election, wait);
+    rig.wake();
+    election
+}
+
+/// Refuses all acquires in flight. Returns how many there were.
+fn refuse_with(rig: &mut Rig, held: &Held) -> usize {
+    let mut calls = 0;
+    while let Some((id, Request::Acquire { names, .. }, _)) =
+        rig.calls.iter().find(|(_, request, _)| matches!(request, Request::Acquire { .. })).cloned()
+    {
+        let outcomes = vec![Outcome::Held(held.clone()); names.len()];
+        rig.answer(id, Ok(Reply::Acquired(Acquired::Judged { step: VersionStep::default(), outcomes })));
+        calls += 1;
+    }
+    calls
+}
+
+fn refuse(rig: &mut Rig, term: u64) -> usize {
+    refuse_with(rig, &Held { token: Some(token(term)), ..Held::default() })
+}
+
+/// The milliseconds until the first candidate's retry.
+fn pause(rig: &Rig) -> u64 {
+    let at = rig.engine.snapshot().elections[0].next_at.expect("it waits");
+    u64::try_from(at.saturating_since(rig.now()).as_millis()).expect("small")
+}
+
+fn retry(rig: &mut Rig) {
+    rig.advance_renewing(pause(rig) + 1);
+}
+
+/// The calls within ten seconds, if the owner changes after each `term_ms`.
+fn polls(rig: &mut Rig, term_ms: u64) -> usize {
+    let mut tick = |ms: u64| {
+        rig.advance_renewing(1);
+        refuse(rig, 1 + ms / term_ms)
+    };
+    (0..10_000).map(&mut tick).sum()
+}
+
+#[test]
+fn a_candidate_polls_often_while_terms_are_short_and_soon_stops_in_a_long_one() {
+    for (term_ms, expected) in [(20, 330..=400), (u64::MAX, 20..=30)] {
+        let mut rig = polling();
+        rig.start("job");
+        let calls = polls(&mut rig, term_ms);
+        assert!(expected.contains(&calls), "{calls}");
+    }
+}
+
+#[test]
+fn extra_attempts_start_no_further_chains_of_polls() {
+    let mut rig = polling();
+    rig.start("job");
+    for _ in 0..80 {
+        refuse(&mut rig, 1);
+        rig.engine.handle_hint(rig.now(), &Hint::Freed(lease("job")));
+        rig.advance(10);
+    }
+    let calls = polls(&mut rig, u64::MAX);
+    assert!(calls <= 14, "{calls}");
+}
+
+#[test]
+fn a_slow_store_is_polled_less_often_until_it_is_quick_again() {
+    let mut rig = polling();
+    rig.start("job");
+    for (term, (took, least)) in (1..).zip([(0, 25), (40, 40), (150, 800), (1, 25), (900, 2_500)]) {
+        rig.advance_renewing(took);
+        refuse(&mut rig, term);
+        let most = if least == 2_500 { 5_000 } else { least + 12 };
+        assert!((least..most).contains(&pause(&rig)), "{} ms after {took} ms", pause(&rig));
+        retry(&mut rig);
+    }
+}
+
+#[test]
+fn many_leases_are_polled_less_often_and_together() {
+    let mut rig = polling();
+    for number in 0..2_000 {
+        rig.engine.start(rig.now(), lease(&format!("job-{number}")), StartOptions::default()).expect("free");
+    }
+    rig.wake();
+    let calls = polls(&mut rig, 20);
+    assert!((15..=45).contains(&calls), "{calls}");
+}
+
+#[test]
+fn only_a_notification_is_faster_than_the_stores_poll_interval() {
+    for seconds in [1, 8] {
+        let mut profile = Profile::default();
+        profile.min_poll_interval = millis(seconds * 1_000);
+        let mut rig = Rig::on(&profile, false);
+        rig.start("job");
+        refuse_with(&mut rig, &Held { remaining: Some(millis(0)), ..Held::default() });
+        assert_eq!(pause(&rig) / 1_000, seconds);
+        retry(&mut rig);
+        rig.answer(rig.acquire(), Err(failed()));
+        assert!(pause(&rig) / 1_000 >= seconds);
+        rig.engine.handle_hint(rig.now(), &Hint::Freed(lease("job")));
+        assert!(pause(&rig) <= 4);
+    }
+}
+
+#[test]
+fn the_second_timeout_in_a_row_backs_off() {
+    let mut rig = notifying();
+    rig.start("job");
+    for expected in [2_500..5_000, 10_000..12_500] {
+        rig.advance_renewing(5_000);
+        assert!(expected.contains(&(pause(&rig) + 1)), "{}", pause(&rig));
+        rig.calls.clear();
+        retry(&mut rig);
+    }
+    refuse(&mut rig, 1);
+    assert!(pause(&rig) < 5_000);
+}
+
+#[test]
+fn a_waiter_in_a_moving_queue_retries_less_often_while_its_watch_runs() {
+    let mut rig = notifying();
+    rig.start("job");
+    refuse(&mut rig, 1);
+    assert_eq!(rig.actions, [WaitAction::Watch]);
+    rig.engine.handle_hint(rig.now(), &Hint::Missed);
+    let backs_off = |rig: &mut Rig, term: u64| {
+        retry(rig);
+        refuse(rig, term);
+        pause(rig) >= 10_000
+    };
+    assert_eq!(
+        [2, 3, 4, 4, 5, 6].map(|term| backs_off(&mut rig, term)),
+        [false, true, true, false, false, true]
+    );
+    rig.engine.handle_watch_ended();
+    assert!(!backs_off(&mut rig, 7));
+    assert_eq!(rig.actions, [WaitAction::Watch]);
+}
+
+#[test]
+fn only_a_candidate_that_may_have_a_place_leaves_the_queue() {
+    for (wait, wins, leaves) in
+        [(Wait::Standby, false, true), (Wait::Standby, true, false), (Wait::Once, false, false)]
+    {
+        let mut rig = notifying();
+        let election = start(&mut rig, wait);
+        assert_eq!(rig.engine.once_in(&rig.calls[0].1).len(), usize::from(wait == Wait::Once));
+        refuse(&mut rig, 1);
+        if wins {
+            retry(&mut rig);
+            rig.win(2);
+        }
+        rig.step_down(election, 1_000);
+        rig.stop(election);
+        let left = rig.actions.iter().filter(|action| matches!(action, WaitAction::LeaveQueue { .. }));
+        assert_eq!(left.count(), usize::from(leaves), "{wait:?}");
+    }
+}
+
+/// A lock that has seen two terms of others.
+fn overtaken(until: Instant) -> (Rig, ElectionId) {
+    let mut rig = Rig::on(&Profile::default(), true);
+    let election = start(&mut rig, Wait::Lock { until });
+    refuse(&mut rig, 1);
+    assert_eq!(rig.actions, []);
+    retry(&mut rig);
+    refuse(&mut rig, 2);
+    (rig, election)
+}
+
+/// The seconds of the visit that has just begun.
+fn entered(rig: &mut Rig) -> u64 {
+    let Some(WaitAction::EnterTurnstile { wait, .. }) = rig.actions.pop() else { panic!("no visit") };
+    wait.as_secs()
+}
+
+fn visited(rig: &mut Rig, election: ElectionId, visit: Visit) {
+    rig.engine.handle_admission(rig.now(), election, visit);
+    rig.wake();
+}
+
+#[test]
+fn an_overtaken_lock_waits_at_the_turnstile_and_leaves_after_its_release() {
+    let (mut rig, election) = overtaken(Instant::MAX);
+    assert_eq!(entered(&mut rig), 10);
+    rig.advance_renewing(9_000);
+    assert_eq!(refuse(&mut rig, 3), 0, "it does not poll");
+    visited(&mut rig, election, Visit::Admitted { has_waited: true });
+    assert_eq!(refuse(&mut rig, 3), 1);
+    assert!((10..14).contains(&pause(&rig)));
+    retry(&mut rig);
+    rig.win(4);
+    rig.stop(election);
+    assert_eq!(rig.actions, []);
+    rig.released(rig.release());
+    assert_eq!(rig.actions, [WaitAction::LeaveTurnstile { election }]);
+
+    start(&mut rig, Wait::Lock { until: Instant::MAX });
+    assert_eq!((entered(&mut rig), refuse(&mut rig, 5)), (18, 0), "the next one knows the line");
+}
+
+#[test]
+fn a_missed_visit_doubles_the_wait_and_a_failed_one_leaves_polling() {
+    let (mut rig, election) = overtaken(Instant::MAX);
+    for (term, seconds) in (3..).zip([10, 20, 40, 40]) {
+        assert_eq!(entered(&mut rig), seconds);
+        rig.advance_renewing(1_000);
+        visited(&mut rig, election, if term < 6 { Visit::Missed } else { Visit::Failed });
+        refuse(&mut rig, term);
+    }
+    assert_eq!(rig.actions, []);
+    assert!(pause(&rig) < 30);
+}
+
+#[test]
+fn a_silent_turnstile_leaves_a_lock_time_for_an_attempt() {
+    let (mut rig, _) = overtaken(Instant::from_nanos(5_100 * MS));
+    assert_eq!(entered(&mut rig), 2);
+    assert!(pause(&rig) < 3_000);
+}

@@ -1,0 +1,102 @@
+//! Many locks: over a slow link, all at once, and beside a standby.
+
+use crate::machine::wait;
+use crate::stage::{Server, Stage};
+use crate::support::{LONG, millis, secs};
+use simba::backend::{Acquired, Grant, Hint, HintSink, Outcome, Owner};
+use simba::{LeaseName, NodeLabel, Simba, StoreOptions, Timing};
+use simba_proxy::{Direction, Proxy};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+/// Takes and releases so many locks, one after each `interval`. Each must be served.
+async fn serve(simba: &Simba, locks: usize, interval: Duration) {
+    simba.ready(LONG).await.unwrap();
+    let mut requests = JoinSet::new();
+    for number in 0..locks {
+        let lock = simba.lock(&format!("order-{number}")).unwrap();
+        requests.spawn(async move { lock.with(LONG, |_| async {}).await.unwrap() });
+        if !interval.is_zero() {
+            tokio::time::sleep(interval).await;
+        }
+    }
+    requests.join_all().await;
+}
+
+/// With a call for each lock the one connection would need 24 s for the requests of 2 s.
+fn locks_over_a_slow_link_share_their_calls<S: Server>() {
+    let server = S::start();
+    let proxy = Proxy::start(SocketAddr::from((Ipv4Addr::LOCALHOST, server.port()))).unwrap();
+    let timing = crate::machine::steady();
+    let simba =
+        Simba::builder_from_url(&server.url_at(proxy.addr().port())).unwrap().timing(timing).build().unwrap();
+    wait(serve(&simba, 1, Duration::ZERO));
+    proxy.delay(Direction::ToServer, millis(300));
+    let before = proxy.counts();
+    wait(serve(&simba, 40, millis(50)));
+    let calls = proxy.counts().since(&before).calls;
+    assert!(calls <= 24, "{calls} calls");
+}
+
+/// "Anything may be free" would make every standby try all its leases.
+fn a_large_release_is_announced_by_its_names<S: Stage>() {
+    let stage = S::start();
+    let store = simba::open_store(&stage.url(), &StoreOptions::default()).unwrap();
+    let label = NodeLabel::sanitized("busy");
+    let owner = Owner { node: label.clone(), host: label, pid: 1, version: "0".into() };
+    let names: Vec<LeaseName> = (0..200).map(|number| format!("order-{number}").parse().unwrap()).collect();
+    wait(async {
+        let session = store.open(secs(600), &owner, LONG).await.unwrap().session;
+        let (hears, mut heard) = tokio::sync::mpsc::unbounded_channel();
+        let release = async {
+            assert_eq!(heard.recv().await, Some(Hint::Missed), "the watch begins");
+            let Ok(Acquired::Judged { outcomes, .. }) = store.acquire(session, &names, LONG).await else {
+                panic!("no reply")
+            };
+            let grant = |(name, outcome): (&LeaseName, Outcome)| match outcome {
+                Outcome::Won { token } => Grant { name: name.clone(), token },
+                Outcome::Held(held) => panic!("{held:?}"),
+            };
+            store
+                .release(session, &names.iter().zip(outcomes).map(grant).collect::<Vec<_>>(), LONG)
+                .await
+                .unwrap();
+            for _ in &names {
+                assert!(matches!(heard.recv().await, Some(Hint::Freed(_))));
+            }
+        };
+        tokio::select! {
+            failure = store.watch(HintSink::new(move |hint| drop(hears.send(hint)))) => panic!("{failure}"),
+            () = release => {}
+        }
+    });
+}
+
+#[test]
+fn redis_announces_a_large_release_by_its_names() {
+    a_large_release_is_announced_by_its_names::<crate::stage::Redis>();
+}
+
+#[test]
+fn postgres_announces_a_large_release_by_its_names() {
+    a_large_release_is_announced_by_its_names::<crate::stage::Postgres>();
+}
+
+#[test]
+fn locks_over_a_slow_link_to_postgres_share_their_calls() {
+    locks_over_a_slow_link_share_their_calls::<crate::stage::Postgres>();
+}
+
+mod thorough {
+    use super::*;
+
+    /// Calls have one second, as with a lease of 3 s.
+    #[test]
+    fn ten_thousand_locks_at_once_are_served_on_etcd() {
+        let server = crate::stage::Etcd::start();
+        let timing = Timing::builder().lease(secs(600)).renew(secs(1)).build().unwrap();
+        let simba = Simba::builder_from_url(&server.url()).unwrap().timing(timing).build().unwrap();
+        wait(serve(&simba, 10_000, Duration::ZERO));
+    }
+}
