@@ -123,6 +123,16 @@ pub(crate) fn note(event: &Event) -> Option<Note> {
             );
             Some(Note::new(event.name(), Warning, text).of(name))
         }
+        Event::RunAbandoned { name, planned, restarts } => {
+            let text = format!(
+                "the run of {} has reached the limit of {restarts} restarts; it does not run again",
+                instant(*planned)
+            );
+            Some(Note::new(event.name(), Warning, text).of(name))
+        }
+        Event::HistoryNotSaved { name, why } => {
+            Some(Note::new(event.name(), Warning, format!("cannot write the run history: {why}")).of(name))
+        }
         Event::ScheduleHeldUp { name, why } => {
             Some(Note::new(event.name(), Warning, format!("cannot run: {why}")).of(name))
         }

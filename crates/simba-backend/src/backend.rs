@@ -2,9 +2,10 @@
 
 use crate::{
     Acquired, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken, Forced,
-    ForgetQuery, Forgotten, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName,
-    Opened, Owner, PlannedInstant, Profile, Released, Repeat, Schema, SchemaState, SessionId, StoreId,
-    Turnstile, Version,
+    ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection,
+    KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion,
+    RecordWrite, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
+    record::unsupported,
 };
 use alloc::sync::Arc;
 use core::{fmt, future::Future, time::Duration};
@@ -12,7 +13,7 @@ use core::{fmt, future::Future, time::Duration};
 /// The reply of [`Backend::blockers`]: what blocks, and what to do.
 pub type Blockers = alloc::vec::Vec<crate::Finding>;
 
-/// A store for leases. The [crate's page](crate) lists the clauses C1 to C18 that every implementation must keep.
+/// A store for leases. The [crate's page](crate) lists the clauses that every implementation must keep.
 ///
 /// Each call has a `limit`, after which the caller drops the future. An implementation also limits the work on the
 /// store with it, through a statement or lock timeout. It discards a connection whose call did not finish.
@@ -257,6 +258,48 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         name: &LeaseName,
         limit: Duration,
     ) -> impl Future<Output = Result<Option<Claim>, Failure>> + Send;
+
+    /// Returns a page of records in the order of their names (C19). Only the last page is shorter than the query's limit. Needs no
+    /// session. A store without records keeps this default, and those of the next two calls.
+    ///
+    /// # Errors
+    /// A [`Failure`].
+    fn read_records(
+        &self,
+        query: &RecordQuery,
+        limit: Duration,
+    ) -> impl Future<Output = Result<IfRecords<RecordPage>, Failure>> + Send {
+        let _unused = (query, limit);
+        core::future::ready(Ok(unsupported()))
+    }
+
+    /// Replaces a record, and returns its new version. Returns `None` and changes nothing if the record has another version than the
+    /// write names. Needs no session.
+    ///
+    /// # Errors
+    /// A [`Failure`]. If its effect is unknown, read the record again.
+    fn write_record(
+        &self,
+        write: &RecordWrite,
+        limit: Duration,
+    ) -> impl Future<Output = Result<IfRecords<Option<RecordVersion>>, Failure>> + Send {
+        let _unused = (write, limit);
+        core::future::ready(Ok(unsupported()))
+    }
+
+    /// Like [`claim`](Self::claim), unless the record has another version than the claim names. Then it returns `None`, and claims nothing.
+    ///
+    /// # Errors
+    /// As for [`claim`](Self::claim).
+    fn claim_unless(
+        &self,
+        session: SessionId,
+        claim: &GuardedClaim,
+        limit: Duration,
+    ) -> impl Future<Output = Result<IfRecords<Option<Claimed>>, Failure>> + Send {
+        let _unused = (session, claim, limit);
+        core::future::ready(Ok(unsupported()))
+    }
 
     /// Measures the store, and looks for settings that weaken its promises. If it cannot find something out, it
     /// reports that too. It leaves no trace on the store.

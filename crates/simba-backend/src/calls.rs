@@ -28,6 +28,11 @@ macro_rules! with_calls {
                 -> $crate::Claimed;
             finish(grant: &$a $crate::Grant, planned: $crate::PlannedInstant) -> bool;
             last_claim(name: &$a $crate::LeaseName) -> Option<$crate::Claim>;
+            read_records(query: &$a $crate::RecordQuery) -> $crate::IfRecords<$crate::RecordPage> = Ok($crate::record::unsupported());
+            write_record(write: &$a $crate::RecordWrite) -> $crate::IfRecords<Option<$crate::RecordVersion>>
+                = Ok($crate::record::unsupported());
+            claim_unless(session: $crate::SessionId, claim: &$a $crate::GuardedClaim) -> $crate::IfRecords<Option<$crate::Claimed>>
+                = Ok($crate::record::unsupported());
             check_schema() -> $crate::SchemaState;
             apply_schema() -> ();
             identify(new: Option<$crate::StoreId>) -> $crate::Identity = Ok($crate::Identity::default());

@@ -10,8 +10,8 @@ use serde::{
 };
 
 use crate::{
-    Exactly, FencingToken, HeldRecord, LeaseName, LeaseRecord, Namespace, NodeLabel, Owner, SessionId,
-    StoreId,
+    Exactly, FencingToken, HeldRecord, LeaseName, LeaseRecord, Namespace, NodeLabel, Owner, PlannedInstant,
+    SessionId, StoreId,
 };
 
 /// Parses a text. A number is refused, because it may have been rounded.
@@ -53,6 +53,19 @@ as_text! {
     SessionId: "00000000000000000000000000005f0c" by from_str,
     StoreId: "4f1d-9c20" by from_str,
     Exactly: "1m 30s" by from_str,
+}
+
+impl Serialize for PlannedInstant {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_u64(self.as_millis())
+    }
+}
+
+impl<'de> Deserialize<'de> for PlannedInstant {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::from_millis(u64::deserialize(deserializer)?)
+            .ok_or_else(|| Error::custom("a time after the year 9999"))
+    }
 }
 
 impl FromStr for Exactly {

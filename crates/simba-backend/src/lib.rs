@@ -58,6 +58,9 @@
 //!   After an expiry, keep-alives of other sessions that use keyed locks do. Only the [family's record](LeaseName::family_record) stays. A raise of that
 //!   record applies to all later grants of the family. An inspection lists these names only if its prefix begins with
 //!   [`LeaseName::KEYED`].
+//! * **C19 records.** A store may keep [records](Record), which survive as tokens do. A write replaces exactly the version that it names, in
+//!   one atomic step, and a read sees every write that has returned. The store decides a [guarded claim](GuardedClaim) and compares the
+//!   record's version in one atomic step.
 //!
 //! If several servers keep the sessions, the rules in [`renewal`] turn their answers into a promise that keeps clause
 //! C1.
@@ -85,6 +88,7 @@ mod identity;
 mod keyed;
 mod ledger;
 mod name;
+mod record;
 pub mod renewal;
 mod reply;
 mod schema;
@@ -106,6 +110,10 @@ pub use hint::{Hint, HintSink, Turn};
 pub use identity::{Identity, IdentityState, StoreId, StoreIdError};
 pub use ledger::{Claim, Claimed, PlannedInstant, Repeat};
 pub use name::{LeaseName, MAX_NAME, NameError, Namespace, NodeLabel};
+pub use record::{
+    GuardedClaim, IfRecords, NoRecords, Record, RecordError, RecordKind, RecordPage, RecordQuery,
+    RecordVersion, RecordWrite,
+};
 pub use reply::{
     Acquired, Forced, Grant, Held, HeldRecord, InspectQuery, Inspection, KeepAlive, LeaseRecord, Opened,
     Outcome, Owned, Released, Version, VersionStep,

@@ -136,6 +136,14 @@ fn report_incident(held_up: &mut String, event: &Event) {
             name.as_str(),
             output::instant(*planned),
         )),
+        Event::RunAbandoned { name, planned, restarts } => log::warn(format!(
+            "the run of {:?} planned for {} was interrupted, and has reached the restart limit (--max-restarts {restarts}); simba gives up on it",
+            name.as_str(),
+            output::instant(*planned),
+        )),
+        Event::HistoryNotSaved { name, why } => {
+            log::warn(format!("cannot write the history of {:?}; its runs continue: {why}", name.as_str()));
+        }
         Event::ReleaseFailed { failure } => log::warn(format!(
             "the store did not confirm the release of a lease, which may stay held until its lease time has passed: {failure}"
         )),

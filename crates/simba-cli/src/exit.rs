@@ -101,6 +101,9 @@ impl From<simba::Error> for Exit {
             | simba::Error::Url(_)
             | simba::Error::Partitions { .. }
             | simba::Error::GroupName(_) => Self::new(USAGE, error.to_string()),
+            simba::Error::NoSchedule(_) => Self::new(USAGE, error.to_string()),
+            simba::Error::NoRecords(_) | simba::Error::Record(_) => Self::new(UNAVAILABLE, error.to_string()),
+            simba::Error::StillLed { .. } => Self::new(BUSY, error.to_string()),
             simba::Error::System { .. } => Self::new(INTERNAL, error.to_string()),
             _ => Self::bug(error),
         }

@@ -27,6 +27,7 @@ mod exit;
 mod guard;
 mod http;
 mod identity;
+mod job_args;
 mod keeper;
 mod key;
 mod log;
@@ -126,6 +127,10 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Every(args) => command::every::every(settings()?, &args, format),
         Command::Jobs(args) => command::jobs::jobs(&settings()?, &args, format),
         Command::Trigger(args) => command::trigger::trigger(&settings()?, &args, format),
+        Command::History(args) => command::history::history(&settings()?, &args, format),
+        Command::Pause(args) => command::steer::pause(&settings()?, &args, format),
+        Command::Resume(args) => command::steer::resume(&settings()?, &args, format),
+        Command::Retire(args) => command::steer::retire(&settings()?, &args, format),
         Command::Health(args) => command::health::health(&settings()?, &args, format),
         Command::Join(args) => command::join::join(settings()?, &args),
         Command::Check(args) => command::check::check(&args),

@@ -10,6 +10,19 @@ use simba_backend::Exactly;
 
 use crate::timing::{Drift, Timing, TimingBuilder, TimingError};
 
+/// An optional duration as whole milliseconds.
+pub(crate) mod millis {
+    use super::{Deserialize, Deserializer, Duration, Serialize, Serializer};
+
+    pub(crate) fn serialize<S: Serializer>(duration: &Option<Duration>, to: S) -> Result<S::Ok, S::Error> {
+        duration.map(|duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)).serialize(to)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
+        Ok(Option::<u64>::deserialize(from)?.map(Duration::from_millis))
+    }
+}
+
 /// What is left out has its default, which fits the given values.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

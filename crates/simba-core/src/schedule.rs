@@ -32,11 +32,15 @@
 
 use core::{num::NonZeroU32, time::Duration};
 
-use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, Repeat};
+use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion, Repeat};
 
 pub use crate::calendar::Calendar;
-use crate::last_run::BY_HAND;
-pub use crate::last_run::{LastRun, RunEnd};
+pub use crate::{
+    history::{History, RecordedPlan, Run, RunOutcome},
+    last_run::{LastRun, RunEnd},
+    pause::Pause,
+};
+use crate::{last_run::BY_HAND, pause::KnownPause};
 
 /// What to do about instants that passed while nobody led, or during an earlier run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -135,6 +139,7 @@ pub struct Agenda<C> {
     awaited: Option<PlannedInstant>,
     counted: Option<Counted>,
     superseded: Option<Claim>,
+    pause: KnownPause,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -185,6 +190,7 @@ impl<C: Calendar> Agenda<C> {
             awaited,
             counted: None,
             superseded,
+            pause: KnownPause::default(),
         };
         if let Some(last) = last {
             agenda.found(last);
@@ -222,6 +228,13 @@ impl<C: Calendar> Agenda<C> {
         }
         let Some(claimed) = self.base else { return Step::Begin(Self::beginning(now)) };
         self.passed = self.passed.filter(|passed| passed.last <= now);
+        // A clock that was ahead must not prolong the pause.
+        self.pause.skips_until = self.pause.skips_until.map(|until| until.min(now));
+        if self.pause.is_active {
+            self.awaited = self.calendar.next_after(claimed.max(now));
+            return self.awaited.map_or(Step::Never, Step::Wait);
+        }
+        let claimed = self.unpaused(claimed);
         let (base, passed) =
             self.passed.map_or((claimed, 0), |passed| (passed.last.max(claimed), passed.count));
         if let Some(planned) = self.unfinished
@@ -269,13 +282,64 @@ impl<C: Calendar> Agenda<C> {
         }
     }
 
-    /// Returns an instant to claim for a run by hand. `None` if a planned run is due first. The caller must have got
-    /// [`Step::Wait`] or [`Step::Ahead`] for the same instant.
+    /// Takes the schedule's pause, as a read that was sent at `asked_at` has returned it. Read it when the store refuses a claim for the
+    /// [version](Self::pause_version), and before each step while the schedule [is paused](Self::is_paused).
+    pub fn read_pause(&mut self, version: RecordVersion, pause: Option<&Pause>, asked_at: PlannedInstant) {
+        self.pause.read(version, pause, asked_at);
+        self.passed = self.passed.filter(|passed| Some(passed.last) > self.pause.skips_until);
+    }
+
+    /// The version of the pause on which each claim of a scheduled run must depend.
+    #[must_use]
+    pub const fn pause_version(&self) -> RecordVersion {
+        self.pause.version
+    }
+
+    /// Whether the schedule was paused at the last read.
+    #[must_use]
+    pub const fn is_paused(&self) -> bool {
+        self.pause.is_active
+    }
+
+    /// Whether an instant that a step has returned is still due after a read of the pause.
+    #[must_use]
+    pub fn is_still_due(&self, planned: PlannedInstant) -> bool {
+        !self.is_paused() && (self.restarts(planned) || Some(planned) > self.pause.skips_until)
+    }
+
+    /// Whether a run of this instant would restart one that was interrupted.
+    #[must_use]
+    pub fn restarts(&self, planned: PlannedInstant) -> bool {
+        self.unfinished == Some(planned)
+    }
+
+    /// The later one of a claim and the end of the last pause.
+    fn unpaused(&self, claimed: PlannedInstant) -> PlannedInstant {
+        self.pause.skips_until.map_or(claimed, |until| until.max(claimed))
+    }
+
+    /// The first instant after the last claim and the last pause. If a step counts missed instants, they begin here.
+    #[must_use]
+    pub fn first_unclaimed(&self) -> Option<PlannedInstant> {
+        self.calendar.next_after(self.unpaused(self.base?))
+    }
+
+    /// How many instants the schedule has decided to skip since the last claim, up to [`COUNTED`](Self::COUNTED).
+    #[must_use]
+    pub fn skipped(&self) -> u32 {
+        self.passed.map_or(0, |passed| passed.count)
+    }
+
+    /// Returns an instant to claim for a run by hand. `None` if the claim would replace that of a run that is due or must restart. Then
+    /// the run needs none.
     ///
     /// The run may take longer than the time to the next planned instant. That is due afterwards, or counts as missed if it
     /// is [late](Self::LATE) by then.
     pub fn by_hand(&self, now: PlannedInstant) -> Option<PlannedInstant> {
-        let claimed = self.base?;
+        if self.unfinished.is_some_and(|planned| !self.is_beginning(planned)) {
+            return None;
+        }
+        let claimed = self.unpaused(self.base?);
         let base = self.passed.map_or(claimed, |passed| passed.last.max(claimed));
         let next = self.calendar.next_after(base);
         let is_free = |at: PlannedInstant| at > base && next.is_none_or(|next| next > at);
@@ -292,7 +356,7 @@ impl<C: Calendar> Agenda<C> {
 
     /// Records that a run by hand starts. The instant that was waited for is due after it, and not missed.
     pub fn starts_by_hand(&mut self) {
-        self.awaited = self.base.and_then(|base| self.calendar.next_after(base));
+        self.awaited = self.first_unclaimed();
     }
 
     /// The earliest of the last `most` instants up to `last`, but not before `first`.

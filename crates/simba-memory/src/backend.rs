@@ -14,8 +14,7 @@ use std::{
 
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Finding, Forced,
-    Grant, Hint, HintSink, InspectQuery, Inspection, KeepAlive, LeaseName, Level, Opened, Owner,
-    PlannedInstant, Profile, Released, Repeat, SessionId, Survives, TokenPromise, Version,
+    Grant, Hint, HintSink, InspectQuery, Inspection, KeepAlive, LeaseName, Level, Opened, Owner, PlannedInstant, Profile, Released, Repeat, SessionId, Survives, TokenPromise, Version, GuardedClaim, IfRecords, RecordPage, RecordQuery, RecordVersion, RecordWrite,
 };
 use simba_store::{new_session_id, next_token};
 
@@ -214,6 +213,31 @@ impl Backend for MemoryBackend {
 
     async fn last_claim(&self, name: &LeaseName, _limit: Duration) -> Result<Option<Claim>, Failure> {
         Ok(self.with_store(|store, _| store.last_claim(name)))
+    }
+
+    async fn read_records(
+        &self,
+        query: &RecordQuery,
+        _limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        Ok(Ok(self.with_store(|store, _| store.records().read(query))))
+    }
+
+    async fn write_record(
+        &self,
+        write: &RecordWrite,
+        _limit: Duration,
+    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+        Ok(Ok(self.with_store(|store, _| store.records().write(write))))
+    }
+
+    async fn claim_unless(
+        &self,
+        session: SessionId,
+        claim: &GuardedClaim,
+        _limit: Duration,
+    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
+        Ok(Ok(self.with_store(|store, now| store.claim_unless(now, session, claim))))
     }
 
     async fn examine(&self, _limit: Duration) -> Examination {

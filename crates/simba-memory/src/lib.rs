@@ -8,7 +8,9 @@
 
 mod backend;
 mod queue;
+mod records;
 mod store;
 
 pub use backend::MemoryBackend;
+pub use records::Records;
 pub use store::Store;

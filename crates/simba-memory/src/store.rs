@@ -12,12 +12,12 @@ use std::{
 };
 
 use simba_backend::{
-    Acquired, Claim, Claimed, FencingToken, Forced, Grant, Held, HeldRecord, InspectQuery, Inspection,
-    KeepAlive, LeaseName, LeaseRecord, Opened, Outcome, Owned, Owner, PlannedInstant, Released, Repeat,
-    SessionId, Turn, Version, VersionStep,
+    Acquired, Claim, Claimed, FencingToken, Forced, Grant, GuardedClaim, Held, HeldRecord, InspectQuery,
+    Inspection, KeepAlive, LeaseName, LeaseRecord, Opened, Outcome, Owned, Owner, PlannedInstant,
+    RecordVersion, Released, Repeat, SessionId, Turn, Version, VersionStep,
 };
 
-use crate::queue::Queues;
+use crate::{queue::Queues, records::Records};
 
 /// Sessions and leases, without a place or a clock of their own.
 ///
@@ -41,6 +41,7 @@ pub struct Store {
     sessions: BTreeMap<SessionId, Session>,
     leases: BTreeMap<LeaseName, Lease>,
     claims: BTreeMap<LeaseName, Claim>,
+    records: Records,
     freed: Vec<LeaseName>,
     queues: Queues,
     /// The last instant that the store has seen. Closing a session names none.
@@ -301,6 +302,18 @@ impl Store {
                 Claimed::Granted
             }
         }
+    }
+
+    /// Like [`claim`](Self::claim), unless the record has another version.
+    pub fn claim_unless(&mut self, now: u64, session: SessionId, claim: &GuardedClaim) -> Option<Claimed> {
+        let version = RecordVersion::of(self.records.get(claim.kind, &claim.grant.name));
+        (version == claim.version)
+            .then(|| self.claim(now, session, &claim.grant, claim.planned, claim.repeat))
+    }
+
+    /// The records.
+    pub const fn records(&mut self) -> &mut Records {
+        &mut self.records
     }
 
     /// Records the end of a run, and returns whether it is the last one claimed.

@@ -17,6 +17,7 @@ fn main() -> ExitCode {
             "C14_a_claim_survives_a_restart",
             "C16_of_many_at_once_one_gives_the_identity",
             "C16_only_a_store_without_leases_is_new",
+            "C19_a_record_survives_a_restart",
         ],
         "the suite leaves out more or less than it should"
     );

@@ -13,8 +13,19 @@ use crate::{
 };
 
 /// The settings of a schedule.
-pub const SCHEDULED: &[&str] =
-    &["enabled", "every", "at", "cron", "tz", "delay", "missed", "at_least_once", "jitter", "initial_delay"];
+pub const SCHEDULED: &[&str] = &[
+    "enabled",
+    "every",
+    "at",
+    "cron",
+    "tz",
+    "delay",
+    "missed",
+    "at_least_once",
+    "jitter",
+    "initial_delay",
+    "max_restarts",
+];
 
 /// The settings of a partition group.
 pub const PARTITIONED: &[&str] = &["enabled", "partitions", "grace", "moves_at_once"];
@@ -133,7 +144,17 @@ fn count(text: &str, least: u32, most: u32) -> Result<u32, String> {
     number.ok_or_else(|| format!("{text:?} is no number from {least} to {most}"))
 }
 
+fn restarts(text: &str) -> Result<u32, String> {
+    count(text, 0, u32::MAX)
+}
+
 impl Scheduled {
+    /// Returns the setting `max_restarts`, which [`read`](Self::read) checks.
+    #[must_use]
+    pub fn max_restarts(said: &[Said<'_>]) -> Option<u32> {
+        Reader::new(said, SCHEDULED).read("max_restarts", restarts)
+    }
+
     /// Reads the settings of a schedule.
     ///
     /// ```
@@ -166,6 +187,8 @@ impl Scheduled {
         }
         let missed = reader.read("missed", missed).unwrap_or_default();
         let at_least_once = reader.read("at_least_once", yes_or_no).unwrap_or(false);
+        reader.read("max_restarts", restarts);
+        reader.needs("max_restarts", "at_least_once");
         let jitter = reader.read("jitter", duration).unwrap_or_default();
         let initial_delay = reader.read("initial_delay", duration);
         let read = when.map(|when| Self { enabled, when, missed, at_least_once, jitter, initial_delay });
@@ -274,6 +297,7 @@ pub fn fault_of(key: &str, value: &str) -> Option<String> {
     let beside: &[Said<'_>] = match key {
         "every" | "cron" | "delay" | "partitions" => &[],
         "tz" => &[("cron", "0 0 * * *")],
+        "max_restarts" => &[("every", "8760h"), ("at_least_once", "true")],
         "grace" | "moves_at_once" => &[("partitions", "1")],
         _ => &[("every", "8760h")],
     };
@@ -308,7 +332,7 @@ pub fn is_said_anew(key: &str, anew: &[&str]) -> bool {
     };
     let replaced = WHEN.contains(&key) || with.is_some();
     // They have no effect with a delay, and nothing else could remove them.
-    let ends = anew.contains(&"delay") && matches!(key, "missed" | "at_least_once");
+    let ends = anew.contains(&"delay") && matches!(key, "missed" | "at_least_once" | "max_restarts");
     ends || anew.contains(&key) || replaced && anew.iter().any(|new| WHEN.contains(new) && with != Some(*new))
 }
 

@@ -1,6 +1,8 @@
 //! Errors. Each message says what was given, what is allowed and what to do.
 
-use simba_backend::{Exactly, Failure, FencingToken, LeaseName, NameError, Roughly};
+use simba_backend::{
+    Exactly, Failure, FencingToken, LeaseName, NameError, NoRecords, Owner, RecordError, Roughly,
+};
 use simba_core::{RevokeReason, group::NameTooLong};
 use std::{fmt, time::Duration};
 
@@ -80,6 +82,23 @@ pub enum Error {
     /// The store failed.
     #[error("the store failed: {0}")]
     Store(Box<Failure>),
+    /// The store keeps no records, or this user may not use them. The text says what to do.
+    #[error("run history and pauses need the store's records: {0}")]
+    NoRecords(Box<str>),
+    /// A record may not be written.
+    #[error(transparent)]
+    Record(#[from] RecordError),
+    /// The store knows no schedule of this name.
+    #[error("\"{0}\" is not a schedule on this store; `simba jobs` lists the schedules")]
+    NoSchedule(LeaseName),
+    /// A node still leads the schedule that was to be retired.
+    #[error("cannot retire \"{name}\": {leader} still leads it; stop the schedule on every host first")]
+    StillLed {
+        /// The schedule.
+        name: LeaseName,
+        /// Its leader.
+        leader: Box<Owner>,
+    },
     /// The operating system refused something that Simba needs.
     #[error("the operating system refused {what}: {why}")]
     System {
@@ -88,6 +107,12 @@ pub enum Error {
         /// The reason.
         why: Box<str>,
     },
+}
+
+impl From<NoRecords> for Error {
+    fn from(missing: NoRecords) -> Self {
+        Self::NoRecords(missing.advice.into())
+    }
 }
 
 impl From<Failure> for Error {

@@ -26,7 +26,7 @@ pub(crate) enum Unwritten {
 pub(crate) async fn read(client: &Simba, name: &LeaseName) -> Result<Option<PlannedInstant>, Error> {
     match client.shared().ledger(LedgerCall::LastClaim(name.clone())).await? {
         LedgerReply::LastClaim(last) => Ok(last.map(|claim| claim.planned)),
-        LedgerReply::Claimed(_) | LedgerReply::Finished => Ok(None),
+        LedgerReply::Claimed(_) | LedgerReply::PauseChanged | LedgerReply::Finished => Ok(None),
     }
 }
 
@@ -42,8 +42,9 @@ pub(crate) async fn write(held: &LockTerm, number: PlannedInstant) -> Result<(),
     match claimed.map_err(|failure| Unwritten::Failed(Error::from(failure).into()))? {
         LedgerReply::Claimed(Claimed::Granted) => Ok(()),
         LedgerReply::Claimed(Claimed::Refused(claim)) => Err(Unwritten::Refused(claim)),
-        LedgerReply::Claimed(Claimed::NotOwner) | LedgerReply::LastClaim(_) | LedgerReply::Finished => {
-            Err(Unwritten::Failed(held.lost(held.revoked().await)))
-        }
+        LedgerReply::Claimed(Claimed::NotOwner)
+        | LedgerReply::LastClaim(_)
+        | LedgerReply::PauseChanged
+        | LedgerReply::Finished => Err(Unwritten::Failed(held.lost(held.revoked().await))),
     }
 }

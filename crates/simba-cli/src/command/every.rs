@@ -35,7 +35,7 @@ pub(crate) fn every(settings: Settings, args: &EveryArgs, format: Format) -> Res
         let (keeper, mut signals) = Keeper::start_service(settings, plan).await?;
         let (to, queue) = mpsc::unbounded_channel();
         let result = match start(&keeper, args, when, to) {
-            Ok(election) => stand_by(&keeper, &mut signals, &election, queue).await,
+            Ok(election) => stand_by(&keeper, &mut signals, &election, queue, args.history_stderr).await,
             Err(error) => Err(error.into()),
         };
         keeper.client.close().await;
@@ -116,6 +116,12 @@ fn start(
     if args.at_least_once {
         schedule = schedule.at_least_once();
     }
+    if let Some(restarts) = args.max_restarts {
+        schedule = schedule.max_restarts(restarts);
+    }
+    if let Some(timeout) = args.command.max_run {
+        schedule = schedule.record_timeout(timeout);
+    }
     if let Some(delay) = args.initial_delay {
         schedule = schedule.initial_delay(delay);
     }
@@ -167,6 +173,7 @@ async fn stand_by(
     signals: &mut Signals,
     election: &Election,
     mut queue: mpsc::UnboundedReceiver<Handoff<Tick>>,
+    keeps_stderr: bool,
 ) -> Result<ExitCode, Exit> {
     ready("standing by");
     let mut stops = SelfStops::default();
@@ -175,7 +182,10 @@ async fn stand_by(
             ControlFlow::Continue(work) => work,
             ControlFlow::Break(code) => return Ok(code),
         };
-        let outcome = run(keeper, signals, &tick).await;
+        let outcome = run(keeper, signals, &tick, keeps_stderr).await;
+        if outcome == Outcome::TooLong {
+            tick.set_timed_out();
+        }
         tick.set_exit_code(outcome.code());
         let asked_to_end = signals.was_asked_to_end();
         let cut_off = outcome.is_cut_off()
@@ -205,7 +215,7 @@ async fn stand_by(
     }
 }
 
-async fn run(keeper: &Keeper, signals: &mut Signals, tick: &Tick) -> Outcome {
+async fn run(keeper: &Keeper, signals: &mut Signals, tick: &Tick, keeps_stderr: bool) -> Outcome {
     let (name, planned_at) = (tick.term().name().as_str(), output::instant(tick.planned_instant()));
     let missed = match tick.missed() {
         0 => String::new(),
@@ -220,7 +230,13 @@ async fn run(keeper: &Keeper, signals: &mut Signals, tick: &Tick) -> Outcome {
         ("SIMBA_BY_HAND", tick.is_by_hand().then(|| "1".to_owned())),
     ];
     let begun = boot_nanos();
-    let outcome = keeper.run(tick.term(), variables, signals).await;
+    let outcome = if keeps_stderr {
+        let (outcome, stderr) = keeper.run_with_stderr(tick.term(), variables, signals).await;
+        tick.set_stderr(&stderr);
+        outcome
+    } else {
+        keeper.run(tick.term(), variables, signals).await
+    };
     if let Err(why) = outcome.result() {
         let lasted = Duration::from_nanos(boot_nanos().saturating_sub(begun));
         let text = format!("the run of {name:?} {what} {planned_at} {why}");

@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `run` | `run.rs`, and `result_file.rs` for `--result-file` |
 //! | `lead`, `every`, `join`, `check` | a file each, and `absence.rs` for `join` |
-//! | `jobs`, `trigger`, `health` | a file each |
+//! | `jobs`, `history`, `trigger`, `health` | a file each |
+//! | `pause`, `resume`, `retire` | `steer.rs` |
 //! | `step-down`, `drain` | `handover.rs`, and `holders.rs` for the processes that could not be asked |
 //! | `status`, `who`, `wait`, `watch`, `nodes` | a file each, and `leases.rs` for what they share |
 //! | `groups`, `resize` | `groups.rs` |
@@ -27,6 +28,7 @@ pub(crate) mod force_release;
 pub(crate) mod groups;
 pub(crate) mod handover;
 pub(crate) mod health;
+pub(crate) mod history;
 mod holders;
 pub(crate) mod jobs;
 pub(crate) mod join;
@@ -39,6 +41,7 @@ pub(crate) mod run;
 pub(crate) mod schema;
 pub(crate) mod serve;
 pub(crate) mod status;
+pub(crate) mod steer;
 pub(crate) mod tokens;
 pub(crate) mod top;
 pub(crate) mod trigger;

@@ -62,7 +62,7 @@ async fn decide_and_run(
     let term = tokio::select! {
         biased;
         signal = signals.ending() => return Err(Exit::by_signal(signal)),
-        term = take(args, keeper.connected_in, election.terms(), events) => term?,
+        term = explained(keeper, args, take(args, keeper.connected_in, election.terms(), events)) => term?,
         exit = keeper.locked_out() => return Err(exit),
     };
     let begun = keeper.client.now();
@@ -103,6 +103,41 @@ async fn decide_and_run(
     election.stop().await;
     Ok(run)
 }
+
+/// Waits for the lease, and says so if a schedule holds it: that never releases it between two runs.
+async fn explained(
+    keeper: &Keeper,
+    args: &RunArgs,
+    take: impl Future<Output = Result<Term, Exit>>,
+) -> Result<Term, Exit> {
+    let name = args.name.as_str();
+    let advice = async || {
+        let is_schedule = keeper.client.inspect().limit(ONE_ATTEMPT).is_schedule(name).await.unwrap_or(false);
+        is_schedule.then(|| {
+            format!("{name:?} is a schedule, whose leader keeps the lease between runs; use `simba trigger {name}` to run it now")
+        })
+    };
+    let warning = async {
+        // Most waits are short, and need no further call.
+        tokio::time::sleep(LONG_WAIT).await;
+        advice().await.into_iter().for_each(log::warn);
+        std::future::pending::<Infallible>().await
+    };
+    let taken = tokio::select! {
+        taken = take => taken,
+        never = warning => match never {},
+    };
+    match taken {
+        Err(exit) if exit.code == BUSY && args.busy_code() != 0 => {
+            let message = advice().await.map(|advice| format!("{}\n{advice}", exit.message));
+            Err(Exit::new(BUSY, message.unwrap_or(exit.message)))
+        }
+        taken => taken,
+    }
+}
+
+/// After this time a waiting process looks whether it waits for a schedule.
+const LONG_WAIT: Duration = Duration::from_secs(10);
 
 fn check_drain() -> Result<(), Exit> {
     drained().map_or(Ok(()), |left| Err(while_drained(left)))

@@ -4,11 +4,11 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 use simba::{
-    Simba,
+    Error, Inspector, Simba,
     schedule::{RunEnd, TriggerError, TriggeredRun},
 };
 
-use super::leases::store_is_missing;
+use super::{leases::store_is_missing, steer::find_schedule};
 use crate::{
     args::TriggerArgs,
     client::{self, Drainable, Patience},
@@ -49,7 +49,14 @@ pub(crate) fn trigger(settings: &Settings, args: &TriggerArgs, format: Format) -
         if inspector.who(args.name.as_str()).await?.is_none() {
             return Err(never());
         }
-        if inspector.schedule(args.name.as_str()).await?.is_some_and(|job| job.is_running()) {
+        let find = async |store: &Inspector| {
+            store.schedule(args.name.as_str()).await?.ok_or_else(|| Error::NoSchedule(args.name.clone()))
+        };
+        let job = match find_schedule(&inspector, &args.name, find).await {
+            Err(error @ Error::NoSchedule(_)) => return Err(Exit::new(BUSY, error.to_string())),
+            job => job?,
+        };
+        if job.is_running() {
             log::info(format!("a run goes on; waiting at most {} for its end", show(args.timeout)));
         }
         let mut signals = Signals::new(false)?;

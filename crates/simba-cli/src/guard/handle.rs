@@ -110,7 +110,7 @@ pub(crate) struct GuardHandle {
 impl GuardHandle {
     /// Starts the guard, which starts the command. Must be called on the main thread: the parent-death signal follows the thread that
     /// starts a process.
-    pub(crate) fn spawn(spec: &CommandSpec) -> io::Result<Self> {
+    pub(crate) fn spawn(spec: &CommandSpec, stderr: Option<io::PipeWriter>) -> io::Result<Self> {
         BEFORE.get_or_init(ProcessSet::descendants);
         // If the guard is killed, this process inherits its children.
         set_child_subreaper(Some(rustix::process::getpid()))?;
@@ -143,6 +143,9 @@ impl GuardHandle {
                 Some(value) => command.env(name, value),
                 None => command.env_remove(name),
             };
+        }
+        if let Some(pipe) = stderr {
+            command.stderr(pipe);
         }
         let process = command.spawn()?;
         let listed = Some(Listed::new(process.id()));

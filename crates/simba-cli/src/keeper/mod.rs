@@ -6,6 +6,7 @@ mod lockout;
 mod plan;
 mod presence;
 mod program;
+mod stderr_tail;
 mod supervise;
 
 pub(crate) use failure_streak::FailureStreak;
@@ -20,7 +21,7 @@ use std::{ops::ControlFlow, process::ExitCode, time::Duration};
 use simba::{Election, Simba, Term, control::drained};
 use tokio::sync::mpsc;
 
-use self::lockout::Lockout;
+use self::{lockout::Lockout, stderr_tail::StderrTail};
 use crate::{
     client::{self, Drainable, Patience},
     clock::boot_nanos,
@@ -104,7 +105,24 @@ impl Keeper {
 
     /// Runs the command under a term until no process of it is left.
     pub(crate) async fn run(&self, term: &Term, variables: Variables, signals: &mut Signals) -> Outcome {
-        supervise::supervise(&self.client, &self.settings, &self.plan, term, variables, signals).await
+        supervise::supervise(&self.client, &self.settings, &self.plan, term, (variables, None), signals).await
+    }
+
+    /// Like [`run`](Self::run), and returns the end of the command's standard error too.
+    pub(crate) async fn run_with_stderr(
+        &self,
+        term: &Term,
+        variables: Variables,
+        signals: &mut Signals,
+    ) -> (Outcome, String) {
+        let opened = StderrTail::open();
+        let opened = opened
+            .inspect_err(|error| log::warn(format!("cannot keep the command's standard error: {error}")));
+        let (tail, pipe) = opened.ok().unzip();
+        let outcome =
+            supervise::supervise(&self.client, &self.settings, &self.plan, term, (variables, pipe), signals)
+                .await;
+        (outcome, if let Some(tail) = tail { tail.text().await } else { String::new() })
     }
 
     /// The program of the command.

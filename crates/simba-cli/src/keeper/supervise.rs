@@ -1,6 +1,6 @@
 //! One run of a command under a term: reacts to the guard, the term, signals and the clock.
 
-use std::{pin::Pin, time::Duration};
+use std::{io::PipeWriter, pin::Pin, time::Duration};
 
 use simba::{Event, LeaseName, RevokeReason, Simba, Term};
 use tokio::time::Sleep;
@@ -100,7 +100,7 @@ pub(super) async fn supervise(
     settings: &Settings,
     plan: &Plan,
     term: &Term,
-    mut variables: Variables,
+    (mut variables, stderr): (Variables, Option<PipeWriter>),
     signals: &mut Signals,
 ) -> Outcome {
     let mut events = client.events();
@@ -115,13 +115,14 @@ pub(super) async fn supervise(
     };
     variables.push((term_socket::VARIABLE, Some(socket.path().display().to_string())));
     let (deadline, timing) = (deadline.as_nanos(), plan.kill_timing(client));
-    let guard = match GuardHandle::spawn(&plan.spec(settings, client, term, variables, (deadline, timing))) {
-        Ok(guard) => guard,
-        Err(error) => {
-            log::warn(format!("cannot start the guard of the command: {}", refused(&error)));
-            return Outcome::NoGuard;
-        }
-    };
+    let guard =
+        match GuardHandle::spawn(&plan.spec(settings, client, term, variables, (deadline, timing)), stderr) {
+            Ok(guard) => guard,
+            Err(error) => {
+                log::warn(format!("cannot start the guard of the command: {}", refused(&error)));
+                return Outcome::NoGuard;
+            }
+        };
     let mut run =
         SupervisedRun { plan, timing, guard, deadline, term: TermState::Valid, asked: false, overdue: None };
     let mut too_long = std::pin::pin!(too_long(plan.max_run, timing));

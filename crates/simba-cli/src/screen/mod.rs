@@ -9,4 +9,4 @@ mod text;
 
 pub(crate) use frame::{Move, View, frame, whole};
 pub(crate) use terminal::{Input, Terminal};
-pub(crate) use text::{Line, Piece};
+pub(crate) use text::{Line, Piece, printable};

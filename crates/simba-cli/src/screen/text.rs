@@ -30,14 +30,19 @@ pub(crate) struct Piece {
 /// The pieces of a line.
 pub(crate) type Line = Vec<Piece>;
 
+/// A text as one line that cannot command a terminal.
+pub(crate) fn printable(text: &str) -> String {
+    let harmless = |c| match c {
+        '\n' | '\t' => ' ',
+        c if is_hidden(c) => char::REPLACEMENT_CHARACTER,
+        c => c,
+    };
+    text.chars().map(harmless).collect()
+}
+
 impl Piece {
     pub(crate) fn new(text: impl Display, look: Look) -> Self {
-        let harmless = |c| match c {
-            '\n' | '\t' => ' ',
-            c if is_hidden(c) => char::REPLACEMENT_CHARACTER,
-            c => c,
-        };
-        Self { text: text.to_string().chars().map(harmless).collect(), look }
+        Self { text: printable(&text.to_string()), look }
     }
 
     pub(crate) fn text(&self) -> &str {

@@ -12,9 +12,9 @@ use std::{
 
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, DynBackend, Effect, Examination, Failure, FailureKind,
-    FencingToken, Forced, Grant, Held, Hint, HintSink, Identity, IdentityState, InspectQuery, Inspection,
-    KeepAlive, LeaseName, Opened, Outcome, Owned, Owner, PlannedInstant, Released, Repeat, SessionId,
-    StoreId, Version,
+    FencingToken, Forced, Grant, GuardedClaim, Held, Hint, HintSink, Identity, IdentityState, IfRecords,
+    InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owned, Owner, PlannedInstant,
+    RecordPage, RecordQuery, RecordVersion, RecordWrite, Released, Repeat, SessionId, StoreId, Version,
 };
 use simba_memory::MemoryBackend;
 
@@ -68,6 +68,9 @@ pub(crate) enum Fault {
     /// Schedules.
     ClaimsOnceOnly,
     ClaimsInTwoSteps,
+    CutsRecords,
+    OverwritesRecords,
+    IgnoresTheGuard,
     OneLedgerForAll,
     ForgetsClaims,
     /// The store itself.
@@ -270,6 +273,49 @@ impl Backend for Bent {
             *identity = new;
         }
         Ok(Identity::new("memory", IdentityState::of(*identity, new, is_empty)))
+    }
+
+    async fn read_records(
+        &self,
+        query: &RecordQuery,
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        self.enter(limit).await?;
+        let mut page = self.inner.with_store(|store, _| store.records().read(query));
+        if self.is(Fault::CutsRecords) {
+            page.iter_mut().for_each(|record| record.text.truncate(4));
+        }
+        Ok(Ok(page))
+    }
+
+    async fn write_record(
+        &self,
+        write: &RecordWrite,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+        self.enter(limit).await?;
+        let mut write = write.clone();
+        if self.is(Fault::OverwritesRecords) {
+            write.replaces = self
+                .inner
+                .with_store(|store, _| RecordVersion::of(store.records().get(write.kind, &write.name)));
+        }
+        Backend::write_record(&self.inner, &write, limit).await
+    }
+
+    async fn claim_unless(
+        &self,
+        session: SessionId,
+        claim: &GuardedClaim,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
+        self.enter(limit).await?;
+        if self.is(Fault::IgnoresTheGuard) {
+            return Ok(Ok(Some(
+                Backend::claim(self, session, &claim.grant, claim.planned, claim.repeat, limit).await?,
+            )));
+        }
+        Backend::claim_unless(&self.inner, session, claim, limit).await
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

@@ -73,6 +73,13 @@ const FAULTS: &[(&str, Fault)] = &[
     ("C14_of_two_owners_that_race_one_claims", Fault::ClaimsInTwoSteps),
     ("C16_of_many_at_once_one_gives_the_identity", Fault::GivesEachAnIdentity),
     ("C16_only_a_store_without_leases_is_new", Fault::CallsOldStoresNew),
+    ("C19_a_write_replaces_only_its_version", Fault::OverwritesRecords),
+    ("C19_a_record_comes_back_as_it_was_written", Fault::CutsRecords),
+    ("C19_records_are_listed_by_kind_and_name", Fault::CutsRecords),
+    ("C19_of_writers_that_race_one_wins", Fault::OverwritesRecords),
+    ("C19_a_guarded_claim_needs_the_version_and_the_lease", Fault::IgnoresTheGuard),
+    ("C19_no_claim_follows_a_write_that_has_returned", Fault::IgnoresTheGuard),
+    ("C19_a_record_survives_a_restart", Fault::ForgetsOverARestart),
 ];
 
 fn store(fault: Fault) -> Box<dyn simba_tck::backend::Store> {

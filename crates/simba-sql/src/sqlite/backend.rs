@@ -5,8 +5,7 @@ use std::{fmt, sync::Arc, time::Duration};
 use rusqlite::{Connection, Transaction};
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Exactly, Examination, Failure, FencingToken, Forced,
-    Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner,
-    PlannedInstant, Profile, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
+    Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner, PlannedInstant, Profile, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version, GuardedClaim, IfRecords, RecordPage, RecordQuery, RecordVersion, RecordWrite,
 };
 use simba_store::{new_session_id, next_token};
 
@@ -297,6 +296,40 @@ impl Backend for SqliteBackend {
     async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
         let name = name.clone();
         self.read(limit, move |statements, conn| statements.last_claim(conn, &name)).await
+    }
+
+    async fn read_records(
+        &self,
+        query: &RecordQuery,
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        let query = query.clone();
+        self.read(limit, move |statements, conn| statements.read_records(conn, &query)).await.map(Ok)
+    }
+
+    async fn write_record(
+        &self,
+        write: &RecordWrite,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+        let (write, how) = (write.clone(), (Create::No, Durability::Synced));
+        self.write(&self.0.leases, how, limit, move |statements, tx| statements.write_record(tx, &write))
+            .await
+            .map(Ok)
+    }
+
+    async fn claim_unless(
+        &self,
+        session: SessionId,
+        claim: &GuardedClaim,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
+        let (claim, how) = (claim.clone(), (Create::No, Durability::Synced));
+        self.write(&self.0.leases, how, limit, move |statements, tx| {
+            statements.claim_unless(tx, session, &claim)
+        })
+        .await
+        .map(Ok)
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

@@ -53,6 +53,7 @@ mod log;
 mod network;
 mod pauses;
 mod queues;
+mod records;
 pub mod schema;
 mod statements;
 mod wakeup;

@@ -6,7 +6,8 @@ use simba_backend::{Schema, SchemaState};
 /// The version of the tables that this crate uses.
 pub const VERSION: u32 = 2;
 
-const SQL: &str = concat!(include_str!("schema.sql"), include_str!("queues.sql"));
+const SQL: &str =
+    concat!(include_str!("schema.sql"), include_str!("records.sql"), include_str!("queues.sql"));
 
 /// The part that tables of earlier programs lack.
 pub(crate) const QUEUES: &str = include_str!("queues.sql");

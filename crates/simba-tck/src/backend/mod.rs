@@ -12,6 +12,7 @@ mod people;
 mod queues;
 mod races;
 mod raised;
+mod records;
 mod sessions;
 mod text;
 mod versions;
@@ -130,6 +131,7 @@ fn cases() -> Vec<Case> {
         identity::cases(),
         queues::cases(),
         keyed::cases(),
+        records::cases(),
     ]
     .into_iter()
     .flatten()

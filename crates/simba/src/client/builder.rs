@@ -310,9 +310,17 @@ impl Builder {
     }
 }
 
+/// Build metadata in a node's version, by which operators tell it from an older build of the same number that ignores pauses.
+pub(crate) const READS_PAUSES: &str = "+records";
+
 /// This process, as the store and other nodes see it.
 pub(crate) fn process(node: NodeLabel) -> Owner {
-    Owner { node, host: host_name(), pid: std::process::id(), version: env!("CARGO_PKG_VERSION").into() }
+    Owner {
+        node,
+        host: host_name(),
+        pid: std::process::id(),
+        version: [env!("CARGO_PKG_VERSION"), READS_PAUSES].concat(),
+    }
 }
 
 fn random_seed() -> Result<u64, Error> {

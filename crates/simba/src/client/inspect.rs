@@ -1,8 +1,7 @@
 //! Looking at the store's leases, and freeing them in an incident.
 
 use simba_backend::{
-    DynBackend, Effect, Failure, FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten,
-    Identity, InspectQuery, Inspection, LeaseName, LeaseRecord, SessionId, StoreId,
+    DynBackend, Effect, Failure, FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Identity, InspectQuery, Inspection, LeaseName, LeaseRecord, SessionId, StoreId, PlannedInstant,
 };
 use simba_core::Instant;
 use std::{
@@ -371,9 +370,18 @@ impl Inspector {
         }
     }
 
+    /// The wall clock of the client, or of this host.
+    pub(crate) fn wall_clock(&self) -> PlannedInstant {
+        let millis = match &self.access {
+            Access::Client(client) => client.shared().clock.unix_millis(),
+            Access::Store(..) => BootClock.unix_millis(),
+        };
+        PlannedInstant::from_millis(millis).unwrap_or(PlannedInstant::MAX)
+    }
+
     /// Checks the store before a change, and after a listing: so no lease of another store is changed or shown.
     pub(crate) async fn call(&self, call: AdminCall) -> Result<AdminReply, Error> {
-        let is_listing = matches!(call, AdminCall::List(_));
+        let is_listing = matches!(call, AdminCall::List(_) | AdminCall::ReadRecords(_));
         // A claim is read only for a schedule that a listing has just shown.
         if !is_listing && !matches!(call, AdminCall::LastClaim(_)) {
             self.check_store().await?;

@@ -224,6 +224,12 @@ impl Log {
             Event::RunCutOff { name, planned } => {
                 warn!(node, lease = %name, ?planned, "an earlier run did not finish, or could not record its end; it does not run again");
             }
+            Event::RunAbandoned { name, planned, restarts } => {
+                warn!(node, lease = %name, ?planned, restarts, "an interrupted run has reached the limit on restarts; it does not run again");
+            }
+            Event::HistoryNotSaved { name, why } => {
+                warn!(node, lease = %name, %why, "cannot write the run history; retrying");
+            }
             Event::ScheduleHeldUp { name, why } => {
                 warn!(node, lease = %name, %why, "the schedule cannot continue for now")
             }

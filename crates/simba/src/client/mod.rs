@@ -7,6 +7,7 @@ mod builder;
 mod handle;
 mod inspect;
 mod log;
+mod records;
 mod servers;
 #[cfg(unix)]
 mod signals;
@@ -17,7 +18,7 @@ mod store_url;
 mod usual_url;
 
 pub use builder::Builder;
-pub(crate) use builder::process;
+pub(crate) use builder::{READS_PAUSES, process};
 pub use handle::{Simba, Snapshot};
 pub use inspect::Inspector;
 pub use servers::{ServerStore, register_store};

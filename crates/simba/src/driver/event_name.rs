@@ -53,6 +53,8 @@ impl Event {
             Self::RunStarted { .. } => "run_started",
             Self::RunFinished { .. } => "run_finished",
             Self::RunCutOff { .. } => "run_cut_off",
+            Self::RunAbandoned { .. } => "run_abandoned",
+            Self::HistoryNotSaved { .. } => "history_not_saved",
             Self::ScheduleHeldUp { .. } => "schedule_held_up",
             Self::PatternsDiffer { .. } => "patterns_differ",
             Self::PatternCaution { .. } => "pattern_caution",

@@ -255,6 +255,22 @@ pub enum Event {
         /// The planned instant.
         planned: PlannedInstant,
     },
+    /// An interrupted run has reached the [limit on restarts](crate::schedule::Schedule::max_restarts), and does not run again.
+    RunAbandoned {
+        /// The schedule.
+        name: LeaseName,
+        /// The scheduled time.
+        planned: PlannedInstant,
+        /// The limit.
+        restarts: u32,
+    },
+    /// A schedule's history could not be written. Its runs continue, and the node retries. Emitted once per outage.
+    HistoryNotSaved {
+        /// The schedule.
+        name: LeaseName,
+        /// The reason.
+        why: Arc<str>,
+    },
     /// A schedule cannot continue for now.
     ScheduleHeldUp {
         /// The schedule.

@@ -1,8 +1,9 @@
 //! What the handles of a client send to its driver, and how the driver reports back.
 
 use simba_backend::{
-    Claim, Claimed, DynBackend, Failure, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Grant, Held,
-    Hint, Identity, InspectQuery, Inspection, LeaseName, PlannedInstant, Repeat, SessionId, StoreId, Turn,
+    Claim, Claimed, DynBackend, Failure, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Grant,
+    GuardedClaim, Held, Hint, Identity, IfRecords, InspectQuery, Inspection, LeaseName, PlannedInstant,
+    Record, RecordQuery, RecordVersion, RecordWrite, Repeat, SessionId, StoreId, Turn,
 };
 use simba_core::{CallId, ElectionId, Reply, RevokeReason, Term, TermId, Wait};
 use std::{
@@ -119,6 +120,8 @@ pub(crate) enum AdminCall {
     Evict(SessionId),
     Identify(Option<StoreId>),
     LastClaim(LeaseName),
+    ReadRecords(RecordQuery),
+    WriteRecord(RecordWrite),
 }
 
 #[derive(Debug)]
@@ -131,6 +134,8 @@ pub(crate) enum AdminReply {
     Evicted(bool),
     Identified(Identity),
     LastClaim(Option<Claim>),
+    Records(IfRecords<Vec<Record>>),
+    RecordWritten(IfRecords<Option<RecordVersion>>),
 }
 
 impl AdminCall {
@@ -148,6 +153,8 @@ impl AdminCall {
             Self::Evict(session) => AdminReply::Evicted(store.evict(*session, limit).await?),
             Self::Identify(new) => AdminReply::Identified(store.identify(*new, limit).await?),
             Self::LastClaim(name) => AdminReply::LastClaim(store.last_claim(name, limit).await?),
+            Self::ReadRecords(query) => AdminReply::Records(store.read_records(query, limit).await?),
+            Self::WriteRecord(write) => AdminReply::RecordWritten(store.write_record(write, limit).await?),
         })
     }
 }
@@ -157,6 +164,8 @@ impl AdminCall {
 pub(crate) enum LedgerCall {
     LastClaim(LeaseName),
     Claim(Grant, PlannedInstant, Repeat),
+    /// On a store without records, this is a plain claim.
+    ClaimUnlessPaused(GuardedClaim),
     Finish(Grant, PlannedInstant),
 }
 
@@ -164,5 +173,7 @@ pub(crate) enum LedgerCall {
 pub(crate) enum LedgerReply {
     LastClaim(Option<Claim>),
     Claimed(Claimed),
+    /// Nothing was claimed, because the pause has another version.
+    PauseChanged,
     Finished,
 }

@@ -7,7 +7,7 @@ use std::{
     future::Future,
     sync::{
         Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -17,7 +17,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::{
     events::{Event, Publisher},
     identity::KnownStore,
-    input::{Input, LedgerCall, LedgerReply},
+    input::{AdminCall, AdminReply, Input, LedgerCall, LedgerReply},
     loss::EndedTerms,
     process::Process,
     registration::{AtWork, Names, Registration},
@@ -57,6 +57,8 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) renewals: Renewals,
     pub(crate) ended: EndedTerms,
+    /// The number of tasks for which a close waits.
+    pub(super) unfinished: AtomicUsize,
     pub(super) closing: AtomicBool,
     pub(super) inputs: mpsc::UnboundedSender<Input>,
 }
@@ -167,6 +169,30 @@ impl Shared {
         result.await.unwrap_or_else(|_| {
             Err(Failure::new(FailureKind::Unreachable, Effect::Unknown, "the client has closed"))
         })
+    }
+
+    /// Makes a call that needs no session, also while the client closes.
+    pub(crate) async fn admin(&self, call: AdminCall) -> Result<AdminReply, Error> {
+        let (reply, result) = oneshot::channel();
+        self.send(Input::Admin { call, limit: self.timing.renew(), reply });
+        Ok(result.await.map_err(|_| Error::Closed)??)
+    }
+
+    /// Runs a task on the engine's runtime. A close waits for it, for at most a renew interval.
+    pub(crate) fn finish_before_close(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
+        let shared = Arc::clone(self);
+        self.unfinished.fetch_add(1, Ordering::AcqRel);
+        self.send(Input::Accompany(Box::pin(async move {
+            task.await;
+            if shared.unfinished.fetch_sub(1, Ordering::AcqRel) == 1 && shared.closing.load(Ordering::Acquire)
+            {
+                shared.report(Input::Nudge);
+            }
+        })));
+    }
+
+    pub(super) fn has_unfinished_tasks(&self) -> bool {
+        self.unfinished.load(Ordering::Acquire) > 0
     }
 
     /// Has the store raise the token of a lease above `seen`, which a record of an earlier term has.

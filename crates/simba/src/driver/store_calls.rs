@@ -143,6 +143,15 @@ pub(super) fn ledger(
                     Some(session) => backend.claim(session, &grant, planned, repeat, limit).await?,
                     None => Claimed::NotOwner,
                 }),
+                LedgerCall::ClaimUnlessPaused(claim) => {
+                    let Some(session) = session else { return Ok(LedgerReply::Claimed(Claimed::NotOwner)) };
+                    match backend.claim_unless(session, &claim, limit).await? {
+                        Ok(claimed) => claimed.map_or(LedgerReply::PauseChanged, LedgerReply::Claimed),
+                        Err(_no_records) => LedgerReply::Claimed(
+                            backend.claim(session, &claim.grant, claim.planned, claim.repeat, limit).await?,
+                        ),
+                    }
+                }
                 LedgerCall::Finish(grant, planned) => {
                     // Whether it was still the last one claimed makes no difference any more.
                     backend.finish(&grant, planned, limit).await?;

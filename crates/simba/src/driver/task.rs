@@ -108,6 +108,7 @@ impl Driver {
             counters: Counters::default(),
             renewals: Renewals::default(),
             ended: EndedTerms::default(),
+            unfinished: 0.into(),
             closing: AtomicBool::new(false),
             inputs,
         });
@@ -270,7 +271,9 @@ impl Driver {
     async fn settle_late_calls(&mut self) {
         self.mark_closed();
         let until = self.shared.clock.now().saturating_add(self.shared.timing.renew());
-        while lock(&self.shared.engine).calls_in_flight() > 0 && self.shared.clock.now() < until {
+        while (lock(&self.shared.engine).calls_in_flight() > 0 || self.shared.has_unfinished_tasks())
+            && self.shared.clock.now() < until
+        {
             self.wait_until(Some(until)).await;
             self.turn();
         }

@@ -49,6 +49,7 @@
 //! | `delay` | a fixed time after the end of each run: [`When::after`](crate::schedule::When::after) |
 //! | `missed` | `once`, `skip`, `last=3` or `younger=10m`: [`Missed`](crate::schedule::Missed) |
 //! | `at_least_once` | [`Schedule::at_least_once`](crate::schedule::Schedule::at_least_once) |
+//! | `max_restarts`, with `at_least_once` | [`Schedule::max_restarts`](crate::schedule::Schedule::max_restarts) |
 //! | `jitter`, `initial_delay` | as in [`Schedule`](crate::schedule::Schedule) |
 //! | `enabled` | `false`: this node does not run the job |
 //!

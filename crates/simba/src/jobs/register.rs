@@ -66,10 +66,14 @@ impl Simba {
         let refused = |error: Error| vec![format!("job {name:?}: {error}")];
         match start {
             Start::Schedule(start) => {
-                let read = settings.read(Scheduled::read)?;
+                let (read, max_restarts) =
+                    settings.read(|pairs| Ok((Scheduled::read(pairs)?, Scheduled::max_restarts(pairs))))?;
                 let mut schedule = self.schedule(name, read.when).map_err(refused)?.missed(read.missed);
                 if read.at_least_once {
                     schedule = schedule.at_least_once();
+                }
+                if let Some(restarts) = max_restarts {
+                    schedule = schedule.max_restarts(restarts);
                 }
                 if let Some(delay) = read.initial_delay {
                     schedule = schedule.initial_delay(delay);

@@ -84,7 +84,9 @@ fn text_of(key: &str, value: &toml::de::DeValue<'_>) -> Option<String> {
     match value {
         toml::de::DeValue::String(text) => Some(text.to_string()),
         toml::de::DeValue::Boolean(value) => Some(value.to_string()),
-        toml::de::DeValue::Integer(number) if matches!(key, "partitions" | "moves_at_once") => {
+        toml::de::DeValue::Integer(number)
+            if matches!(key, "partitions" | "moves_at_once" | "max_restarts") =>
+        {
             Some(number.to_string())
         }
         _ => None,
@@ -95,7 +97,7 @@ fn text_of(key: &str, value: &toml::de::DeValue<'_>) -> Option<String> {
 fn form_of(key: &str) -> &'static str {
     match key {
         "enabled" | "at_least_once" => "true or false",
-        "partitions" | "moves_at_once" => "a whole number",
+        "partitions" | "moves_at_once" | "max_restarts" => "a whole number",
         _ => "a text in quotes, like \"15s\"",
     }
 }

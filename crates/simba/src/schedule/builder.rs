@@ -13,6 +13,7 @@ use std::{
 
 use super::{
     failure_streak::FailureStreak,
+    journal::Journal,
     request::Requests,
     runner::{AsyncRuns, BlockingRuns, Check, Plan},
     tick::Tick,
@@ -35,6 +36,8 @@ pub struct Schedule {
     interrupt: Interrupt,
     jitter: Duration,
     initial_delay: Option<Duration>,
+    max_restarts: Option<u32>,
+    timeout: Option<Duration>,
     check: Check,
 }
 
@@ -56,6 +59,8 @@ impl Simba {
             interrupt: Interrupt::default(),
             jitter: Duration::ZERO,
             initial_delay: None,
+            max_restarts: None,
+            timeout: None,
             check: Check::default(),
         })
     }
@@ -78,6 +83,22 @@ impl Schedule {
     /// It has no effect with [`When::after`].
     pub const fn at_least_once(mut self) -> Self {
         self.manner.repeat = Repeat::Unfinished;
+        self
+    }
+
+    /// Limits how often an [`at_least_once`](Self::at_least_once) schedule restarts one interrupted run. By default there is no limit, so
+    /// a run that kills its host does so for ever.
+    ///
+    /// At the limit the leader emits [`Event::RunAbandoned`](crate::Event::RunAbandoned), and continues with the next scheduled time.
+    /// Restarts are counted in the [history](crate::Inspector::history). While that cannot be written, they are not limited.
+    pub const fn max_restarts(mut self, restarts: u32) -> Self {
+        self.max_restarts = Some(restarts);
+        self
+    }
+
+    /// Tells operators how long a run may take. The work must enforce that itself, and can report it with [`Tick::set_timed_out`].
+    pub const fn record_timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = Some(timeout);
         self
     }
 
@@ -173,10 +194,25 @@ impl Schedule {
     }
 
     fn plan<R>(self, in_turn: Arc<Runs>, runs: R) -> Arc<Plan<R>> {
-        let Self { client, name, when, manner, jitter, initial_delay, check, .. } = self;
+        let Self { client, name, when, manner, jitter, initial_delay, max_restarts, timeout, check, .. } =
+            self;
         let failure_streak = Mutex::new(FailureStreak::default());
         let requests = Arc::new(Requests::new(&client, &name));
-        Arc::new(Plan { when, manner, jitter, initial_delay, check, failure_streak, in_turn, requests, runs })
+        let journal = Journal::new(client.shared(), &name);
+        Arc::new(Plan {
+            when,
+            manner,
+            jitter,
+            initial_delay,
+            max_restarts,
+            timeout,
+            journal,
+            check,
+            failure_streak,
+            in_turn,
+            requests,
+            runs,
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use simba_backend::{FencingToken, Held, LeaseName};
 
 use super::{
+    journal::Journal,
     patterns::{self, Compared},
     request::Requests,
 };
@@ -27,6 +28,7 @@ pub(super) struct Companion {
     /// The lease of the pattern, if the schedule's name leaves room for one.
     lease: Option<LeaseName>,
     requests: Arc<Requests>,
+    journal: Arc<Journal>,
     /// The own term whose pattern is announced.
     announced: Option<FencingToken>,
     /// The leader that this node stands by for.
@@ -58,6 +60,7 @@ impl Companion {
         contender: &Arc<Contender>,
         pattern: String,
         requests: &Arc<Requests>,
+        journal: &Arc<Journal>,
     ) {
         let companion = Self {
             client: client.clone(),
@@ -65,6 +68,7 @@ impl Companion {
             lease: patterns::lease(&contender.name, &pattern),
             pattern,
             requests: Arc::clone(requests),
+            journal: Arc::clone(journal),
             announced: None,
             leader: None,
             sign: None,
@@ -102,6 +106,7 @@ impl Companion {
 
     async fn leads(&mut self, token: FencingToken) -> Result<(), LockError> {
         self.leader = None;
+        self.journal.flush();
         if let Some(sign) = self.sign.take() {
             sign.release().await?;
         }

@@ -36,6 +36,7 @@
 //! | A run was interrupted and does not run again. | The next leader reports it as [`Event::RunCutOff`](crate::Event::RunCutOff). |
 //! | A run takes longer than the time to the next instant. | Two runs never overlap. The instants in between are missed. |
 //! | No node leads at the planned instant. | The instant is missed. |
+//! | An operator has [paused](crate::Inspector::pause_schedule) the schedule. | No scheduled run starts, and none is made up afterwards. |
 //! | The store is unreachable. | Nothing runs without a claim. The leader retries while its term is valid. |
 //! | The wall clock jumps forward past a planned instant. | The instant still runs if it is at most a minute late. Otherwise it is missed. |
 //!
@@ -47,18 +48,24 @@
 mod builder;
 mod companion;
 mod failure_streak;
+mod journal;
 mod overdue;
 mod patterns;
 mod records;
 mod request;
 mod runner;
+mod steer;
+mod stored;
 mod tick;
 mod trigger;
 
 pub use builder::{Schedule, up_to};
 pub use patterns::is_note;
 pub use records::{OtherPattern, ScheduleRecord};
-pub use simba_core::schedule::{Calendar, LastRun, Missed, RunEnd};
+pub use simba_core::schedule::{
+    Calendar, History, LastRun, Missed, Pause, RecordedPlan, Run, RunEnd, RunOutcome,
+};
 pub use simba_schedule::{ScheduleError, When};
+pub use steer::{PauseOptions, Paused};
 pub use tick::Tick;
 pub use trigger::{NotStarted, Trigger, TriggerError, TriggeredRun};

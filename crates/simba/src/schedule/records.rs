@@ -2,11 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use simba_backend::{Claim, FencingToken, HeldRecord, LeaseName, LeaseRecord, PlannedInstant};
-use simba_core::schedule::{Calendar, LastRun};
+use simba_backend::{
+    Claim, FencingToken, HeldRecord, LeaseName, LeaseRecord, PlannedInstant, Record, RecordKind,
+};
+use simba_core::schedule::{Calendar, History, LastRun, Pause, Run, RunOutcome};
 use simba_schedule::When;
 
-use super::patterns::{self, LedBy};
+use super::{
+    patterns::{self, LedBy},
+    stored::{self, HISTORY},
+};
 use crate::{
     client::Inspector,
     driver::{AdminCall, AdminReply},
@@ -26,14 +31,16 @@ pub struct ScheduleRecord {
     pub pattern: Option<Box<str>>,
     /// The same, to compute with. `None` also if the pattern is too long for the store.
     pub when: Option<When>,
-    /// The last run. `None` if there was none, and for schedules with a fixed delay, which record nothing.
+    /// The last run. `None` if there was none, and for schedules with a fixed delay, which claim nothing; see [`history`](Self::history).
     pub last: Option<LastRun>,
     /// The process that leads it.
     pub leader: Option<HeldRecord>,
     /// Processes that stand by with another pattern. It does nothing until they lead.
     pub others: Vec<OtherPattern>,
-    /// The token of the last run.
-    ran_with: Option<FencingToken>,
+    /// The recent runs. On a store without records it has only the last one.
+    pub history: History,
+    /// The current or last pause.
+    pub pause: Option<Pause>,
     /// The token of the leader.
     token: Option<FencingToken>,
 }
@@ -52,7 +59,12 @@ impl ScheduleRecord {
     /// Whether the last run goes on.
     #[must_use]
     pub fn is_running(&self) -> bool {
-        self.last.is_some_and(|last| !last.is_over) && self.ran_with.is_some() && self.ran_with == self.token
+        self.history.runs.iter().any(|run| run.outcome == RunOutcome::Running)
+    }
+
+    /// Whether the leader has written the history in its term. Otherwise it is older, lacks access to the records, or has only just begun.
+    pub(super) fn is_recorded_by_leader(&self) -> bool {
+        self.history.plan.as_ref().is_some_and(|plan| Some(plan.token) == self.token)
     }
 
     /// The first planned instant after `now`, if the pattern is known.
@@ -62,17 +74,24 @@ impl ScheduleRecord {
     }
 }
 
-/// The leases of one schedule.
+/// The leases and records of one schedule.
 #[derive(Default)]
 struct Found<'a> {
     lease: Option<&'a LeaseRecord>,
     patterns: Vec<(&'a LeaseRecord, String)>,
+    history: Option<&'a Record>,
+    pause: Option<&'a Record>,
+}
+
+/// A store without records still lists its schedules.
+fn if_any<T: Default>(read: Result<T, Error>) -> Result<T, Error> {
+    if matches!(read, Err(Error::NoRecords(_))) { Ok(T::default()) } else { read }
 }
 
 impl Inspector {
     /// Returns every schedule whose name begins with `prefix`, or all if it is empty.
     ///
-    /// A schedule of an older version is among them while a process leads it.
+    /// A schedule of an older version is among them while a process leads it. A [retired](Self::retire_schedule) one is not.
     ///
     /// # Errors
     /// As for [`page`](Self::page).
@@ -81,8 +100,12 @@ impl Inspector {
     /// As for [`page`](Self::page).
     pub async fn schedules(&self, prefix: &str) -> Result<Vec<ScheduleRecord>, Error> {
         let leases = self.leases(prefix).await?;
-        let announced: BTreeSet<&str> =
+        // After the leases: the history of a term that was over then is complete.
+        let histories = if_any(self.records(HISTORY, prefix).await)?;
+        let pauses = if_any(self.records(RecordKind::PAUSE, prefix).await)?;
+        let mut announced: BTreeSet<&str> =
             leases.iter().filter_map(|record| Some(patterns::read(&record.name)?.0)).collect();
+        announced.extend(histories.iter().chain(&pauses).map(|record| record.name.as_str()));
         let mut found: BTreeMap<&str, Found<'_>> =
             announced.iter().map(|name| (*name, Found::default())).collect();
         let mut unannounced = 0;
@@ -97,14 +120,20 @@ impl Inspector {
                 found.entry(name).or_default().lease = Some(record);
             }
         }
+        for record in &histories {
+            found.entry(record.name.as_str()).or_default().history = Some(record);
+        }
+        for record in &pauses {
+            found.entry(record.name.as_str()).or_default().pause = Some(record);
+        }
         let mut all = Vec::new();
         for (name, found) in found {
-            all.extend(self.record(LeaseName::new(name)?, &found).await?);
+            all.extend(self.describe(LeaseName::new(name)?, &found).await?);
         }
         Ok(all)
     }
 
-    /// Returns one schedule, or `None` if it has never begun.
+    /// Returns one schedule, or `None` if it has never begun or is retired.
     ///
     /// # Errors
     /// [`Error::Name`], and those of [`page`](Self::page).
@@ -115,13 +144,21 @@ impl Inspector {
         let (name, lease) = (LeaseName::new(name)?, self.who(name).await?);
         let leases = self.leases(&patterns::prefix(&name)).await?;
         let patterns = leases.iter().filter_map(|record| Some((record, patterns::read(&record.name)?.1)));
-        let found = Found { lease: lease.as_ref(), patterns: patterns.collect() };
-        self.record(name, &found).await
+        let history = if_any(self.record(HISTORY, &name).await)?;
+        let pause = if_any(self.record(RecordKind::PAUSE, &name).await)?;
+        let found = Found {
+            lease: lease.as_ref(),
+            patterns: patterns.collect(),
+            history: history.as_ref(),
+            pause: pause.as_ref(),
+        };
+        self.describe(name, &found).await
     }
 
-    async fn record(&self, name: LeaseName, found: &Found<'_>) -> Result<Option<ScheduleRecord>, Error> {
+    async fn describe(&self, name: LeaseName, found: &Found<'_>) -> Result<Option<ScheduleRecord>, Error> {
         let claim = self.last_claim(&name).await?;
-        if claim.is_none() && found.patterns.is_empty() {
+        let mut history = stored::history(found.history);
+        if claim.is_none() && found.patterns.is_empty() && history.plan.is_none() {
             return Ok(None);
         }
         let leader = found.lease.and_then(|record| record.held.clone());
@@ -142,18 +179,41 @@ impl Inspector {
                 others.push(OtherPattern { pattern: pattern.as_str().into(), held: held.clone() });
             }
         }
-        let pattern = in_force.filter(|(led_by, _)| token.is_none_or(|token| led_by.is(token)));
+        let announced = in_force.filter(|(led_by, _)| token.is_none_or(|token| led_by.is(token)));
+        if let Some(retired) = history.retired {
+            // A leader of an older version leaves the mark.
+            let has_returned =
+                claim.is_some_and(|claim| claim.token > retired) || token.is_some() && announced.is_some();
+            if !has_returned {
+                return Ok(None);
+            }
+        }
+        // The plan has the whole pattern. It counts unless an older version has led since.
+        let has_led_last =
+            |by| token.is_none_or(|token| token == by) && claim.is_none_or(|claim| claim.token <= by);
+        let plan = history.plan.as_ref().filter(|plan| has_led_last(plan.token));
+        let pattern: Option<Box<str>> =
+            plan.map(|plan| &*plan.pattern).or(announced.map(|(_, pattern)| pattern)).map(Into::into);
         // A node whose pattern the new leader has does not know that yet.
-        others.retain(|other| pattern.is_none_or(|(_, pattern)| pattern != &*other.pattern));
-        let when: Option<When> = pattern.and_then(|(_, pattern)| pattern.parse().ok());
+        others.retain(|other| {
+            Some(&other.pattern) != pattern.as_ref()
+                && announced.is_none_or(|(_, text)| text != &*other.pattern)
+        });
+        let when: Option<When> = pattern.as_ref().and_then(|pattern| pattern.parse().ok());
+        let last = claim.and_then(|claim| LastRun::read(claim, when.as_ref()));
+        // A term with a higher token than the lease has begun since the listing.
+        let lasts =
+            |run: FencingToken| Some(run) == token || found.lease.is_some_and(|lease| run > lease.token);
+        history.settle(last.zip(claim).map(|(last, claim)| Run::of_claim(last, claim.token)), lasts);
         Ok(Some(ScheduleRecord {
             name,
-            pattern: pattern.map(|(_, pattern)| pattern.into()),
-            last: claim.and_then(|claim| LastRun::read(claim, when.as_ref())),
+            pattern,
+            last,
             when,
             leader,
             others,
-            ran_with: claim.map(|claim| claim.token),
+            history,
+            pause: stored::pause(found.pause),
             token,
         }))
     }

@@ -12,10 +12,15 @@
 //!   the next renewal; without one the next leader makes up for the instant.
 //! * the finish is lost: at least once may run the instant once more in a later term; so it is repeated while the term lasts.
 //!
-//! A run by hand follows the same order. Its request is taken first, so that no later term runs it again; see `request.rs`.
+//! A run by hand follows the same order. Its request is taken first, so that no later term runs it again; see `request.rs`. It
+//! claims nothing if that would replace the claim of a run that is due, and no pause holds it.
 
-use simba_backend::{Grant, PlannedInstant, Repeat, Roughly};
-use simba_core::schedule::{Agenda, Calendar, LastRun, Manner, RunEnd, Step, Verdict};
+use simba_backend::{
+    Grant, GuardedClaim, PlannedInstant, RecordKind, RecordQuery, RecordVersion, Repeat, Roughly,
+};
+use simba_core::schedule::{
+    Agenda, Calendar, LastRun, Manner, Pause, RecordedPlan, Run, RunEnd, RunOutcome, Step, Verdict,
+};
 use simba_schedule::When;
 use std::{
     fmt,
@@ -28,14 +33,16 @@ use std::{
 use super::{
     companion::Companion,
     failure_streak::{self, FailureStreak},
+    journal::{Change, Journal, OpenRun},
     overdue,
-    request::{Requests, TakenRequest},
+    request::Requests,
+    stored,
     tick::Tick,
 };
 use crate::{
     client::Simba,
     counters::{Outcome, Timer},
-    driver::{Event, LedgerCall, LedgerReply, Shared},
+    driver::{AdminCall, AdminReply, Event, LedgerCall, LedgerReply, Shared},
     election::{self, Election, Flow, RunGuard, Term, WorkOutput},
     user_code::{Panic, caught, caught_sync, panic_text},
     wait::lock,
@@ -52,6 +59,9 @@ pub(super) struct Plan<R> {
     pub(super) manner: Manner,
     pub(super) jitter: Duration,
     pub(super) initial_delay: Option<Duration>,
+    pub(super) max_restarts: Option<u32>,
+    pub(super) timeout: Option<Duration>,
+    pub(super) journal: Arc<Journal>,
     pub(super) check: Check,
     pub(super) failure_streak: Mutex<FailureStreak>,
     /// Shared with a handover, which waits for the run at work.
@@ -167,7 +177,7 @@ impl<R> Plan<R> {
             let event = Event::PatternCaution { name: contender.name.clone(), what: what.into() };
             client.shared().events.publish(event);
         }
-        Companion::start(client, contender, self.when.to_string(), &self.requests);
+        Companion::start(client, contender, self.when.to_string(), &self.requests, &self.journal);
     }
 }
 
@@ -191,84 +201,73 @@ type Endless = Result<std::convert::Infallible, Over>;
 
 impl<R: Runs> Lead<'_, R> {
     async fn with_delay(&self, delay: Duration) -> Endless {
+        self.record_plan(None);
         self.plan.in_turn.counters.owes_since(overdue::next(&self.plan.when, self.now()));
-        self.sleep_and_serve(self.plan.initial_delay.unwrap_or(delay)).await?;
+        let mut wait = self.plan.initial_delay.unwrap_or(delay);
         loop {
-            self.sleep(random_delay(self.plan.jitter)).await?;
+            self.sleep_and_serve(None, wait.saturating_add(random_delay(self.plan.jitter))).await?;
+            self.renewed().await?;
+            let _in_turn = self.turn().await?;
+            // This read takes the place of the claim.
+            let asked_at = self.now();
+            if self.read_pause().await?.1.is_some_and(|pause| pause.is_active(asked_at)) {
+                wait = delay.max(self.shared.timing.renew() / 20);
+                continue;
+            }
             self.renewed().await?;
             self.fit()?;
-            let in_turn = self.turn().await?;
-            let run = self.run(self.now(), 0, false).await;
-            drop(in_turn);
-            self.make_way(&run)?;
-            self.sleep_and_serve(delay).await?;
-        }
-    }
-
-    /// Waits between two runs with a fixed delay. Runs by hand do not change the time of the next one.
-    async fn sleep_and_serve(&self, delay: Duration) -> Result<(), Over> {
-        let until = self.shared.clock.now().saturating_add(delay);
-        loop {
-            let left = until.saturating_since(self.shared.clock.now());
-            if !self.sleep_or_asked(left).await? {
-                return Ok(());
-            }
-            self.fit()?;
-            // Before the request is taken: no other node runs it then.
-            let _in_turn = self.turn().await?;
-            if let Some(request) = self.plan.requests.take().await {
-                self.renewed().await?;
-                let run = self.run(self.now(), 0, true).await;
-                self.answer(request, &run).await;
-                self.make_way(&run)?;
-            }
+            self.make_way(&self.run(self.start(self.now(), false), 0).await)?;
+            wait = delay;
         }
     }
 
     async fn on_plan(&self) -> Endless {
         let last = match self.ledger(|| LedgerCall::LastClaim(self.term.name().clone())).await? {
             LedgerReply::LastClaim(last) => last,
-            LedgerReply::Claimed(_) | LedgerReply::Finished => None,
+            LedgerReply::Claimed(_) | LedgerReply::PauseChanged | LedgerReply::Finished => None,
         };
+        self.record_plan(
+            last.and_then(|last| {
+                Some(Run::of_claim(LastRun::read(last, Some(&self.plan.when))?, last.token))
+            }),
+        );
         overdue::begin(&self.plan.in_turn.counters, &self.plan.when, last, self.now());
         let mut agenda = Agenda::new(self.plan.when.clone(), self.plan.manner, self.term.token(), last);
         if let Some(planned) = last.and_then(|last| agenda.cut_off(last)) {
             self.publish(Event::RunCutOff { name: self.term.name().clone(), planned });
         }
-        let (mut told, mut request) = (false, None);
+        let (mut told, mut skipped) = (false, 0);
         // A schedule begins before the delay, or what passes in it would have been before its time.
-        if let Step::Begin(mark) = agenda.step(self.now()) {
+        if last.is_none()
+            && let Step::Begin(mark) = agenda.step(self.now())
+        {
             self.begin(&mut agenda, mark).await?;
         }
-        let first = self.shared.clock.now().saturating_add(self.plan.initial_delay.unwrap_or_default());
-        while self.shared.clock.now() < first {
-            let left = first.saturating_since(self.shared.clock.now());
-            self.wait_and_serve(&mut agenda, left, &mut request).await?;
+        self.learn_pause(&mut agenda).await?;
+        if let Some(delay) = self.plan.initial_delay {
+            self.sleep_and_serve(Some(&mut agenda), delay).await?;
         }
         loop {
-            match agenda.step(self.now()) {
+            if agenda.is_paused() {
+                self.learn_pause(&mut agenda).await?;
+            }
+            let step = agenda.step(self.now());
+            if std::mem::replace(&mut skipped, agenda.skipped()) != skipped {
+                self.record_missed(agenda.first_unclaimed(), skipped);
+            }
+            match step {
                 Step::Begin(mark) => self.begin(&mut agenda, mark).await?,
                 Step::Claim { planned, missed } => {
-                    self.sleep(random_delay(self.plan.jitter.min(self.until_the_next()))).await?;
-                    self.renewed().await?;
-                    self.fit()?;
-                    // A claim without its run would lose the instant.
-                    let _in_turn = self.turn().await?;
-                    if self.claim(&mut agenda, planned).await? {
-                        // The reply may have been the first one after a while.
-                        self.renewed().await?;
-                        let run = self.run(planned, missed, false).await;
-                        if run.is_over {
-                            self.finish(planned).await?;
-                            agenda.finished(planned);
-                            self.record_end(planned, run.end).await;
-                        }
-                        self.make_way(&run)?;
+                    let first_missed = agenda.first_unclaimed();
+                    let spread = random_delay(self.plan.jitter.min(self.until_the_next()));
+                    if !spread.is_zero() {
+                        self.sleep_and_serve(Some(&mut agenda), spread).await?;
                     }
+                    self.run_scheduled(&mut agenda, planned, (first_missed, missed)).await?;
+                    // A schedule that is always late never waits.
+                    self.wait_or_serve(Some(&mut agenda), Duration::ZERO).await?;
                 }
-                Step::Wait(until) => {
-                    self.wait_and_serve(&mut agenda, self.time_until(until), &mut request).await?;
-                }
+                Step::Wait(until) => self.wait_or_serve(Some(&mut agenda), self.time_until(until)).await?,
                 Step::Ahead { claimed, next } => {
                     let by = claimed.as_millis().saturating_sub(self.now().as_millis());
                     if by > AHEAD && !std::mem::replace(&mut told, true) {
@@ -279,7 +278,7 @@ impl<R: Runs> Lead<'_, R> {
                         ));
                     }
                     let left = self.time_until(next.unwrap_or(PlannedInstant::MAX));
-                    self.wait_and_serve(&mut agenda, left, &mut request).await?;
+                    self.wait_or_serve(Some(&mut agenda), left).await?;
                 }
                 Step::Superseded(claim) => {
                     self.held_up(format!(
@@ -296,54 +295,153 @@ impl<R: Runs> Lead<'_, R> {
         }
     }
 
-    /// Waits for this long, or less, or runs what somebody has asked for. A planned run that is due comes first.
-    async fn wait_and_serve(
+    /// Claims a scheduled time and runs it. `missed`: the first of the times before it that do not run, and their number.
+    async fn run_scheduled(
         &self,
         agenda: &mut Agenda<When>,
-        time: Duration,
-        request: &mut Option<TakenRequest>,
+        planned: PlannedInstant,
+        (first_missed, mut missed): (Option<PlannedInstant>, u32),
     ) -> Result<(), Over> {
-        if let Some(at) = agenda.by_hand(self.now())
-            && let Some(request) = request.take()
-        {
-            return self.run_by_hand(agenda, at, request).await;
-        }
-        // A request that would have to wait can still be withdrawn.
-        if self.sleep_or_asked(time).await? && request.is_none() && agenda.by_hand(self.now()).is_some() {
-            self.fit()?;
-            // Before the request is taken: no other node runs it then.
-            drop(self.turn().await?);
-            *request = self.plan.requests.take().await;
-        }
-        Ok(())
-    }
-
-    async fn run_by_hand(
-        &self,
-        agenda: &mut Agenda<When>,
-        at: PlannedInstant,
-        request: TakenRequest,
-    ) -> Result<(), Over> {
+        let limit = self.plan.max_restarts.filter(|_| agenda.restarts(planned));
         self.renewed().await?;
+        self.fit()?;
+        // A claim without its run would lose the instant.
         let _in_turn = self.turn().await?;
-        if !self.claim(agenda, at).await? {
+        if !self.claim_unless_paused(agenda, planned, &mut missed).await? {
             return Ok(());
         }
-        agenda.starts_by_hand();
-        self.renewed().await?;
-        let run = self.run(at, 0, true).await;
-        if run.is_over {
-            self.record_end(at, run.end).await;
+        self.record_missed(first_missed, missed);
+        if let Some(restarts) = limit {
+            // Reads the earlier attempts. A failure is reported below.
+            drop(self.plan.journal.saved().await);
+            if !self.plan.journal.history().may_restart(planned, restarts) {
+                self.record(Run::new(planned, self.term.token(), RunOutcome::Abandoned));
+                self.publish(Event::RunAbandoned { name: self.term.name().clone(), planned, restarts });
+                return self.finish_run(agenda, planned, RunEnd::of_result(true)).await;
+            }
         }
-        self.answer(request, &run).await;
+        // The reply may have been the first one after a while.
+        self.renewed().await?;
+        let entry = self.start(planned, false);
+        if limit.is_some() {
+            // The run may kill this host, so it is counted first.
+            if let Err(error) = self.plan.journal.saved().await {
+                self.held_up(format!(
+                    "cannot count this restart toward the limit; restarting anyway: {error}"
+                ));
+            }
+            self.renewed().await?;
+        }
+        let run = self.run(entry, missed).await;
+        if run.is_over {
+            self.finish_run(agenda, planned, run.end).await?;
+        }
         self.make_way(&run)
     }
 
-    /// Tells whoever asked for the run how it ended. The end of an interrupted run stays open, and the next leader reports it.
-    async fn answer(&self, request: TakenRequest, run: &EndedRun) {
+    async fn finish_run(
+        &self,
+        agenda: &mut Agenda<When>,
+        planned: PlannedInstant,
+        end: RunEnd,
+    ) -> Result<(), Over> {
+        self.finish(planned).await?;
+        agenda.finished(planned);
+        self.record_end(planned, end).await;
+        Ok(())
+    }
+
+    /// Waits for this long, and runs what is triggered meanwhile.
+    async fn sleep_and_serve(
+        &self,
+        mut agenda: Option<&mut Agenda<When>>,
+        time: Duration,
+    ) -> Result<(), Over> {
+        let until = self.shared.clock.now().saturating_add(time);
+        loop {
+            let left = until.saturating_since(self.shared.clock.now());
+            self.wait_or_serve(agenda.as_deref_mut(), left).await?;
+            if self.shared.clock.now() >= until {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Waits for this long, or until a run is triggered, and runs that.
+    async fn wait_or_serve(&self, agenda: Option<&mut Agenda<When>>, time: Duration) -> Result<(), Over> {
+        if !self.sleep_or_asked(time).await? {
+            return Ok(());
+        }
+        self.renewed().await?;
+        self.fit()?;
+        // Before the request is taken: no other node runs it then.
+        let _in_turn = self.turn().await?;
+        let Some(request) = self.plan.requests.take().await else { return Ok(()) };
+        let claimed = agenda.as_ref().and_then(|agenda| agenda.by_hand(self.now()));
+        if let (Some(agenda), Some(at)) = (agenda, claimed) {
+            if !self.claim(agenda, at).await? {
+                return Ok(());
+            }
+            agenda.starts_by_hand();
+        }
+        self.renewed().await?;
+        let run = self.run(self.start(claimed.unwrap_or_else(|| self.now()), true), 0).await;
+        // The end of an interrupted run stays open, and the next leader reports it.
         if run.is_over {
+            if let Some(at) = claimed {
+                self.record_end(at, run.end).await;
+            }
             self.plan.requests.answer(request, run.end).await;
         }
+        self.make_way(&run)
+    }
+
+    /// Starts this term's part of the history. `claimed` is the run of the last claim.
+    fn record_plan(&self, claimed: Option<Run>) {
+        let Plan { when, jitter, initial_delay, timeout, max_restarts, journal, .. } = self.plan;
+        let mut plan = RecordedPlan::new(when.to_string(), self.now(), self.term.token());
+        plan.spread = Some(*jitter).filter(|jitter| !jitter.is_zero());
+        (plan.initial_delay, plan.timeout, plan.max_restarts) = (*initial_delay, *timeout, *max_restarts);
+        journal.change(Change::Leads(self.term.clone(), plan, claimed));
+    }
+
+    fn record(&self, run: Run) {
+        self.plan.journal.change(Change::Run(run));
+    }
+
+    fn record_missed(&self, first: Option<PlannedInstant>, count: u32) {
+        if let Some(first) = first.filter(|_| count > 0) {
+            let mut run = Run::new(first, self.term.token(), RunOutcome::Missed);
+            run.missed = count;
+            self.record(run);
+        }
+    }
+
+    /// Records that a run starts now.
+    fn start(&self, planned: PlannedInstant, by_hand: bool) -> OpenRun<'_> {
+        let mut run = Run::new(planned, self.term.token(), RunOutcome::Running);
+        (run.started, run.node, run.manual) = (Some(self.now()), Some(self.shared.node.clone()), by_hand);
+        self.plan.journal.start(run)
+    }
+
+    /// Returns the pause and its version. A store without records has none.
+    async fn read_pause(&self) -> Result<(RecordVersion, Option<Pause>), Over> {
+        let call = || {
+            self.shared.admin(AdminCall::ReadRecords(RecordQuery::one(RecordKind::PAUSE, self.term.name())))
+        };
+        let page = match self.retried(call).await? {
+            AdminReply::Records(Ok(page)) => page,
+            _ => Vec::new(),
+        };
+        let record = page.iter().find(|record| record.name == *self.term.name());
+        Ok((RecordVersion::of(record), stored::pause(record)))
+    }
+
+    async fn learn_pause(&self, agenda: &mut Agenda<When>) -> Result<(), Over> {
+        let asked_at = self.now();
+        let (version, pause) = self.read_pause().await?;
+        agenda.read_pause(version, pause.as_ref(), asked_at);
+        Ok(())
     }
 
     /// Adds to the schedule's record how the run ended. People read it, and no run depends on it: so this tries only once, and no handover
@@ -368,7 +466,43 @@ impl<R: Runs> Lead<'_, R> {
     /// Whether the instant is this term's to run.
     async fn claim(&self, agenda: &mut Agenda<When>, planned: PlannedInstant) -> Result<bool, Over> {
         let call = || LedgerCall::Claim(self.grant(), planned, agenda.repeat());
-        let LedgerReply::Claimed(claimed) = self.ledger(call).await? else { return Ok(false) };
+        let reply = self.ledger(call).await?;
+        self.judge(agenda, planned, reply).await
+    }
+
+    /// The same for a scheduled run, which a pause prevents. Times before a pause no longer count as `missed`.
+    async fn claim_unless_paused(
+        &self,
+        agenda: &mut Agenda<When>,
+        planned: PlannedInstant,
+        missed: &mut u32,
+    ) -> Result<bool, Over> {
+        let first = agenda.first_unclaimed();
+        while agenda.is_still_due(planned) {
+            let claim = GuardedClaim::new(self.grant(), planned, agenda.repeat(), agenda.pause_version());
+            let reply = self.ledger(|| LedgerCall::ClaimUnlessPaused(claim.clone())).await?;
+            if !matches!(reply, LedgerReply::PauseChanged) {
+                return self.judge(agenda, planned, reply).await;
+            }
+            self.learn_pause(agenda).await?;
+            if agenda.first_unclaimed() != first {
+                *missed = 0;
+            }
+            // Only a store that contradicts itself returns the same version again.
+            if agenda.pause_version() == claim.version {
+                self.sleep(self.shared.timing.renew() / 20).await?;
+            }
+        }
+        Ok(false)
+    }
+
+    async fn judge(
+        &self,
+        agenda: &mut Agenda<When>,
+        planned: PlannedInstant,
+        reply: LedgerReply,
+    ) -> Result<bool, Over> {
+        let LedgerReply::Claimed(claimed) = reply else { return Ok(false) };
         match agenda.claimed(planned, claimed, self.term.is_valid()) {
             Verdict::Run => Ok(true),
             Verdict::GoOn => Ok(false),
@@ -395,7 +529,8 @@ impl<R: Runs> Lead<'_, R> {
         }
     }
 
-    async fn run(&self, planned: PlannedInstant, missed: u32, by_hand: bool) -> EndedRun {
+    async fn run(&self, mut entry: OpenRun<'_>, missed: u32) -> EndedRun {
+        let (planned, by_hand) = (entry.run.scheduled, entry.run.manual);
         let (name, token) = (self.term.name().clone(), self.term.token());
         self.publish(Event::RunStarted { name: name.clone(), token, planned, missed });
         let tick = Tick::new(self.term.clone(), planned, missed, by_hand);
@@ -403,6 +538,8 @@ impl<R: Runs> Lead<'_, R> {
         let timer = Timer::begin(&counters.times, &self.shared.clock, self.shared.clock.now());
         let outcome = self.plan.runs.begin(tick.clone()).await;
         let is_over = outcome.is_ok() || self.term.is_valid();
+        tick.describe(&mut entry.run, &outcome, is_over);
+        drop(entry);
         timer.end(match &outcome {
             Ok(()) => Outcome::Succeeded,
             Err(_) if is_over => Outcome::Failed,
@@ -465,14 +602,21 @@ impl<R: Runs> Lead<'_, R> {
         if self.term.is_valid() { Ok(()) } else { Err(Over(Flow::Again)) }
     }
 
+    async fn ledger(&self, call: impl Fn() -> LedgerCall) -> Result<LedgerReply, Over> {
+        self.retried(|| self.shared.ledger(call())).await
+    }
+
     /// Calls the store until it replies or the term ends. It calls at least once, so that a run that was finished in a handover is
     /// marked.
-    async fn ledger(&self, call: impl Fn() -> LedgerCall) -> Result<LedgerReply, Over> {
+    async fn retried<T, E: fmt::Display, F: Future<Output = Result<T, E>>>(
+        &self,
+        call: impl Fn() -> F,
+    ) -> Result<T, Over> {
         let renew = self.shared.timing.renew();
         let mut wait = renew / 20;
         let mut told = false;
         loop {
-            match self.shared.ledger(call()).await {
+            match call().await {
                 Ok(reply) => return Ok(reply),
                 Err(failure) => {
                     // Once in an outage.
@@ -500,10 +644,11 @@ impl<R: Runs> Lead<'_, R> {
 
     /// Returns whether somebody has asked for a run meanwhile.
     async fn sleep_or_asked(&self, time: Duration) -> Result<bool, Over> {
+        self.still_leads()?;
         tokio::select! {
             biased;
-            slept = self.sleep(time) => slept.map(|()| false),
             () = self.plan.requests.asked() => Ok(true),
+            slept = self.sleep(time) => slept.map(|()| false),
         }
     }
 

@@ -198,12 +198,13 @@ impl Trigger {
     async fn reason(&self, waited: Duration) -> Result<NotStarted, TriggerError> {
         let leader = self.leader().await?;
         let records = self.client.inspect().schedule(self.schedule.as_str()).await?;
-        let is_running = records.is_some_and(|record| record.is_running());
+        let is_running = records.as_ref().is_some_and(super::ScheduleRecord::is_running);
         Ok(NotStarted {
             schedule: self.schedule.clone(),
             waited,
             leader: leader.map(|(_, owner)| owner),
             is_running,
+            is_schedule: records.is_some(),
         })
     }
 }
@@ -276,12 +277,18 @@ pub struct NotStarted {
     pub leader: Option<Owner>,
     /// Whether an earlier run still goes on there.
     pub is_running: bool,
+    /// Whether the store knows a schedule of this name.
+    pub is_schedule: bool,
 }
 
 impl fmt::Display for NotStarted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { schedule, waited, leader, is_running } = self;
+        let Self { schedule, waited, leader, is_running, is_schedule } = self;
         match leader {
+            Some(holder) if !is_schedule => write!(
+                f,
+                "\"{schedule}\" is not a schedule, so nothing ran: {holder} holds it as an election or a lock; `simba jobs` lists the schedules"
+            ),
             None => write!(
                 f,
                 "no process leads the schedule \"{schedule}\", so nothing ran; start its service, then trigger it again"

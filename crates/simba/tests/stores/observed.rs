@@ -2,8 +2,9 @@
 
 use simba::backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, DynBackend, Examination, Failure, Forced, Grant,
-    HintSink, Identity, InspectQuery, Inspection, KeepAlive, Opened, Owner, PlannedInstant, Released, Repeat,
-    Schema, SchemaState, SessionId, StoreId, Version,
+    GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive, Opened, Owner,
+    PlannedInstant, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released, Repeat, Schema,
+    SchemaState, SessionId, StoreId, Version,
 };
 use simba::{FencingToken, LeaseName};
 use std::fmt;
@@ -131,6 +132,31 @@ impl Backend for Observed {
     async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
         self.store.last_claim(name, limit).await
     }
+    async fn read_records(
+        &self,
+        query: &RecordQuery,
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        self.store.read_records(query, limit).await
+    }
+
+    async fn write_record(
+        &self,
+        write: &RecordWrite,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+        self.store.write_record(write, limit).await
+    }
+
+    async fn claim_unless(
+        &self,
+        session: SessionId,
+        claim: &GuardedClaim,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
+        self.store.claim_unless(session, claim, limit).await
+    }
+
     async fn examine(&self, limit: Duration) -> Examination {
         self.store.examine(limit).await
     }

@@ -3,8 +3,9 @@
 use super::millis;
 use simba::backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Failure, FailureKind, FencingToken, Grant,
-    HintSink, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Released,
-    Repeat, SessionId, Version,
+    GuardedClaim, HintSink, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner,
+    PlannedInstant, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released, Repeat, SessionId,
+    Version,
 };
 use simba::memory::MemoryBackend;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -223,6 +224,36 @@ impl Backend for FaultStore {
     async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
         self.through(self.inner.last_claim(name, limit)).await
     }
+    async fn read_records(
+        &self,
+        query: &RecordQuery,
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        self.through(self.inner.read_records(query, limit)).await
+    }
+
+    async fn write_record(
+        &self,
+        write: &RecordWrite,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+        self.through(self.inner.write_record(write, limit)).await
+    }
+
+    async fn claim_unless(
+        &self,
+        session: SessionId,
+        claim: &GuardedClaim,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
+        if self.disowns.load(Ordering::SeqCst) {
+            return Ok(Ok(Some(Claimed::NotOwner)));
+        }
+        let claimed = self.through(self.inner.claim_unless(session, claim, limit)).await;
+        self.after_claim.run();
+        claimed
+    }
+
     async fn examine(&self, limit: Duration) -> simba_backend::Examination {
         self.inner.examine(limit).await
     }

@@ -1,0 +1,113 @@
+//! `simba history NAME`: lists the last runs of a schedule.
+
+use std::process::ExitCode;
+
+use serde::Serialize;
+use simba::schedule::{Run, RunOutcome};
+
+use super::steer::with_schedule;
+use crate::{
+    duration::show,
+    exit::Exit,
+    job_args::ScheduleArgs,
+    log,
+    output::{self, Format},
+    screen::printable,
+    settings::Settings,
+};
+
+/// A run with all fields, also those that are empty.
+#[derive(Serialize)]
+struct RunJson<'a> {
+    scheduled: String,
+    scheduled_ms: u64,
+    started: Option<String>,
+    started_ms: Option<u64>,
+    duration_ms: Option<u128>,
+    node: Option<&'a str>,
+    token: String,
+    manual: bool,
+    attempt: u32,
+    outcome: &'static str,
+    exit_code: Option<u8>,
+    error: Option<&'a str>,
+    stderr: Option<&'a str>,
+    missed: u32,
+}
+
+impl<'a> RunJson<'a> {
+    fn new(run: &'a Run) -> Self {
+        Self {
+            scheduled: output::instant(run.scheduled),
+            scheduled_ms: run.scheduled.as_millis(),
+            started: run.started.map(output::instant),
+            started_ms: run.started.map(simba::PlannedInstant::as_millis),
+            duration_ms: run.duration.map(|duration| duration.as_millis()),
+            node: run.node.as_ref().map(simba::NodeLabel::as_str),
+            token: run.token.to_string(),
+            manual: run.manual,
+            attempt: run.attempt,
+            outcome: run.outcome.as_str(),
+            exit_code: run.exit_code,
+            error: run.error.as_deref(),
+            stderr: run.stderr.as_deref(),
+            missed: run.missed,
+        }
+    }
+}
+
+pub(crate) fn history(settings: &Settings, args: &ScheduleArgs, format: Format) -> Result<ExitCode, Exit> {
+    let name = args.name.as_str();
+    let history = with_schedule(settings, &args.name, async |store| store.history(name).await)?;
+    if format == Format::Json {
+        let runs: Vec<_> = history.runs.iter().map(RunJson::new).collect();
+        output::json(&serde_json::json!({ "v": 1, "name": name, "runs": runs }));
+        return Ok(ExitCode::SUCCESS);
+    }
+    if history.runs.is_empty() {
+        log::info(format!("{name:?} has not run yet"));
+        return Ok(ExitCode::SUCCESS);
+    }
+    let when = history.plan.as_ref().and_then(|plan| plan.pattern.parse().ok());
+    let time = |at| when.as_ref().map_or_else(|| output::instant(at), |when| output::local(when, at));
+    let row = |run: &Run| {
+        let cells = [
+            Some(time(run.scheduled)),
+            run.started.map(time),
+            run.duration.map(show),
+            run.node.as_ref().map(ToString::to_string),
+            Some(run.token.to_string()).filter(|_| run.outcome != RunOutcome::Missed),
+            Some(outcome(run)),
+        ];
+        cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
+    };
+    let rows: Vec<_> = history.runs.iter().map(row).collect();
+    output::table(["SCHEDULED", "STARTED", "DURATION", "NODE", "TOKEN", "OUTCOME"], &rows, &[2, 4]);
+    for run in &history.runs {
+        if let Some(stderr) = &run.stderr {
+            output::line(format!("\nstderr of {} ({}):", time(run.scheduled), outcome(run)));
+            for line in stderr.lines() {
+                output::line(format!("  {}", printable(line)));
+            }
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn outcome(run: &Run) -> String {
+    let mut text = match (run.outcome, run.exit_code, &run.error) {
+        (RunOutcome::Failed, Some(code), _) => format!("failed, code {code}"),
+        (RunOutcome::Failed, None, Some(error)) => format!("failed: {}", printable(error)),
+        (RunOutcome::Missed, ..) if run.missed > 1 => format!("missed, {} runs", run.missed),
+        (RunOutcome::Abandoned, ..) => {
+            return format!("abandoned, restart limit reached after attempt {}", run.attempt);
+        }
+        (outcome, ..) => outcome.as_str().replace('_', " "),
+    };
+    if run.manual {
+        text.push_str(" (triggered manually)");
+    } else if run.attempt > 1 {
+        text.push_str(&format!(" (attempt {})", run.attempt));
+    }
+    text
+}

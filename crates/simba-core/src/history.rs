@@ -1,0 +1,328 @@
+//! The recent runs of a schedule, and the limit on restarts that follows from them.
+//!
+//! Leaders write the history in the background, so a write may be late, lost or repeated. Each change can therefore be applied twice, and
+//! [`History::settle`] completes the history from the lease and the last claim.
+
+use alloc::{string::String, vec::Vec};
+use core::time::Duration;
+
+use simba_backend::{FencingToken, NodeLabel, PlannedInstant};
+
+use crate::last_run::{LastRun, RunEnd};
+
+/// How a run ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
+#[non_exhaustive]
+pub enum RunOutcome {
+    /// It is in progress.
+    Running,
+    /// It succeeded.
+    Succeeded,
+    /// It returned an error, panicked, or exited with a code other than 0.
+    Failed,
+    /// It was terminated because it took too long.
+    TimedOut,
+    /// Its term ended first, or its end was not recorded.
+    Interrupted,
+    /// Nothing ran for these scheduled times.
+    Missed,
+    /// It was interrupted, and has reached the limit on restarts.
+    Abandoned,
+    /// It is over, and its result is unknown.
+    #[cfg_attr(feature = "serde", serde(other))]
+    Ended,
+}
+
+impl RunOutcome {
+    /// The outcome's name in JSON.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Succeeded => "succeeded",
+            Self::Failed => "failed",
+            Self::TimedOut => "timed_out",
+            Self::Interrupted => "interrupted",
+            Self::Missed => "missed",
+            Self::Abandoned => "abandoned",
+            Self::Ended => "ended",
+        }
+    }
+
+    /// Whether the run failed, timed out, was interrupted or was abandoned.
+    #[must_use]
+    pub const fn is_failure(self) -> bool {
+        matches!(self, Self::Failed | Self::TimedOut | Self::Interrupted | Self::Abandoned)
+    }
+}
+
+/// An entry of a [`History`]. Its times are by the leader's clock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Run {
+    /// The scheduled time. For a manual run, and for a schedule with a fixed delay, it is about the start.
+    #[cfg_attr(feature = "serde", serde(rename = "scheduled_ms"))]
+    pub scheduled: PlannedInstant,
+    /// The start, if it was recorded.
+    #[cfg_attr(feature = "serde", serde(rename = "started_ms"))]
+    pub started: Option<PlannedInstant>,
+    /// The duration, if the end was recorded.
+    #[cfg_attr(feature = "serde", serde(rename = "duration_ms", default, with = "crate::data::millis"))]
+    pub duration: Option<Duration>,
+    /// The node that ran it, if that was recorded.
+    pub node: Option<NodeLabel>,
+    /// The token of the term.
+    pub token: FencingToken,
+    /// Whether it was triggered manually.
+    pub manual: bool,
+    /// 1 for the first attempt at this scheduled time, 2 for the first restart, and so on.
+    pub attempt: u32,
+    /// How it ended.
+    pub outcome: RunOutcome,
+    /// The exit code of a command that failed.
+    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
+    pub exit_code: Option<u8>,
+    /// The beginning of the error text.
+    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
+    pub error: Option<String>,
+    /// The end of a command's standard error, if the schedule stores it.
+    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
+    pub stderr: Option<String>,
+    /// With [`RunOutcome::Missed`], how many scheduled times were missed from this one on, up to 1,000.
+    pub missed: u32,
+}
+
+impl Run {
+    /// The first attempt at a scheduled time, without details.
+    #[must_use]
+    pub const fn new(scheduled: PlannedInstant, token: FencingToken, outcome: RunOutcome) -> Self {
+        Self {
+            scheduled,
+            started: None,
+            duration: None,
+            node: None,
+            token,
+            manual: false,
+            attempt: 1,
+            outcome,
+            exit_code: None,
+            error: None,
+            stderr: None,
+            missed: 0,
+        }
+    }
+
+    /// What the last claim, made with `token`, says about its run.
+    #[must_use]
+    pub const fn of_claim(last: LastRun, token: FencingToken) -> Self {
+        let (outcome, exit_code) = match last.end {
+            Some(RunEnd::Succeeded) => (RunOutcome::Succeeded, None),
+            Some(RunEnd::Failed { code }) => (RunOutcome::Failed, code),
+            None if last.is_over => (RunOutcome::Ended, None),
+            None => (RunOutcome::Running, None),
+        };
+        let mut run = Self::new(last.at, token, outcome);
+        (run.manual, run.exit_code) = (last.by_hand, exit_code);
+        run
+    }
+
+    /// Whether both entries describe one run.
+    fn is(&self, other: &Self) -> bool {
+        if self.outcome == RunOutcome::Missed || other.outcome == RunOutcome::Missed {
+            // Several leaders may report the same times.
+            return self.outcome == other.outcome && self.scheduled == other.scheduled;
+        }
+        let is_same_time = match (self.started, other.started) {
+            (Some(one), Some(other_start)) => one == other_start && self.scheduled == other.scheduled,
+            // A claim has only the second of a manual run.
+            _ if self.manual => self.scheduled.as_millis() / 1_000 == other.scheduled.as_millis() / 1_000,
+            _ => self.scheduled == other.scheduled,
+        };
+        is_same_time && (self.token, self.manual) == (other.token, other.manual)
+    }
+
+    /// The end, or else the latest time that is known.
+    fn ended(&self) -> PlannedInstant {
+        let start = self.started.unwrap_or(self.scheduled);
+        let millis = self.duration.and_then(|duration| u64::try_from(duration.as_millis()).ok());
+        PlannedInstant::from_millis(start.as_millis().saturating_add(millis.unwrap_or(0))).unwrap_or(start)
+    }
+}
+
+/// The settings with which the last leader ran a schedule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct RecordedPlan {
+    /// The cron expression or interval.
+    pub pattern: String,
+    /// Since when leaders have used this pattern.
+    #[cfg_attr(feature = "serde", serde(rename = "since_ms"))]
+    pub since: PlannedInstant,
+    /// The token of that leader.
+    pub token: FencingToken,
+    /// The longest random delay of a run.
+    #[cfg_attr(feature = "serde", serde(rename = "spread_ms", default, with = "crate::data::millis"))]
+    pub spread: Option<Duration>,
+    /// How long a new leader waits before its first run.
+    #[cfg_attr(feature = "serde", serde(rename = "initial_delay_ms", default, with = "crate::data::millis"))]
+    pub initial_delay: Option<Duration>,
+    /// The longest duration of a run.
+    #[cfg_attr(feature = "serde", serde(rename = "timeout_ms", default, with = "crate::data::millis"))]
+    pub timeout: Option<Duration>,
+    /// How often an interrupted run restarts at most.
+    pub max_restarts: Option<u32>,
+}
+
+impl RecordedPlan {
+    /// A plan without options.
+    #[must_use]
+    pub const fn new(pattern: String, since: PlannedInstant, token: FencingToken) -> Self {
+        Self { pattern, since, token, spread: None, initial_delay: None, timeout: None, max_restarts: None }
+    }
+}
+
+/// The recent runs of a schedule, and a summary of the earlier ones.
+///
+/// ```
+/// use simba_backend::{FencingToken, PlannedInstant};
+/// use simba_core::schedule::{History, Run, RunOutcome};
+///
+/// let night = PlannedInstant::from_millis(86_400_000).unwrap();
+/// let mut history = History::default();
+/// history.record(Run::new(night, FencingToken::FIRST, RunOutcome::Running));
+/// // The leader has died, and nobody leads.
+/// history.settle(None, |_| false);
+/// assert_eq!(history.runs[0].outcome, RunOutcome::Interrupted);
+/// assert_eq!((history.failures, history.failing_since), (1, Some(night)));
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default))]
+#[non_exhaustive]
+pub struct History {
+    /// The settings of the last leader that has recorded them. Older versions of Simba record none.
+    pub plan: Option<RecordedPlan>,
+    /// The last [`KEPT`](Self::KEPT) entries, newest first.
+    pub runs: Vec<Run>,
+    /// The end of the last successful run.
+    #[cfg_attr(feature = "serde", serde(rename = "last_success_ms"))]
+    pub last_success: Option<PlannedInstant>,
+    /// The first scheduled time since then whose run was missed or was a [failure](RunOutcome::is_failure). Manual runs do not set it.
+    #[cfg_attr(feature = "serde", serde(rename = "failing_since_ms"))]
+    pub failing_since: Option<PlannedInstant>,
+    /// The number of failures since then.
+    pub failures: u32,
+    /// Set if an operator has retired the schedule: the last token of its lease at that time.
+    pub retired: Option<FencingToken>,
+}
+
+impl History {
+    /// The number of entries that are kept.
+    pub const KEPT: usize = 20;
+
+    /// The history of a schedule that is retired after the term with this token.
+    #[must_use]
+    pub fn retired_after(token: FencingToken) -> Self {
+        Self { retired: Some(token), ..Self::default() }
+    }
+
+    /// Records that a term leads with this plan. The runs of all other terms are over.
+    pub fn lead(&mut self, mut plan: RecordedPlan) {
+        self.settle(None, |token| token == plan.token);
+        if let Some(before) = self.plan.as_ref().filter(|before| before.pattern == plan.pattern) {
+            plan.since = before.since;
+        }
+        (self.plan, self.retired) = (Some(plan), None);
+    }
+
+    /// Adds a run, or replaces what is known about it. Numbers its attempt.
+    pub fn record(&mut self, mut run: Run) {
+        let Some(at) = self.runs.iter().position(|known| known.is(&run)) else {
+            if !run.manual && run.outcome != RunOutcome::Missed {
+                let is_started = run.outcome != RunOutcome::Abandoned;
+                run.attempt = self.attempts(run.scheduled).saturating_add(u32::from(is_started)).max(1);
+            }
+            self.summarize(&run, true);
+            self.runs.insert(0, run);
+            self.runs.truncate(Self::KEPT);
+            return;
+        };
+        let known = &self.runs[at];
+        run.attempt = known.attempt;
+        if run.outcome == RunOutcome::Running && known.outcome != RunOutcome::Running {
+            return;
+        }
+        // A leader may report the end after its successor has counted the run as interrupted.
+        if run.outcome != known.outcome && !(run.outcome.is_failure() && known.outcome.is_failure()) {
+            let is_latest = self.runs[..at].iter().all(|later| later.outcome == RunOutcome::Running);
+            self.summarize(&run, is_latest);
+        }
+        self.runs[at] = run;
+    }
+
+    fn summarize(&mut self, run: &Run, is_latest: bool) {
+        if run.outcome == RunOutcome::Succeeded && is_latest {
+            (self.last_success, self.failing_since, self.failures) = (Some(run.ended()), None, 0);
+        } else if run.outcome == RunOutcome::Succeeded {
+            self.last_success = self.last_success.max(Some(run.ended()));
+        } else if is_latest && (run.outcome.is_failure() || run.outcome == RunOutcome::Missed) {
+            self.failures = self.failures.saturating_add(u32::from(run.outcome.is_failure()));
+            self.failing_since = self.failing_since.or((!run.manual).then_some(run.scheduled));
+        }
+    }
+
+    /// Adds what no leader has written: the run of the [last claim](Run::of_claim), and the interruption of each run whose term is over.
+    /// `lasts` says whether the term with a token may still be valid.
+    pub fn settle(&mut self, claimed: Option<Run>, lasts: impl Fn(FencingToken) -> bool) {
+        let is_over = |run: &Run| run.outcome == RunOutcome::Running && !lasts(run.token);
+        let mut claimed = claimed.filter(|claimed| !self.is_ahead_of(claimed));
+        if let Some(claim) = &claimed
+            && let Some(known) = self.runs.iter().find(|known| known.is(claim))
+        {
+            let run = Run { outcome: claim.outcome, exit_code: claim.exit_code, ..known.clone() };
+            // A leader that still leads will write the result.
+            let is_news =
+                known.outcome == RunOutcome::Running && (is_over(known) || run.outcome != RunOutcome::Ended);
+            if is_news {
+                self.record(run);
+            }
+            claimed = None;
+        }
+        // Oldest first. The claim's run is newer than all of them.
+        for run in self.runs.clone().into_iter().rev().filter(is_over) {
+            self.record(Run { outcome: RunOutcome::Interrupted, ..run });
+        }
+        if let Some(run) = claimed {
+            let outcome = if is_over(&run) { RunOutcome::Interrupted } else { run.outcome };
+            self.record(Run { outcome, ..run });
+        }
+    }
+
+    /// Whether a claim's run is too old to be added.
+    fn is_ahead_of(&self, claimed: &Run) -> bool {
+        let is_later = |run: &Run| {
+            run.outcome != RunOutcome::Missed
+                && (run.token, run.scheduled) > (claimed.token, claimed.scheduled)
+        };
+        let is_known = self.runs.iter().any(|run| run.is(claimed));
+        let is_superseded = self.retired.is_some_and(|token| claimed.token <= token)
+            || self.plan.as_ref().is_some_and(|plan| claimed.token < plan.token);
+        !is_known && (is_superseded || self.runs.iter().any(is_later))
+    }
+
+    /// How often a run for this scheduled time has started.
+    #[must_use]
+    pub fn attempts(&self, scheduled: PlannedInstant) -> u32 {
+        let is_attempt =
+            |run: &&Run| run.scheduled == scheduled && !run.manual && run.outcome != RunOutcome::Missed;
+        self.runs.iter().filter(is_attempt).map(|run| run.attempt).max().unwrap_or(0)
+    }
+
+    /// Whether the interrupted run for this scheduled time may start again.
+    #[must_use]
+    pub fn may_restart(&self, scheduled: PlannedInstant, max_restarts: u32) -> bool {
+        self.attempts(scheduled).max(1) <= max_restarts
+    }
+}

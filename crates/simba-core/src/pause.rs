@@ -1,0 +1,79 @@
+//! The pause of a schedule.
+//!
+//! # The problem
+//! An operator pauses a job on all hosts. Once that has returned, no scheduled run may be claimed, whoever leads and whatever it has read.
+//!
+//! # Wrong answers
+//! * *Read the pause, then claim.* The pause may be written between the two.
+//! * *Delete the pause to resume.* A later leader would take the paused times for missed, and make up for them.
+//!
+//! # The idea
+//! The pause is a record with a version. Each claim names the version that the leader has read, and the store refuses it if the record has
+//! another. The record stays after the pause, and no time up to its end is due.
+//!
+//! # Limits
+//! Older versions do not read the record. The end of a pause compares the clocks of the operator and the leader.
+
+use alloc::string::String;
+
+use simba_backend::{PlannedInstant, RecordVersion};
+
+/// The current or last pause of a schedule. Its times are by the operator's clock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Pause {
+    /// When it began.
+    #[cfg_attr(feature = "serde", serde(rename = "since_ms"))]
+    pub since: PlannedInstant,
+    /// When it expires, if it does.
+    #[cfg_attr(feature = "serde", serde(rename = "until_ms"))]
+    pub until: Option<PlannedInstant>,
+    /// When an operator resumed the schedule.
+    #[cfg_attr(feature = "serde", serde(rename = "resumed_ms"))]
+    pub resumed: Option<PlannedInstant>,
+    /// The operator's reason.
+    pub reason: Option<String>,
+    /// Who paused the schedule.
+    pub by: Option<String>,
+}
+
+impl Pause {
+    /// A pause that does not expire.
+    #[must_use]
+    pub const fn new(since: PlannedInstant) -> Self {
+        Self { since, until: None, resumed: None, reason: None, by: None }
+    }
+
+    /// Whether the schedule is paused at `now`. A pause begins and is resumed when that is written, whatever the clocks say.
+    #[must_use]
+    pub fn is_active(&self, now: PlannedInstant) -> bool {
+        self.resumed.is_none() && self.until.is_none_or(|until| now < until)
+    }
+
+    /// When it ended or will expire. No scheduled time up to then is made up.
+    #[must_use]
+    pub fn end(&self) -> Option<PlannedInstant> {
+        self.resumed.or(self.until)
+    }
+}
+
+/// What a term knows of its schedule's pause.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct KnownPause {
+    pub(crate) version: RecordVersion,
+    /// The schedule was paused at the last read. Only another read changes that.
+    pub(crate) is_active: bool,
+    /// No time up to this one is due.
+    pub(crate) skips_until: Option<PlannedInstant>,
+}
+
+impl KnownPause {
+    pub(crate) fn read(&mut self, version: RecordVersion, pause: Option<&Pause>, asked_at: PlannedInstant) {
+        self.version = version;
+        self.is_active = pause.is_some_and(|pause| pause.is_active(asked_at));
+        let end = if self.is_active { Some(asked_at) } else { pause.and_then(Pause::end) };
+        // An operator's clock that is ahead must not prolong the pause.
+        self.skips_until = self.skips_until.max(end.map(|end| end.min(asked_at)));
+    }
+}

@@ -1,0 +1,88 @@
+//! The statements of records (C19). The first write adds the table to a file of an earlier version.
+
+use rusqlite::{Connection, OptionalExtension, Transaction, params};
+use simba_backend::{
+    Claimed, GuardedClaim, LeaseName, Record, RecordKind, RecordPage, RecordQuery, RecordVersion,
+    RecordWrite, SessionId,
+};
+
+use super::{
+    schema::has_table,
+    statements::{Applied, Sql, Statements, bad_column},
+};
+
+const TABLE: &str = "simba_record";
+
+impl Statements {
+    pub(crate) fn read_records(&self, conn: &Connection, query: &RecordQuery) -> Sql<RecordPage> {
+        if !has_table(conn, TABLE)? {
+            return Ok(RecordPage::new());
+        }
+        let (names, wanted) = (&self.names, &query.names);
+        // A name with a slash after the prefix is in another namespace.
+        let sql = "select name, version, content from simba_record \
+                   where kind = ?1 and name >= ?2 and name < ?3 and instr(substr(name, ?4 + 1), '/') = 0 order by name limit ?5";
+        let space = i64::try_from(names.prefix().len()).unwrap_or(i64::MAX);
+        let params = params![
+            query.kind.as_str(),
+            names.first_after(wanted),
+            names.end(wanted),
+            space,
+            wanted.limit.max(1)
+        ];
+        let record = |row: &rusqlite::Row<'_>| {
+            let name = names.name(&row.get::<_, String>(0)?).ok_or_else(|| bad_column("name"))?;
+            let version = RecordVersion(row.get::<_, i64>(1)?.cast_unsigned());
+            Record::unpack(name, version, &row.get::<_, String>(2)?).ok_or_else(|| bad_column("content"))
+        };
+        conn.prepare_cached(sql)?.query_map(params, record)?.collect()
+    }
+
+    fn record_version(&self, conn: &Connection, kind: RecordKind, name: &LeaseName) -> Sql<RecordVersion> {
+        if !has_table(conn, TABLE)? {
+            return Ok(RecordVersion::NONE);
+        }
+        let mut select =
+            conn.prepare_cached("select version from simba_record where kind = ?1 and name = ?2")?;
+        let version: Option<i64> =
+            select.query_row(params![kind.as_str(), self.names.key(name)], |row| row.get(0)).optional()?;
+        Ok(RecordVersion(version.unwrap_or(0).cast_unsigned()))
+    }
+
+    pub(crate) fn write_record(
+        &self,
+        tx: &Transaction<'_>,
+        write: &RecordWrite,
+    ) -> Sql<Applied<Option<RecordVersion>>> {
+        if self.record_version(tx, write.kind, &write.name)? != write.replaces {
+            return Ok(Applied { value: None, freed: false });
+        }
+        if write.replaces == RecordVersion::NONE {
+            tx.execute_batch(include_str!("records.sql"))?;
+        }
+        let version = write.replaces.0 + 1;
+        tx.prepare_cached(
+            "insert or replace into simba_record (kind, name, version, content) values (?1, ?2, ?3, ?4)",
+        )?
+        .execute(params![
+            write.kind.as_str(),
+            self.names.key(&write.name),
+            version.cast_signed(),
+            write.packed()
+        ])?;
+        Ok(Applied { value: Some(RecordVersion(version)), freed: false })
+    }
+
+    pub(crate) fn claim_unless(
+        &self,
+        tx: &Transaction<'_>,
+        id: SessionId,
+        claim: &GuardedClaim,
+    ) -> Sql<Applied<Option<Claimed>>> {
+        if self.record_version(tx, claim.kind, &claim.grant.name)? != claim.version {
+            return Ok(Applied { value: None, freed: false });
+        }
+        let Applied { value, freed } = self.claim(tx, id, &claim.grant, claim.planned, claim.repeat)?;
+        Ok(Applied { value: Some(value), freed })
+    }
+}

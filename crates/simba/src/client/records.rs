@@ -1,0 +1,102 @@
+//! Reads and writes the small records that a store keeps beside its leases.
+
+use simba_backend::{
+    Effect, Failure, FailureKind, FencingToken, InspectQuery, LeaseName, Record, RecordKind, RecordQuery,
+    RecordWrite,
+};
+
+use super::inspect::Inspector;
+use crate::{
+    driver::{AdminCall, AdminReply},
+    error::Error,
+};
+
+/// The number of records in a page.
+const PAGE: u32 = 100;
+/// How often an update starts again because another writer came first.
+const ROUNDS: u32 = 100;
+
+impl Inspector {
+    /// Returns a record of a lease, or `None` if it was never written.
+    ///
+    /// # Errors
+    /// [`Error::NoRecords`], and those of [`page`](Self::page).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn record(&self, kind: RecordKind, name: &LeaseName) -> Result<Option<Record>, Error> {
+        let page = self.record_page(RecordQuery::one(kind, name)).await?;
+        Ok(page.into_iter().find(|record| record.name == *name))
+    }
+
+    /// Returns the records of one kind, of all leases whose names begin with `prefix`.
+    ///
+    /// # Errors
+    /// As for [`record`](Self::record).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn records(&self, kind: RecordKind, prefix: &str) -> Result<Vec<Record>, Error> {
+        let mut all: Vec<Record> = Vec::new();
+        loop {
+            let after = all.last().map(|record| record.name.clone());
+            let names = InspectQuery { prefix: prefix.to_owned(), after, limit: PAGE };
+            let page = self.record_page(RecordQuery::page(kind, names)).await?;
+            let is_last = page.len() < PAGE as usize;
+            all.extend(page);
+            if is_last {
+                return Ok(all);
+            }
+        }
+    }
+
+    async fn record_page(&self, query: RecordQuery) -> Result<Vec<Record>, Error> {
+        match self.call(AdminCall::ReadRecords(query)).await? {
+            AdminReply::Records(page) => Ok(page?),
+            _ => Err(Error::Closed),
+        }
+    }
+
+    /// Changes a record atomically, and returns it. `change` gets the current record and returns the new text, or `None` to leave it. It
+    /// is called again if another writer came first.
+    ///
+    /// `writer` is the token of your term, or `None` for an operator. After a write under a token, writes under lower tokens fail.
+    ///
+    /// ```
+    /// use simba::{Inspector, LeaseName, backend::RecordKind, blocking::wait};
+    ///
+    /// let (store, name) = (Inspector::from_url("memory:")?, LeaseName::new("import")?);
+    /// let kind = RecordKind::new("contact");
+    /// wait(store.update_record(kind, &name, None, |_| Some("team billing".into())))??;
+    /// assert_eq!(wait(store.record(kind, &name))??.unwrap().text, "team billing");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`Error::Record`], and those of [`record`](Self::record). After an [`Error::Store`] the record may have changed.
+    ///
+    /// # Cancel safety
+    /// If you drop the future, the record may have changed.
+    pub async fn update_record(
+        &self,
+        kind: RecordKind,
+        name: &LeaseName,
+        writer: Option<FencingToken>,
+        mut change: impl FnMut(Option<&Record>) -> Option<String>,
+    ) -> Result<Option<Record>, Error> {
+        for _ in 0..ROUNDS {
+            let found = self.record(kind, name).await?;
+            let Some(text) = change(found.as_ref()) else { return Ok(found) };
+            let write = RecordWrite::new(kind, name.clone(), found.as_ref(), writer, text)?;
+            let AdminReply::RecordWritten(reply) = self.call(AdminCall::WriteRecord(write.clone())).await?
+            else {
+                return Err(Error::Closed);
+            };
+            if let Some(version) = reply? {
+                return Ok(Some(write.written(version)));
+            }
+        }
+        let text = format!("other processes keep changing the {kind} record of \"{name}\"; try again");
+        Err(Failure::new(FailureKind::Busy, Effect::None, text).into())
+    }
+}

@@ -1,0 +1,203 @@
+//! Writes a schedule's history in the background, so that a slow or failing write never holds up a run.
+//!
+//! The runner queues changes. A task on the engine's runtime applies them to the record with compare-and-set, and keeps them for the next
+//! attempt if that fails. A client that closes waits for one attempt.
+
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use simba_backend::{FencingToken, LeaseName, Record, RecordQuery, RecordWrite};
+use simba_core::{
+    Instant,
+    schedule::{History, RecordedPlan, Run, RunOutcome},
+};
+use tokio::sync::watch;
+
+use super::stored::{self, HISTORY};
+use crate::{
+    driver::{AdminCall, AdminReply, Event, Shared},
+    election::Term,
+    error::Error,
+    wait::lock,
+};
+
+/// The most changes that wait for the store. More would only push each other out of the history.
+const MOST_PENDING: usize = 4 * History::KEPT;
+
+/// A change of the history.
+#[derive(Clone, Debug)]
+pub(super) enum Change {
+    /// A term begins with this plan, and has found this run in the last claim.
+    Leads(Term, RecordedPlan, Option<Run>),
+    Run(Run),
+}
+
+impl Change {
+    fn apply(&self, history: &mut History) {
+        match self {
+            // The term is checked after the record was read. So if a later leader has written since, this write is refused.
+            Self::Leads(term, plan, claimed) if term.is_valid() => {
+                history.settle(claimed.clone(), |token| token == plan.token);
+                history.lead(plan.clone());
+            }
+            Self::Leads(..) => {}
+            Self::Run(run) => history.record(run.clone()),
+        }
+    }
+}
+
+/// The history of one schedule on this node.
+#[derive(Debug)]
+pub(super) struct Journal {
+    shared: Arc<Shared>,
+    name: LeaseName,
+    state: Mutex<State>,
+    is_writing: watch::Sender<bool>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The record as it was last read or written.
+    stored: Option<Record>,
+    /// Whether nobody else is known to have written since.
+    is_current: bool,
+    /// The changes that are not written yet, each with its number.
+    pending: VecDeque<(u64, Change)>,
+    count: u64,
+    /// The token of the latest term.
+    token: Option<FencingToken>,
+    /// Why the last attempt failed.
+    failure: Option<Error>,
+}
+
+impl State {
+    fn history(&self) -> History {
+        let mut history = stored::history(self.stored.as_ref());
+        self.pending.iter().for_each(|(_, change)| change.apply(&mut history));
+        history
+    }
+}
+
+impl Journal {
+    pub(super) fn new(shared: &Arc<Shared>, name: &LeaseName) -> Arc<Self> {
+        let (shared, name) = (Arc::clone(shared), name.clone());
+        Arc::new(Self { shared, name, state: Mutex::default(), is_writing: watch::Sender::new(false) })
+    }
+
+    /// The history with the changes that are not written yet.
+    pub(super) fn history(&self) -> History {
+        lock(&self.state).history()
+    }
+
+    pub(super) fn change(self: &Arc<Self>, change: Change) {
+        let mut state = lock(&self.state);
+        if let Change::Leads(term, ..) = &change {
+            (state.token, state.is_current) = (Some(term.token()), false);
+            state.pending.retain(|(_, change)| matches!(change, Change::Run(_)));
+        }
+        if state.pending.len() >= MOST_PENDING {
+            let oldest_run = state.pending.iter().position(|(_, change)| matches!(change, Change::Run(_)));
+            state.pending.remove(oldest_run.unwrap_or(0));
+        }
+        state.count += 1;
+        let number = state.count;
+        state.pending.push_back((number, change));
+        drop(state);
+        self.flush();
+    }
+
+    /// Starts an attempt to write the pending changes.
+    pub(super) fn flush(self: &Arc<Self>) {
+        let state = lock(&self.state);
+        if !state.pending.is_empty() && !self.is_writing.send_replace(true) {
+            drop(state);
+            self.shared.finish_before_close(Arc::clone(self).write_all());
+        }
+    }
+
+    /// Waits until the pending changes are written, or an attempt has failed.
+    pub(super) async fn saved(self: &Arc<Self>) -> Result<(), Error> {
+        self.flush();
+        let mut is_writing = self.is_writing.subscribe();
+        tokio::select! {
+            biased;
+            _ = is_writing.wait_for(|is_writing| !is_writing) => {}
+            () = self.shared.rest(self.shared.timing.renew()) => {}
+        }
+        lock(&self.state).failure.clone().map_or(Ok(()), Err)
+    }
+
+    async fn write_all(self: Arc<Self>) {
+        loop {
+            let failure = self.write().await.err();
+            let mut state = lock(&self.state);
+            let before = std::mem::replace(&mut state.failure, failure.clone());
+            if failure.is_none() && !state.pending.is_empty() {
+                continue;
+            }
+            self.is_writing.send_replace(false);
+            drop(state);
+            // A store without records is no news: `simba history` says what it lacks.
+            if let (None, Some(failure @ (Error::Store(_) | Error::Record(_)))) = (before, failure) {
+                let why = failure.to_string().into();
+                self.shared.events.publish(Event::HistoryNotSaved { name: self.name.clone(), why });
+            }
+            return;
+        }
+    }
+
+    /// Tries one write.
+    async fn write(&self) -> Result<(), Error> {
+        if !std::mem::take(&mut lock(&self.state).is_current) {
+            let read = AdminCall::ReadRecords(RecordQuery::one(HISTORY, &self.name));
+            let AdminReply::Records(page) = self.shared.admin(read).await? else { return Err(Error::Closed) };
+            lock(&self.state).stored = page?.into_iter().find(|record| record.name == self.name);
+        }
+        let (write, count) = {
+            let state = lock(&self.state);
+            let (found, text) = (state.stored.as_ref(), stored::history_text(&mut state.history()));
+            // A former leader may still report the end of its own run.
+            let writer = state.token.max(found.and_then(|record| record.token));
+            (RecordWrite::new(HISTORY, self.name.clone(), found, writer, text)?, state.count)
+        };
+        let AdminReply::RecordWritten(reply) =
+            self.shared.admin(AdminCall::WriteRecord(write.clone())).await?
+        else {
+            return Err(Error::Closed);
+        };
+        if let Some(version) = reply? {
+            let mut state = lock(&self.state);
+            (state.stored, state.is_current) = (Some(write.written(version)), true);
+            state.pending.retain(|(number, _)| *number > count);
+        }
+        Ok(())
+    }
+
+    /// Records the start of a run.
+    pub(super) fn start(self: &Arc<Self>, run: Run) -> OpenRun<'_> {
+        self.change(Change::Run(run.clone()));
+        OpenRun { journal: self, run, begun: self.shared.clock.now() }
+    }
+}
+
+/// A run in progress. Its drop records the end, as an interruption unless it has another outcome by then.
+pub(super) struct OpenRun<'a> {
+    journal: &'a Arc<Journal>,
+    pub(super) run: Run,
+    begun: Instant,
+}
+
+impl Drop for OpenRun<'_> {
+    fn drop(&mut self) {
+        let mut run = self.run.clone();
+        if run.outcome == RunOutcome::Running {
+            run.outcome = RunOutcome::Interrupted;
+        }
+        let lasted: Duration = self.journal.shared.clock.now().saturating_since(self.begun);
+        run.duration = Some(lasted);
+        self.journal.change(Change::Run(run));
+    }
+}
