@@ -27,7 +27,6 @@ mod exit;
 mod guard;
 mod http;
 mod identity;
-mod job_args;
 mod keeper;
 mod key;
 mod log;

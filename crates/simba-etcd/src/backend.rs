@@ -4,8 +4,9 @@ use std::{fmt, future::Future, sync::Arc, time::Duration};
 
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Exactly, Examination, Failure, FailureKind,
-    FencingToken, Forced, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened,
-    Owner, PlannedInstant, Profile, Released, Repeat, Schema, SessionId, StoreId, Turn, Version,
+    FencingToken, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection,
+    KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion,
+    RecordWrite, Released, Repeat, Schema, SessionId, StoreId, Turn, Version,
 };
 use simba_store::{Deadline, PAUSES, Slot, Stays, again_if_cut};
 
@@ -22,7 +23,7 @@ use crate::{
     places::QueueKeys,
     queue::Manner,
     rpc::Client,
-    session, watch,
+    session, versioned, watch,
 };
 
 /// Leases on etcd. Clones share the connections, which belong to the runtime of the first call.
@@ -293,7 +294,8 @@ impl Backend for EtcdBackend {
     ) -> Result<Claimed, Failure> {
         let Some(lease) = lease_of(session) else { return Ok(Claimed::NotOwner) };
         let Inner { context, leases, .. } = &*self.0;
-        call(leases, limit, |client| ledger::claim(context, client, lease, grant, planned, repeat)).await
+        let claim = |client| ledger::claim(context, client, lease, grant, planned, repeat, None);
+        Ok(call(leases, limit, claim).await?.unwrap_or(Claimed::NotOwner))
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
@@ -306,6 +308,39 @@ impl Backend for EtcdBackend {
         let Inner { context, leases, .. } = &*self.0;
         again_if_cut(limit, |limit| call(leases, limit, |client| ledger::last_claim(context, client, name)))
             .await
+    }
+
+    async fn read_records(
+        &self,
+        query: &RecordQuery,
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        let Inner { context, admin, .. } = &*self.0;
+        again_if_cut(limit, |limit| call(admin, limit, |client| versioned::read(context, client, query)))
+            .await
+            .map(Ok)
+    }
+
+    async fn write_record(
+        &self,
+        write: &RecordWrite,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+        let Inner { context, admin, .. } = &*self.0;
+        call(admin, limit, |client| versioned::write(context, client, write)).await.map(Ok)
+    }
+
+    async fn claim_unless(
+        &self,
+        session: SessionId,
+        claim: &GuardedClaim,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
+        let Some(lease) = lease_of(session) else { return Ok(Ok(Some(Claimed::NotOwner))) };
+        let (Inner { context, leases, .. }, guard) = (&*self.0, Some((claim.kind, claim.version)));
+        let claim =
+            |client| ledger::claim(context, client, lease, &claim.grant, claim.planned, claim.repeat, guard);
+        call(leases, limit, claim).await.map(Ok)
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

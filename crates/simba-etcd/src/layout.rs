@@ -10,6 +10,7 @@
 //! | `l/NAME` | the owner's session and when it won, by its wall clock; after a release the last token | nothing: it stays | acquire, release, force, raise |
 //! | `q/NAME/SESSION` | nothing | the session's lease | an acquire that is refused; the next one that succeeds deletes it |
 //! | `f/NAME` | planned instant, token, whether finished | nothing: it stays | claim, finish |
+//! | `r/KIND/NAME` | a record: the writer's token, and the text | nothing: it stays | its writers |
 //! | `i` | the identity of the store | nothing: it stays | the first client that finds none |
 //! | `w` | never exists | | each keep-alive deletes it, see below |
 //!
@@ -86,7 +87,7 @@
 //! * Claim: not done, or claimed. A retry by the same term succeeds again.
 //! * Identity: not done, or written. A retry with the same identity finds its own.
 
-use simba_backend::{Failure, LeaseName, SessionId};
+use simba_backend::{Failure, LeaseName, RecordKind, SessionId};
 use simba_store::random;
 
 /// The leases that one transaction acquires or releases. etcd allows 128 operations, and adds those of a transaction, of
@@ -179,6 +180,11 @@ impl Layout {
 
     pub(crate) fn claim(&self, name: &LeaseName) -> String {
         format!("{}f/{name}", self.0)
+    }
+
+    /// A record of the contract. Without a name, all of this kind.
+    pub(crate) fn versioned(&self, kind: RecordKind, name: &str) -> String {
+        format!("{}r/{kind}/{name}", self.0)
     }
 
     /// The identity of the store.

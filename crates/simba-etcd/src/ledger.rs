@@ -1,6 +1,6 @@
 //! The fire ledger: the transaction of a claim compares the last claim.
 
-use simba_backend::{Claim, Claimed, Grant, LeaseName, PlannedInstant, Repeat};
+use simba_backend::{Claim, Claimed, Grant, LeaseName, PlannedInstant, RecordKind, RecordVersion, Repeat};
 use simba_store::Era;
 
 use crate::{
@@ -10,6 +10,7 @@ use crate::{
     rpc::{Client, TxnRequest, exists, get, made_at, put, read_at, written_at},
 };
 
+/// Returns `None` if there is a `guard`, and that record has another version.
 pub(crate) async fn claim(
     context: &Context,
     mut client: Client,
@@ -17,7 +18,11 @@ pub(crate) async fn claim(
     grant: &Grant,
     planned: PlannedInstant,
     repeat: Repeat,
-) -> Result<Claimed, Fault> {
+    guard: Option<(RecordKind, RecordVersion)>,
+) -> Result<Option<Claimed>, Fault> {
+    let guard = guard.map(|(kind, version)| {
+        (context.layout.versioned(kind, grant.name.as_str()), version.0.cast_signed())
+    });
     let (layout, began) = (&context.layout, Era::transaction(grant.token));
     let (session, holder, key) =
         (layout.session(lease), layout.holder(&grant.name), layout.claim(&grant.name));
@@ -26,7 +31,7 @@ pub(crate) async fn claim(
     // First as if there were no claim yet. If there is one, the response holds it.
     let mut revision = 0;
     loop {
-        let request = TxnRequest {
+        let mut request = TxnRequest {
             compare: vec![
                 written_at(&key, revision),
                 exists(&session),
@@ -36,22 +41,32 @@ pub(crate) async fn claim(
             success: vec![put(&key, write_claim(&claim), 0)],
             failure: vec![get(&key), get(&holder), get(&session), get(&owned)],
         };
+        if let Some((record, version)) = &guard {
+            request.compare.push(written_at(record, *version));
+            request.failure.push(get(record));
+        }
         let response = client.call(request).await?;
         if response.succeeded {
-            return Ok(Claimed::Granted);
+            return Ok(Some(Claimed::Granted));
         }
         let read = |at| read_at(&response.responses, at).first();
         let is_owner = read(2).is_some()
             && read(1).is_some_and(|holder| holder.create_revision == began)
             && read(3).is_some_and(|owned| owned.mod_revision == began);
         if !is_owner {
-            return Ok(Claimed::NotOwner);
+            return Ok(Some(Claimed::NotOwner));
+        }
+        if guard
+            .as_ref()
+            .is_some_and(|(_, version)| read(4).map_or(0, |record| record.mod_revision) != *version)
+        {
+            return Ok(None);
         }
         revision = match read(0) {
             Some(last) => {
                 let standing = read_claim(last)?;
                 if !standing.gives_way(planned, grant.token, repeat) {
-                    return Ok(Claimed::Refused(standing));
+                    return Ok(Some(Claimed::Refused(standing)));
                 }
                 last.mod_revision
             }

@@ -62,6 +62,7 @@ mod relay;
 mod rpc;
 mod session;
 mod stall;
+mod versioned;
 mod versions;
 mod watch;
 mod watches;

@@ -14,7 +14,9 @@ use std::{
 
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Finding, Forced,
-    Grant, Hint, HintSink, InspectQuery, Inspection, KeepAlive, LeaseName, Level, Opened, Owner, PlannedInstant, Profile, Released, Repeat, SessionId, Survives, TokenPromise, Version, GuardedClaim, IfRecords, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    Grant, GuardedClaim, Hint, HintSink, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Level,
+    Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released,
+    Repeat, SessionId, Survives, TokenPromise, Version,
 };
 use simba_store::{new_session_id, next_token};
 

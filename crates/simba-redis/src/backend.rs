@@ -5,8 +5,9 @@ use std::{fmt, sync::Arc, time::Duration};
 use redis::{Cmd, FromRedisValue, RedisWrite};
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Forced, ForgetQuery,
-    Forgotten, Grant, HintSink, Identity, IdentityState, InspectQuery, Inspection, KeepAlive, LeaseName,
-    Opened, Owner, PlannedInstant, Profile, Released, Repeat, Schema, SessionId, StoreId, Version,
+    Forgotten, Grant, GuardedClaim, HintSink, Identity, IdentityState, IfRecords, InspectQuery, Inspection,
+    KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion,
+    RecordWrite, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
 use simba_store::{
     Deadline, Link, Need, Slot, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
@@ -354,6 +355,56 @@ impl Backend for RedisBackend {
         call.arg(name.as_str());
         let answer: Option<Vec<String>> = self.repeatable(&self.0.leases, script, &call, limit).await?;
         self.parsed(answer.as_deref().map(replies::claim).transpose())
+    }
+
+    async fn read_records(
+        &self,
+        query: &RecordQuery,
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        let (script, InspectQuery { prefix, after, limit: wanted }) =
+            (&self.0.scripts.read_records, &query.names);
+        let mut call = self.call(script);
+        call.arg(query.kind.as_str())
+            .arg(prefix)
+            .arg(after.as_ref().map_or("", LeaseName::as_str))
+            .arg(wanted.max(&1));
+        let answer: Vec<Vec<String>> = self.repeatable(&self.0.admin, script, &call, limit).await?;
+        self.parsed(answer.iter().map(|record| replies::record(record)).collect()).map(Ok)
+    }
+
+    async fn write_record(
+        &self,
+        write: &RecordWrite,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+        let (script, version) = (&self.0.scripts.write_record, write.replaces.0 + 1);
+        let mut call = self.call(script);
+        call.arg(write.kind.as_str())
+            .arg(write.name.as_str())
+            .arg(write.replaces.0)
+            .arg(format!("{version} {}", write.packed()));
+        let is_written: bool = self.run(&self.0.admin, script, &call, limit).await?;
+        Ok(Ok(is_written.then_some(RecordVersion(version))))
+    }
+
+    async fn claim_unless(
+        &self,
+        session: SessionId,
+        claim: &GuardedClaim,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
+        let (script, GuardedClaim { grant, planned, repeat, kind, version, .. }) =
+            (&self.0.scripts.claim_unless, claim);
+        let mut call = self.call(script);
+        call.arg(session.to_string()).arg(grant.name.as_str()).arg(grant.token.get());
+        call.arg(planned.as_millis())
+            .arg(i32::from(*repeat == Repeat::Unfinished))
+            .arg(kind.as_str())
+            .arg(version.0);
+        let answer: Option<Vec<String>> = self.run(&self.0.leases, script, &call, limit).await?;
+        let had_version = !matches!(answer.as_deref(), Some([word]) if word == "V");
+        self.parsed(had_version.then(|| replies::claimed(answer)).transpose()).map(Ok)
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

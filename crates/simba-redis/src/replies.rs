@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use redis::Value;
 use simba_backend::{
     Acquired, Claim, Claimed, FencingToken, Grant, Held, KeepAlive, LeaseName, NodeLabel, Outcome, Owned,
-    Owner, PlannedInstant, Released, Version, VersionStep,
+    Owner, PlannedInstant, Record, RecordVersion, Released, Version, VersionStep,
 };
 
 /// A value, or what is wrong with the reply.
@@ -125,6 +125,14 @@ pub(crate) fn claimed(reply: Option<Vec<String>>) -> Parsed<Claimed> {
         Some([word]) if word == "G" => Ok(Claimed::Granted),
         Some(record) => claim(record).map(Claimed::Refused),
     }
+}
+
+pub(crate) fn record(reply: &[String]) -> Parsed<Record> {
+    let [lease, value] = reply else { return Err("a record has an unexpected number of fields") };
+    let (lease, parts) = (name(lease)?, value.split_once(' '));
+    let record = parts
+        .and_then(|(version, packed)| Record::unpack(lease, RecordVersion(version.parse().ok()?), packed));
+    record.ok_or("a record has another format")
 }
 
 pub(crate) fn claim(record: &[String]) -> Parsed<Claim> {

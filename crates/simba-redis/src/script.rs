@@ -15,6 +15,9 @@ pub(crate) struct Scripts {
     pub(crate) raise_token: Script,
     pub(crate) forget: Script,
     pub(crate) claim: Script,
+    pub(crate) claim_unless: Script,
+    pub(crate) read_records: Script,
+    pub(crate) write_record: Script,
     pub(crate) finish: Script,
     pub(crate) last_claim: Script,
     pub(crate) inspect: Script,
@@ -38,6 +41,16 @@ impl Scripts {
             raise_token: keyed(include_str!("scripts/raise_token.lua")),
             forget: make(include_str!("scripts/forget.lua")),
             claim: make(include_str!("scripts/claim.lua")),
+            claim_unless: make(concat!(
+                include_str!("scripts/record.lua"),
+                include_str!("scripts/unless.lua"),
+                include_str!("scripts/claim.lua")
+            )),
+            read_records: make(include_str!("scripts/read_records.lua")),
+            write_record: make(concat!(
+                include_str!("scripts/record.lua"),
+                include_str!("scripts/write_record.lua")
+            )),
             finish: make(include_str!("scripts/finish.lua")),
             last_claim: make(include_str!("scripts/last_claim.lua")),
             inspect: keyed(include_str!("scripts/inspect.lua")),

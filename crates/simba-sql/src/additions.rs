@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Failure, FailureKind};
+use simba_backend::{Failure, FailureKind, IfRecords, NoRecords};
 use simba_store::{Deadline, Slot};
 
 use crate::blockers::Dialect;
@@ -70,6 +70,21 @@ impl Optional {
             self.is_found.store(false, Ordering::Relaxed);
         }
         failure
+    }
+
+    /// Makes a call of records, if this addition has them. Only writers may `create` it: a claim must not wait for a change of the schema.
+    pub(crate) async fn with_records<D: Installer, T, F: Future<Output = Result<T, Failure>>>(
+        &self,
+        slot: &Slot<D>,
+        create: bool,
+        limit: Duration,
+        call: impl FnOnce(Duration) -> F,
+    ) -> Result<IfRecords<T>, Failure> {
+        let deadline = Deadline::after(limit);
+        if !self.require(slot, create, limit).await? {
+            return Ok(Err(NoRecords { advice: self.advice(slot) }));
+        }
+        call(deadline.left()).await.map(Ok).map_err(|failure| self.failed(failure))
     }
 
     /// What to tell a user who cannot use the addition.

@@ -22,7 +22,6 @@ impl StoredNames {
 
     /// The first key that a page of leases may have. With [`end`](Self::end) it is all that a store has to read for the page, in the order
     /// of the primary key.
-    #[cfg(any(feature = "postgres", feature = "sqlite"))]
     pub(crate) fn first_after(&self, query: &InspectQuery) -> String {
         // No key is between this and the last one of the previous page: no name has this character, and it sorts before those of names.
         let next = query.after.as_ref().map(|name| format!("{}!", self.key(name)));

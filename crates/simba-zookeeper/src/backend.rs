@@ -10,14 +10,15 @@ use std::{
 
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken,
-    Forced, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner,
-    PlannedInstant, Profile, Released, Repeat, Schema, SessionId, StoreId, Version,
+    Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive,
+    LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    Released, Repeat, Schema, SessionId, StoreId, Version,
 };
 use simba_store::{Deadline, again_if_cut};
 
 use crate::{
     admin, config::ZooKeeperConfig, connection::SharedConnection, doctor, free_leases::FreeLeases, identity,
-    ledger, places::QueueNodes, session::Session, tick::LastTick, watch,
+    ledger, places::QueueNodes, session::Session, tick::LastTick, versioned, watch,
 };
 
 /// Leases on ZooKeeper. Clones share the connections, which belong to the runtime of the first call.
@@ -249,10 +250,11 @@ impl Backend for ZooKeeperBackend {
         repeat: Repeat,
         limit: Duration,
     ) -> Result<Claimed, Failure> {
-        match self.session(session) {
-            Some(session) => session.claim(grant, planned, repeat, Deadline::after(limit)).await,
-            None => Ok(Claimed::NotOwner),
-        }
+        let Some(session) = self.session(session) else { return Ok(Claimed::NotOwner) };
+        Ok(session
+            .claim(grant, planned, repeat, None, Deadline::after(limit))
+            .await?
+            .unwrap_or(Claimed::NotOwner))
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
@@ -263,6 +265,34 @@ impl Backend for ZooKeeperBackend {
     async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
         let deadline = Deadline::after(limit);
         again_if_gone(deadline, || ledger::last_claim(&self.0.shared, name, deadline)).await
+    }
+
+    async fn read_records(
+        &self,
+        query: &RecordQuery,
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        let deadline = Deadline::after(limit);
+        again_if_gone(deadline, || versioned::read(&self.0.shared, query, deadline)).await.map(Ok)
+    }
+
+    async fn write_record(
+        &self,
+        write: &RecordWrite,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+        versioned::write(&self.0.shared, write, Deadline::after(limit)).await.map(Ok)
+    }
+
+    async fn claim_unless(
+        &self,
+        session: SessionId,
+        claim: &GuardedClaim,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
+        let Some(session) = self.session(session) else { return Ok(Ok(Some(Claimed::NotOwner))) };
+        let guard = Some((claim.kind, claim.version));
+        session.claim(&claim.grant, claim.planned, claim.repeat, guard, Deadline::after(limit)).await.map(Ok)
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

@@ -11,6 +11,7 @@
 //! | `set/<id>` | ephemeral | none | its `version` is the version of the session's leases |
 //! | `beat/<id>` | ephemeral | none | its `mtime` is the last keep-alive |
 //! | `fire/<name>` | persistent, never deleted | instant, token, whether finished | the last claim of a schedule |
+//! | `fire/<kind>@<name>` | persistent, never deleted | the writer's token, and the text | a record; it needs no new folder or permission |
 //! | `store` | persistent, never deleted | 32 hexadecimal digits | the identity of the store |
 //!
 //! A token is the number (zxid) of the transaction that began the term. That number rises over all writes of the
@@ -70,7 +71,7 @@
 //! * **A place that its session does not know**, after a join without an answer: the session lets a turn pass, and so leaves.
 //! * **Half of an eviction**: `held` nodes without a `session`, which count as free.
 
-use simba_backend::{LeaseName, SessionId};
+use simba_backend::{LeaseName, RecordKind, SessionId};
 
 /// The paths of the nodes in one namespace.
 #[derive(Clone, Debug)]
@@ -134,6 +135,15 @@ impl Layout {
 
     pub(crate) fn identity(&self) -> String {
         format!("{}/store", self.base)
+    }
+
+    pub(crate) fn fires(&self) -> String {
+        format!("{}/fire", self.base)
+    }
+
+    /// A record of the contract.
+    pub(crate) fn versioned(&self, kind: RecordKind, name: &LeaseName) -> String {
+        format!("{}/fire/{kind}@{name}", self.base)
     }
 
     pub(crate) fn fire(&self, name: &LeaseName) -> String {

@@ -1,6 +1,8 @@
 //! The fire ledger: the transaction of a claim checks the version of the last claim.
 
-use simba_backend::{Claim, Claimed, Effect, Failure, Grant, LeaseName, PlannedInstant, Repeat};
+use simba_backend::{
+    Claim, Claimed, Effect, Failure, Grant, LeaseName, PlannedInstant, RecordKind, RecordVersion, Repeat,
+};
 use simba_store::Deadline;
 
 use crate::{
@@ -10,6 +12,7 @@ use crate::{
     layout::Layout,
     records::{read_claim, write_claim},
     session::Session,
+    versioned,
 };
 
 /// How often one call reads a claim that others change.
@@ -34,16 +37,18 @@ async fn last(
 }
 
 impl Session {
+    /// Returns `None` if there is a `guard`, and that record has another version.
     pub(crate) async fn claim(
         &self,
         grant: &Grant,
         planned: PlannedInstant,
         repeat: Repeat,
+        guard: Option<(RecordKind, RecordVersion)>,
         deadline: Deadline,
-    ) -> Result<Claimed, Failure> {
-        let Some(connection) = self.connection() else { return Ok(Claimed::NotOwner) };
-        let claimed = self.try_claim(&connection, grant, planned, repeat, deadline).await;
-        claimed.or_else(|fault| self.over(fault, Claimed::NotOwner))
+    ) -> Result<Option<Claimed>, Failure> {
+        let Some(connection) = self.connection() else { return Ok(Some(Claimed::NotOwner)) };
+        let claimed = self.try_claim(&connection, grant, planned, repeat, guard, deadline).await;
+        claimed.or_else(|fault| self.over(fault, Some(Claimed::NotOwner)))
     }
 
     async fn try_claim(
@@ -52,12 +57,13 @@ impl Session {
         grant: &Grant,
         planned: PlannedInstant,
         repeat: Repeat,
+        guard: Option<(RecordKind, RecordVersion)>,
         deadline: Deadline,
-    ) -> Result<Claimed, Fault> {
+    ) -> Result<Option<Claimed>, Fault> {
         let claim = write_claim(&Claim { planned, token: grant.token, finished: false });
         for _ in 0..ROUNDS {
             let Some(version) = self.owned_version(connection, grant, deadline).await? else {
-                return Ok(Claimed::NotOwner);
+                return Ok(Some(Claimed::NotOwner));
             };
             let last = last(&self.config, &self.layout, connection, &grant.name, deadline).await?;
             let mut ops = vec![
@@ -66,6 +72,10 @@ impl Session {
                 Op::Check(self.layout.held(&grant.name), ANY),
             ];
             let checks = ops.len();
+            if let Some((kind, version)) = guard {
+                ops.extend(versioned::check(self.layout.versioned(kind, &grant.name), version));
+            }
+            let guards = ops.len();
             // Only the owner learns which claim is in the way. So the checks are made in any case.
             let refusal = last.filter(|(last, _)| !last.gives_way(planned, grant.token, repeat));
             if refusal.is_none() {
@@ -76,11 +86,14 @@ impl Session {
                 });
             }
             match connection.commit(&ops, deadline).await {
-                Ok(_) => return Ok(refusal.map_or(Claimed::Granted, |(last, _)| Claimed::Refused(last))),
+                Ok(_) => {
+                    return Ok(Some(refusal.map_or(Claimed::Granted, |(last, _)| Claimed::Refused(last))));
+                }
                 Err(Fault::Node { at, .. }) if at < checks => {
                     self.owned().remove(&grant.name);
-                    return Ok(Claimed::NotOwner);
+                    return Ok(Some(Claimed::NotOwner));
                 }
+                Err(Fault::Node { at, .. }) if at < guards => return Ok(None),
                 // Another claim came between.
                 Err(Fault::Node { .. }) => {}
                 Err(fault) => return Err(fault),

@@ -73,6 +73,7 @@ mod stall;
 mod tick;
 mod timeout_check;
 mod tls;
+mod versioned;
 mod watch;
 
 pub use backend::ZooKeeperBackend;

@@ -81,6 +81,8 @@ reach! {
     GrantedTooLate,
     /// The claim of an instant was refused: another term had it.
     InstantTaken,
+    /// A claim was refused, because an operator had paused or resumed the schedule since the leader's last read.
+    PauseMetAClaim,
     /// A run ended with its process, or with its term.
     RunCutShort,
     /// An instant was begun again in a later term, since its run had not been finished.

@@ -24,6 +24,7 @@ mod etcd;
 mod group;
 mod net;
 pub(crate) mod node;
+mod operator;
 mod schedule;
 mod work;
 mod zookeeper;
@@ -255,6 +256,7 @@ pub(crate) struct World {
     pub(crate) steady_since: Option<u64>,
     /// How many runs had begun by then.
     pub(crate) runs_before: u64,
+    operator: operator::Operator,
     enabled: Vec<Fault>,
     slow_network: u32,
     /// The first act is over.
@@ -291,6 +293,7 @@ impl World {
             .collect();
         let oracle = Oracle::new(&options, plan.level, Rc::clone(&names), nodes);
         Self {
+            operator: operator::Operator::new(options.seed),
             enabled: options.enabled(),
             rng,
             at: 0,

@@ -24,6 +24,10 @@ const TASKS: &[(&str, &[Examples])] = &[
     ("Manage schedules", &[
         ("jobs", "simba jobs\nsimba jobs report --json"),
         ("trigger", "simba trigger report --wait"),
+        ("history", "simba history report"),
+        ("pause", "simba pause report --for 2h --reason 'database migration'"),
+        ("resume", "simba resume report"),
+        ("retire", "simba retire report"),
     ]),
     ("Inspect", &[
         ("status", "simba status\nsimba status billing --all"),

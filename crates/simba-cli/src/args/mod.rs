@@ -3,13 +3,18 @@
 mod global;
 pub(crate) mod help;
 mod operations;
+mod schedules;
 
 use std::{ffi::OsString, num::NonZeroUsize, path::PathBuf, time::Duration};
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use simba::{LeaseName, group::MOST_PARTITIONS, schedule::Missed};
 
-pub(crate) use self::{global::Global, operations::*};
+pub(crate) use self::{
+    global::Global,
+    operations::*,
+    schedules::{PauseArgs, ScheduleArgs},
+};
 use crate::{address::Address, duration, exit::BUSY};
 
 /// Leader election, distributed locks and run-once cron on the database that you already have.
@@ -49,6 +54,20 @@ pub(crate) enum Command {
     /// The run never overlaps a scheduled one. Exits with 75 if the leader does not start it in time; then nothing runs. With --wait it exits with the command's own code, or
     /// with 79 if the run was interrupted.
     Trigger(TriggerArgs),
+    /// List the last 20 runs of a schedule, newest first.
+    History(ScheduleArgs),
+    /// Pause a schedule on all hosts.
+    ///
+    /// After this returns, no scheduled run is claimed. A run in progress continues, and `simba trigger` still starts one.
+    Pause(PauseArgs),
+    /// Resume a paused schedule.
+    ///
+    /// The schedule continues with its next scheduled time. Paused runs are not made up.
+    Resume(ScheduleArgs),
+    /// Remove a schedule that no host runs from all views.
+    ///
+    /// Deletes its history and ends its pause. Its token stays. Exits with 75 if a host still leads it.
+    Retire(ScheduleArgs),
     /// Check that simba runs on this host and reaches its store.
     ///
     /// Exits with 0 if it does, and with 1 if not: use it as a container's health check. It asks the processes of this user, or of all
@@ -369,6 +388,12 @@ pub(crate) struct EveryArgs {
     /// Repeat a run in the next term if its end was not recorded: its command was interrupted, or the store did not answer just then.
     #[arg(long, conflicts_with = "after")]
     pub(crate) at_least_once: bool,
+    /// With --at-least-once: restart one run at most this often, then give up on it. [default: no limit]
+    #[arg(long, value_name = "COUNT", requires = "at_least_once")]
+    pub(crate) max_restarts: Option<u32>,
+    /// Store the last lines of the command's standard error for `simba history`. Everybody who can read the store can read them.
+    #[arg(long)]
+    pub(crate) history_stderr: bool,
     /// Delay each run by a random time, up to this long.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) spread: Option<Duration>,

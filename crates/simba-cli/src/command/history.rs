@@ -7,9 +7,9 @@ use simba::schedule::{Run, RunOutcome};
 
 use super::steer::with_schedule;
 use crate::{
+    args::ScheduleArgs,
     duration::show,
     exit::Exit,
-    job_args::ScheduleArgs,
     log,
     output::{self, Format},
     screen::printable,

@@ -7,8 +7,8 @@ use simba::{Error, Inspector, LeaseName, PlannedInstant, schedule::PauseOptions}
 
 use super::leases::store_is_missing;
 use crate::{
+    args::{PauseArgs, ScheduleArgs},
     exit::{Exit, USAGE},
-    job_args::{PauseArgs, ScheduleArgs},
     log,
     output::{self, Format},
     runtime::block_on,
@@ -69,8 +69,15 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
     if let Some(reason) = &args.reason {
         options = options.reason(reason);
     }
-    let paused =
-        with_schedule(settings, &args.name, async |store| store.pause_schedule(name, options.clone()).await)?;
+    let paused = with_schedule(settings, &args.name, async |store| {
+        let paused = store.pause_schedule(name, options.clone()).await?;
+        if paused.ignored_by.is_empty() {
+            return Ok(paused);
+        }
+        // A leader that has just won uses the records a moment later.
+        tokio::time::sleep(LOOK * 5).await;
+        store.pause_schedule(name, options.clone()).await
+    })?;
     let until = paused.pause.until;
     let ignored_by: Vec<String> = paused.ignored_by.iter().map(ToString::to_string).collect();
     match format {

@@ -14,6 +14,7 @@ mod foreign_urls;
 mod guard;
 mod guard_lead;
 mod hand_over;
+mod history;
 mod identity;
 mod jobs;
 mod join;

@@ -8,6 +8,7 @@ mod deadline;
 mod flow;
 mod groups;
 mod handover;
+mod history;
 mod queues;
 mod rig;
 mod sessions;

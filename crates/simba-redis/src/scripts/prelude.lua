@@ -11,6 +11,8 @@
 --                               The field `=forgotten` is above all tokens that forget.lua has deleted
 --   <prefix>n            zset   all names, in their order
 --   <prefix>f:<name>     hash   at, tok, done: the last claim of a schedule. Never deleted
+--   <prefix>r:<kind>     hash   the records of one kind, by name: `<version> <token> <text>`. Never deleted
+--   <prefix>r:<kind>:n   zset   their names, in their order
 --   <prefix>q:<name>     hash   who waits for a lease, in a queue: last, the number of the last one who came; first, that of the last one
 --                               who was called; for each who waits `<number>` with its session and channel, and `<session>` with its
 --                               number; turn: the session that was called, and until when the lease is kept for it

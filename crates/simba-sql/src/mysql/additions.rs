@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// All that `simba schema apply` installs. `schema.rs` lists their statements and grants too.
-pub(crate) const ALL: &[&Addition] = &[&KEYED];
+pub(crate) const ALL: &[&Addition] = &[&KEYED, &RECORDS];
 
 pub(crate) const KEYED: Addition = Addition {
     feature: "keyed locks",
@@ -24,6 +24,16 @@ pub(crate) const KEYED: Addition = Addition {
            where routine_schema = database() \
            and routine_name in ('simba_keyed_acquire', 'simba_keyed_release', 'simba_keyed_sweep')) = 3",
     sql: include_str!("keyed.sql"),
+};
+
+/// A user sees only the tables on which it has a privilege.
+pub(crate) const RECORDS: Addition = Addition {
+    feature: "records",
+    find: "select value from simba_meta where name = 'records' \
+           and exists (select 1 from information_schema.columns where table_schema = database() and table_name = 'simba_record' \
+               and privileges like '%select%') \
+           and exists (select 1 from information_schema.routines where routine_schema = database() and routine_name = 'simba_if_record')",
+    sql: include_str!("records.sql"),
 };
 
 impl Installer for MysqlConnector {

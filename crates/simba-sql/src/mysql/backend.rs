@@ -4,9 +4,9 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken,
-    Finding, Forced, Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened,
-    Owner, PlannedInstant, Profile, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile,
-    Version,
+    Finding, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive,
+    LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
 };
 use simba_store::{Deadline, Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
 
@@ -16,10 +16,11 @@ use super::{
     connection::{Access, ConnectionSlot, MysqlConnector, literal, run},
     doctor, identity, locks,
     login::ResultSets,
-    replies, schema,
+    records, replies, schema,
     turnstile::NamedLocks,
 };
 use crate::{
+    additions::Optional,
     blockers::{self, Scope, Searches},
     keyed::KeyedLocks,
     lock_wait::explained,
@@ -41,6 +42,7 @@ struct Inner {
     /// For calls that leases must not wait for.
     admin: ConnectionSlot,
     searches: Searches,
+    records: Optional,
     keyed: KeyedLocks<MysqlConnector>,
     turnstile: Arc<dyn Turnstile>,
 }
@@ -66,7 +68,17 @@ impl MysqlBackend {
         let searches = Searches::default();
         let sweep = format!("call simba_keyed_sweep('{}{}')", names.prefix(), LeaseName::KEYED);
         let keyed = KeyedLocks::new(&additions::KEYED, &leases, connector.config.create, sweep);
-        Ok(Self(Arc::new(Inner { connector, names, sessions, leases, admin, searches, keyed, turnstile })))
+        Ok(Self(Arc::new(Inner {
+            connector,
+            names,
+            sessions,
+            leases,
+            admin,
+            searches,
+            records: Optional::new(&additions::RECORDS),
+            keyed,
+            turnstile,
+        })))
     }
 
     /// The configuration.
@@ -264,6 +276,48 @@ impl Backend for MysqlBackend {
         let results =
             again_if_cut(limit, |limit| run(&self.0.leases, text.clone(), Access::Read, limit)).await?;
         self.parsed(replies::last_claim(&results))
+    }
+
+    async fn read_records(
+        &self,
+        query: &RecordQuery,
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        let read = |limit| async move {
+            let Some(text) = records::read_text(query, &self.0.names) else { return Ok(RecordPage::new()) };
+            let results =
+                again_if_cut(limit, |limit| run(self.spare(), text.clone(), Access::Read, limit)).await?;
+            self.parsed(records::page(&results, &self.0.names))
+        };
+        self.0.records.with_records(self.spare(), false, limit, read).await
+    }
+
+    async fn write_record(
+        &self,
+        write: &RecordWrite,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+        // Not on the connection of the claims, which a write that waits would delay.
+        let call = |limit| async move {
+            let results = self.call(&self.0.admin, limit, records::write_text(write, &self.0.names)).await?;
+            Ok(self.parsed(records::had_version(&results))?.then_some(RecordVersion(write.replaces.0 + 1)))
+        };
+        self.0.records.with_records(&self.0.admin, self.config().create, limit, call).await
+    }
+
+    async fn claim_unless(
+        &self,
+        session: SessionId,
+        claim: &GuardedClaim,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
+        let call = |limit| async move {
+            let results =
+                self.call(&self.0.leases, limit, records::claim_text(session, claim, &self.0.names)).await?;
+            let had_version = self.parsed(records::had_version(&results))?;
+            self.parsed(had_version.then(|| replies::claimed(&results)).transpose())
+        };
+        self.0.records.with_records(&self.0.leases, false, limit, call).await
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

@@ -45,6 +45,7 @@ mod identity;
 mod locks;
 mod login;
 mod open;
+mod records;
 mod replies;
 pub mod schema;
 mod tables;

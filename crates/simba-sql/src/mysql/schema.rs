@@ -6,7 +6,7 @@ use simba_backend::Schema;
 pub const VERSION: u32 = 3;
 
 const BASE: &str = include_str!("schema.sql");
-const SQL: &str = concat!(include_str!("schema.sql"), include_str!("keyed.sql"));
+const SQL: &str = concat!(include_str!("schema.sql"), include_str!("keyed.sql"), include_str!("records.sql"));
 
 /// The procedures run with the rights of the calling user.
 const GRANTS: &str = "\
@@ -30,6 +30,8 @@ grant execute on procedure simba_finish to simba;
 grant execute on procedure simba_close to simba;
 grant execute on procedure simba_force_release to simba;
 grant execute on procedure simba_inspect to simba;
+grant select, insert, update on simba_record to simba;
+grant execute on procedure simba_if_record to simba;
 grant delete on simba_lease to simba; -- for keyed locks
 grant execute on procedure simba_keyed_acquire to simba;
 grant execute on procedure simba_keyed_release to simba;

@@ -8,7 +8,7 @@ use super::connection::{ConnectionSlot, PostgresConnector, call};
 use crate::additions::{Addition, Installer};
 
 /// All that `simba schema apply` installs. `schema.rs` lists their statements and grants too.
-pub(crate) const ALL: &[&Addition] = &[&KEYED];
+pub(crate) const ALL: &[&Addition] = &[&KEYED, &RECORDS];
 
 pub(crate) const KEYED: Addition = Addition {
     feature: "keyed locks",
@@ -16,6 +16,14 @@ pub(crate) const KEYED: Addition = Addition {
            and has_sequence_privilege(to_regclass('simba_keyed_token'), 'usage') \
            and has_function_privilege(to_regproc('simba_keyed_acquire'), 'execute')",
     sql: include_str!("keyed.sql"),
+};
+
+/// A role that may only read them still obeys a pause.
+pub(crate) const RECORDS: Addition = Addition {
+    feature: "records",
+    find: "select value from simba_meta where key = 'records' and has_table_privilege(to_regclass('simba_record'), 'select') \
+           and has_function_privilege(to_regproc('simba_lock_record'), 'execute')",
+    sql: include_str!("records.sql"),
 };
 
 impl Installer for PostgresConnector {

@@ -8,8 +8,9 @@ use std::{
 
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Finding, Forced,
-    Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner,
-    PlannedInstant, Profile, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
+    Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName,
+    Opened, Outcome, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_store::{
     Deadline, LastUse, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
@@ -21,13 +22,14 @@ use super::{
     calls::{Either, MarkedClient},
     config::PostgresConfig,
     connection::{self, ConnectionSlot, PostgresConnector},
-    doctor, identity, locks,
+    doctor, identity, locks, records,
     replies::{self, Param},
     schema,
     tables::{apply, find_schema},
     watch::{self, NotifyChannel},
 };
 use crate::{
+    additions::Optional,
     blockers::{self, Scope, Searches},
     keyed::KeyedLocks,
     lock_wait::explained,
@@ -63,6 +65,7 @@ struct Inner {
     /// For calls that leases must not wait for.
     admin: ConnectionSlot,
     searches: Searches,
+    records: Optional,
     keyed: KeyedLocks<PostgresConnector>,
     /// The channel on which queues notify this client.
     channel: NotifyChannel,
@@ -98,6 +101,7 @@ impl PostgresBackend {
             planned,
             admin,
             searches,
+            records: Optional::new(&additions::RECORDS),
             keyed,
             channel,
         })))
@@ -416,6 +420,72 @@ impl Backend for PostgresBackend {
         let call = |limit| self.query(&self.0.leases, limit, sql, params);
         let rows = again_if_cut(limit, call).await?;
         self.parsed(rows.first().map(replies::claim).transpose())
+    }
+
+    async fn read_records(
+        &self,
+        query: &RecordQuery,
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        let (names, wanted) = (&self.0.names, &query.names);
+        let params: &[Param<'_>] = &[
+            (&query.kind.as_str(), Type::TEXT),
+            (&names.first_after(wanted), Type::TEXT),
+            (&names.end(wanted), Type::TEXT),
+            (&i32::try_from(names.prefix().len()).unwrap_or(i32::MAX), Type::INT4),
+            (&i64::from(wanted.limit.max(1)), Type::INT8),
+        ];
+        let read = |limit| async move {
+            let rows =
+                again_if_cut(limit, |limit| self.query(self.spare(), limit, records::READ, params)).await?;
+            self.parsed(records::page(&rows, names))
+        };
+        self.0.records.with_records(self.spare(), false, limit, read).await
+    }
+
+    async fn write_record(
+        &self,
+        write: &RecordWrite,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+        let params: &[Param<'_>] = &[
+            (&write.kind.as_str(), Type::TEXT),
+            (&self.0.names.key(&write.name), Type::TEXT),
+            (&write.replaces.0.cast_signed(), Type::INT8),
+            (&lock_wait(limit), Type::INT4),
+            (&write.packed().into_bytes(), Type::BYTEA),
+        ];
+        // Not on the connection of the claims, which a write that waits would delay.
+        let call = |limit| async move {
+            let rows = self.query(&self.0.admin, limit, records::WRITE, params).await?;
+            Ok(rows.first().map(|_| RecordVersion(write.replaces.0 + 1)))
+        };
+        self.0.records.with_records(&self.0.admin, self.config().create, limit, call).await
+    }
+
+    async fn claim_unless(
+        &self,
+        session: SessionId,
+        claim: &GuardedClaim,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
+        let params: &[Param<'_>] = &[
+            (&session.to_string(), Type::TEXT),
+            (&self.0.names.key(&claim.grant.name), Type::TEXT),
+            (&claim.grant.token.as_i64(), Type::INT8),
+            (&claim.planned.as_i64(), Type::INT8),
+            (&(claim.repeat == Repeat::Unfinished), Type::BOOL),
+            (&self.config().broadcast, Type::BOOL),
+            (&lock_wait(limit), Type::INT4),
+            (&claim.kind.as_str(), Type::TEXT),
+            (&claim.version.0.cast_signed(), Type::INT8),
+        ];
+        let call = |limit| async move {
+            self.parsed(records::claimed(
+                &self.query(&self.0.leases, limit, records::CLAIM_UNLESS, params).await?,
+            ))
+        };
+        self.0.records.with_records(&self.0.leases, false, limit, call).await
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

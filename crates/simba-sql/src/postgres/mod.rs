@@ -50,6 +50,7 @@ mod login;
 mod parameters;
 mod passfile;
 mod pooler;
+mod records;
 mod replies;
 mod role;
 pub mod schema;

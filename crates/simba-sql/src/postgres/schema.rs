@@ -7,7 +7,12 @@ pub const VERSION: u32 = 3;
 
 const TABLES: &str = include_str!("schema.sql");
 const QUEUES: &str = include_str!("queues.sql");
-const SQL: &str = concat!(include_str!("schema.sql"), include_str!("keyed.sql"), include_str!("queues.sql"));
+const SQL: &str = concat!(
+    include_str!("schema.sql"),
+    include_str!("keyed.sql"),
+    include_str!("records.sql"),
+    include_str!("queues.sql")
+);
 
 /// The functions run with the rights of the calling role.
 const GRANTS: &str = "\
@@ -20,6 +25,7 @@ grant select, insert, update, delete on simba_session to simba;
 grant select, insert, update on simba_lease to simba;
 grant select, insert, update on simba_fire to simba;
 grant select, insert, update, delete on simba_queue to simba;
+grant select, insert, update on simba_record to simba;
 grant delete on simba_lease to simba; -- for keyed locks
 grant usage on sequence simba_keyed_token to simba;
 ";

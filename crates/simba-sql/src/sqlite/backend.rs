@@ -5,7 +5,9 @@ use std::{fmt, sync::Arc, time::Duration};
 use rusqlite::{Connection, Transaction};
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Exactly, Examination, Failure, FencingToken, Forced,
-    Grant, HintSink, Identity, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner, PlannedInstant, Profile, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version, GuardedClaim, IfRecords, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName,
+    Opened, Outcome, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_store::{new_session_id, next_token};
 

@@ -34,6 +34,14 @@ fn keeps_records(store: &dyn Store) -> bool {
     !runtime().is_ok_and(|runtime| matches!(runtime.block_on(ask), Ok(Err(_))))
 }
 
+/// A session on a store that has its table for records.
+async fn node(store: &Shared, label: &str) -> Result<Node, String> {
+    let node = Node::lasting(store, label).await?;
+    // A user without the privilege finds the table, or fails the case.
+    drop(node.store.apply_schema(LIMIT).await);
+    Ok(node)
+}
+
 fn reply<T>(what: &str, reply: Result<IfRecords<T>, Failure>) -> Result<T, String> {
     reply.map_err(|e| format!("{what}: {e}"))?.map_err(|missing| format!("{what}: {}", missing.advice))
 }
@@ -56,7 +64,7 @@ async fn write(
 }
 
 async fn a_write_replaces_only_its_version(store: Shared) -> Verdict {
-    let (a, b) = (Node::lasting(&store, "a").await?.store, store.handle());
+    let (a, b) = (node(&store, "a").await?.store, store.handle());
     ensure!(read(&*a, NOTE, "job").await?.is_none(), "nothing was written yet");
     let mut versions: Vec<Option<Record>> = vec![None];
     // The same text again is a new version too.
@@ -78,7 +86,7 @@ async fn a_write_replaces_only_its_version(store: Shared) -> Verdict {
 }
 
 async fn a_record_comes_back_as_it_was_written(store: Shared) -> Verdict {
-    let a = Node::lasting(&store, "a").await?.store;
+    let a = node(&store, "a").await?.store;
     let (longest, lease) = ("\u{1f981}".repeat(Record::MAX_SIZE / 4), "x".repeat(128));
     let mut last = None;
     for (token, text) in [(0, " 7 '; \\ \"%\r\n\u{e9} "), (1, &longest), (0, "$$ ?"), (u64::MAX >> 1, " ")] {
@@ -90,7 +98,7 @@ async fn a_record_comes_back_as_it_was_written(store: Shared) -> Verdict {
 }
 
 async fn records_are_listed_by_kind_and_name(store: Shared) -> Verdict {
-    let a = Node::lasting(&store, "a").await?.store;
+    let a = node(&store, "a").await?.store;
     let names = ["Job", "a_b", "axb", "job", "job-1", "job.1", "job:1", "jobs", "k"];
     for lease in names.iter().rev() {
         write(&*a, (NOTE, lease), None, (None, lease)).await?;
@@ -120,7 +128,7 @@ async fn records_are_listed_by_kind_and_name(store: Shared) -> Verdict {
 }
 
 async fn of_writers_that_race_one_wins(store: Shared) -> Verdict {
-    let a = Node::lasting(&store, "a").await?.store;
+    let a = node(&store, "a").await?.store;
     let handles: Vec<_> = (0..4).map(|_| store.handle()).collect();
     // Each name is created in one round, and replaced in the next.
     for round in 0..10 {
@@ -166,7 +174,7 @@ async fn claimed_second(store: &dyn DynBackend) -> Result<Option<u64>, String> {
 }
 
 async fn a_guarded_claim_needs_the_version_and_the_lease(store: Shared) -> Verdict {
-    let (a, operator) = (Node::lasting(&store, "a").await?, store.handle());
+    let (a, operator) = (node(&store, "a").await?, store.handle());
     let token = a.win("job").await?;
     write(&*operator, (NOTE, "job"), None, (None, "another kind")).await?;
     write(&*operator, (RecordKind::PAUSE, "job.1"), None, (None, "another lease")).await?;
@@ -194,7 +202,7 @@ async fn a_guarded_claim_needs_the_version_and_the_lease(store: Shared) -> Verdi
 
 /// A leader claims as fast as it can while an operator writes the record.
 async fn no_claim_follows_a_write_that_has_returned(store: Shared) -> Verdict {
-    let (a, operator) = (Node::lasting(&store, "a").await?, store.handle());
+    let (a, operator) = (node(&store, "a").await?, store.handle());
     let (token, mut known) = (a.win("job").await?, None);
     for round in 1..=15 {
         let (leader, read) = (a.clone(), known.clone());
@@ -221,12 +229,12 @@ async fn no_claim_follows_a_write_that_has_returned(store: Shared) -> Verdict {
 }
 
 async fn a_record_survives_a_restart(store: Shared) -> Verdict {
-    let a = Node::lasting(&store, "a").await?;
+    let a = node(&store, "a").await?;
     let written = write(&*a.store, (NOTE, "job"), None, (Some(a.win("job").await?), "kept")).await?;
     a.close().await?;
     drop(a);
     ensure!(store.reopen(), "the store can be started again");
-    let found = read(&*Node::lasting(&store, "b").await?.store, NOTE, "job").await?;
+    let found = read(&*node(&store, "b").await?.store, NOTE, "job").await?;
     ensure!(written.is_some() && found == written, "{written:?} was written, and {found:?} is read");
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! Looking at the store's leases, and freeing them in an incident.
 
 use simba_backend::{
-    DynBackend, Effect, Failure, FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Identity, InspectQuery, Inspection, LeaseName, LeaseRecord, SessionId, StoreId, PlannedInstant,
+    DynBackend, Effect, Failure, FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten,
+    Identity, InspectQuery, Inspection, LeaseName, LeaseRecord, PlannedInstant, SessionId, StoreId,
 };
 use simba_core::Instant;
 use std::{

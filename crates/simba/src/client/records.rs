@@ -85,8 +85,10 @@ impl Inspector {
         mut change: impl FnMut(Option<&Record>) -> Option<String>,
     ) -> Result<Option<Record>, Error> {
         for _ in 0..ROUNDS {
-            let found = self.record(kind, name).await?;
-            let Some(text) = change(found.as_ref()) else { return Ok(found) };
+            let read = self.record(kind, name).await;
+            // The first write adds the table for records, if this user may.
+            let found = if matches!(read, Err(Error::NoRecords(_))) { None } else { read.clone()? };
+            let Some(text) = change(found.as_ref()) else { return read };
             let write = RecordWrite::new(kind, name.clone(), found.as_ref(), writer, text)?;
             let AdminReply::RecordWritten(reply) = self.call(AdminCall::WriteRecord(write.clone())).await?
             else {

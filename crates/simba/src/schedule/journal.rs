@@ -67,6 +67,8 @@ struct State {
     /// The changes that are not written yet, each with its number.
     pending: VecDeque<(u64, Change)>,
     count: u64,
+    /// Whether a write was tried in this term. The first one may add the table for records.
+    has_tried: bool,
     /// The token of the latest term.
     token: Option<FencingToken>,
     /// Why the last attempt failed.
@@ -95,7 +97,7 @@ impl Journal {
     pub(super) fn change(self: &Arc<Self>, change: Change) {
         let mut state = lock(&self.state);
         if let Change::Leads(term, ..) = &change {
-            (state.token, state.is_current) = (Some(term.token()), false);
+            (state.token, state.is_current, state.has_tried) = (Some(term.token()), false, false);
             state.pending.retain(|(_, change)| matches!(change, Change::Run(_)));
         }
         if state.pending.len() >= MOST_PENDING {
@@ -154,7 +156,10 @@ impl Journal {
         if !std::mem::take(&mut lock(&self.state).is_current) {
             let read = AdminCall::ReadRecords(RecordQuery::one(HISTORY, &self.name));
             let AdminReply::Records(page) = self.shared.admin(read).await? else { return Err(Error::Closed) };
-            lock(&self.state).stored = page?.into_iter().find(|record| record.name == self.name);
+            let mut state = lock(&self.state);
+            let page =
+                if std::mem::replace(&mut state.has_tried, true) { page? } else { page.unwrap_or_default() };
+            state.stored = page.into_iter().find(|record| record.name == self.name);
         }
         let (write, count) = {
             let state = lock(&self.state);

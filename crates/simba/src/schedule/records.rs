@@ -84,7 +84,7 @@ struct Found<'a> {
 }
 
 /// A store without records still lists its schedules.
-fn if_any<T: Default>(read: Result<T, Error>) -> Result<T, Error> {
+pub(super) fn if_any<T: Default>(read: Result<T, Error>) -> Result<T, Error> {
     if matches!(read, Err(Error::NoRecords(_))) { Ok(T::default()) } else { read }
 }
 

@@ -6,7 +6,7 @@ use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant, RecordKind};
 use simba_core::schedule::{History, Pause};
 
 use super::{
-    records::ScheduleRecord,
+    records::{ScheduleRecord, if_any},
     stored::{self, HISTORY},
 };
 use crate::{
@@ -174,7 +174,7 @@ impl Inspector {
     /// If you drop the future, the schedule may be retired. You can safely repeat the call.
     pub async fn retire_schedule(&self, name: &str) -> Result<(), Error> {
         let name = LeaseName::new(name)?;
-        let found = self.record(HISTORY, &name).await?;
+        let found = if_any(self.record(HISTORY, &name).await)?;
         let (schedule, lease) = (self.schedule(name.as_str()).await?, self.who(name.as_str()).await?);
         if schedule.is_none() && stored::history(found.as_ref()).retired.is_none() {
             return Err(Error::NoSchedule(name));

@@ -14,6 +14,7 @@ mod fencing;
 #[cfg(feature = "serde")]
 mod forms;
 mod groups;
+mod history;
 #[cfg(all(feature = "macros", feature = "cron"))]
 mod jobs;
 mod leader;

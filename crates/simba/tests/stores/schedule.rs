@@ -1,9 +1,9 @@
 //! Schedules on a real store: leaders die, and each planned instant runs as often as was said.
 
-use crate::machine::{expiring, found, until, wait};
+use crate::machine::{expiring, found, steady, until, wait};
 use crate::suite::Place;
 use crate::support::{Process, millis};
-use simba::schedule::{Tick, When, up_to};
+use simba::schedule::{PauseOptions, RunOutcome, Tick, When, up_to};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -93,4 +93,41 @@ pub(crate) fn each_instant_of_a_schedule_runs_as_often_as_was_said(place: &Place
         let begun_again = log.values().filter(|(tokens, _)| tokens.len() > 1).count();
         eprintln!("at least once: {at_least_once}: {} instants, {begun_again} begun again", log.len());
     }
+}
+
+pub(crate) fn a_job_fails_is_paused_through_a_restart_and_succeeds(place: &Place) {
+    let start = |label: &str, result: Result<(), &'static str>| {
+        let node = Process::begin(place.builder(label).timing(steady()));
+        let schedule = |simba: &simba::Simba| {
+            simba.schedule("job", When::every(PERIOD).unwrap()).unwrap().missed(up_to(1_000))
+        };
+        node.inside(|simba| drop(schedule(simba).run((), move |_, ()| async move { result }).unwrap()));
+        node
+    };
+    let operator = place.builder("operator").timing(steady()).build().unwrap();
+    let store = operator.inspect();
+    let job = || wait(store.schedule("job")).ok().flatten();
+    let first_run = |outcome| {
+        found("a run", || {
+            job()?.history.runs.into_iter().rev().find(|run| run.outcome == outcome && run.duration.is_some())
+        })
+    };
+    let first = start("first", Err("no disk"));
+    assert_eq!(first_run(RunOutcome::Failed).error.as_deref(), Some("no disk"));
+    wait(store.pause_schedule("job", PauseOptions::default().reason("disk"))).unwrap();
+    wait(first.close());
+    let paused = found("the job", job);
+
+    let second = start("second", Ok(()));
+    until("the next leader", || job().is_some_and(|job| job.history.plan != paused.history.plan));
+    std::thread::sleep(PERIOD * 2);
+    assert_eq!(found("the job", job).history.last_success, None);
+    assert!(wait(store.resume_schedule("job")).unwrap());
+    let run = first_run(RunOutcome::Succeeded);
+    assert!(run.scheduled > found("the pause", || job()?.pause?.end()), "{run:?} was made up");
+    wait(second.close());
+
+    wait(store.retire_schedule("job")).unwrap();
+    assert!(wait(store.schedules("")).unwrap().is_empty());
+    wait(operator.close());
 }

@@ -32,6 +32,7 @@ macro_rules! on {
                 an_evicted_node_comes_back_with_a_new_session
                 a_lock_is_had_by_one_task_of_all_nodes_at_a_time
                 each_instant_of_a_schedule_runs_as_often_as_was_said
+                a_job_fails_is_paused_through_a_restart_and_succeeds
                 partitions_are_shared_evenly_and_taken_over
             }
         }
@@ -49,7 +50,10 @@ macro_rules! cases {
 }
 
 pub(crate) use crate::group::partitions_are_shared_evenly_and_taken_over;
-pub(crate) use crate::schedule::each_instant_of_a_schedule_runs_as_often_as_was_said;
+pub(crate) use crate::schedule::{
+    a_job_fails_is_paused_through_a_restart_and_succeeds,
+    each_instant_of_a_schedule_runs_as_often_as_was_said,
+};
 pub(crate) use {cases, on};
 
 /// A part of a store that is one case's own.

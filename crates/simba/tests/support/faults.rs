@@ -30,6 +30,8 @@ pub(crate) enum Mode {
     Blind,
     /// No session is renewed; all else is done.
     Unrenewed,
+    /// A write of a record hangs; all else is done.
+    Unrecorded,
     /// It is done, with a timer of the runtime's, as the driver of a server does it.
     Timed,
 }
@@ -121,7 +123,7 @@ impl FaultStore {
         self.calls.fetch_add(1, Ordering::SeqCst);
         let failure = |effect| Failure::new(FailureKind::Unreachable, effect, "the wire is cut");
         match self.mode() {
-            Mode::Pass | Mode::Blind | Mode::Unrenewed => call.await,
+            Mode::Pass | Mode::Blind | Mode::Unrenewed | Mode::Unrecorded => call.await,
             Mode::Timed => {
                 tokio::time::sleep(millis(1)).await;
                 call.await
@@ -237,6 +239,9 @@ impl Backend for FaultStore {
         write: &RecordWrite,
         limit: Duration,
     ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+        if self.mode() == Mode::Unrecorded {
+            std::future::pending::<()>().await;
+        }
         self.through(self.inner.write_record(write, limit)).await
     }
 

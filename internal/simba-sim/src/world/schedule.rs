@@ -7,15 +7,18 @@
 
 use std::num::NonZeroU32;
 
-use simba_backend::{Claim, Claimed, Failure, Grant, PlannedInstant, Repeat, SessionId};
+use simba_backend::{
+    Claim, Claimed, Failure, Grant, GuardedClaim, PlannedInstant, RecordVersion, Repeat, SessionId,
+};
 use simba_core::{
     Term, TermId,
-    schedule::{Agenda, Calendar, Manner, Missed, Step, Verdict},
+    schedule::{Agenda, Calendar, Manner, Missed, Pause, Step, Verdict},
 };
 
 use super::{
     Event, World,
     net::{Meets, failure},
+    operator::Operator,
 };
 use crate::{
     invariant::runs::Begun,
@@ -58,18 +61,22 @@ pub(crate) struct Runner {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LedgerCall {
     Last,
-    /// `begins`: the schedule begins with it, and nothing runs.
+    /// `pause` is the version that the leader has read. Without one the schedule begins with this claim, and nothing runs.
     Claim {
         planned: PlannedInstant,
-        begins: bool,
+        pause: Option<RecordVersion>,
     },
+    /// Reads the pause at this time of the leader's clock.
+    Pause(PlannedInstant),
     Finish(PlannedInstant),
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum LedgerReply {
     Last(Option<Claim>),
     Claimed(Claimed),
+    PauseChanged,
+    Pause(RecordVersion, Option<Pause>),
     Finished,
 }
 
@@ -208,7 +215,13 @@ impl World {
                     self.ask(node, entry);
                 }
             }
-            ScheduleEvent::Due { number } if number == waits_for => self.step(node),
+            ScheduleEvent::Due { number } if number == waits_for => {
+                if runner.agenda.as_ref().is_some_and(Agenda::is_paused) {
+                    self.read_pause(node)
+                } else {
+                    self.step(node)
+                }
+            }
             ScheduleEvent::RunEnds { number } if number == waits_for => {
                 if let Some(planned) = runner.running.take() {
                     self.oracle.runs.over(node, true);
@@ -256,14 +269,32 @@ impl World {
         let repeat = self.manner().repeat;
         let (_, now) = self.store.now(self.at);
         let (store, model) = (&mut self.store.store, &mut self.store.model);
+        let wall = PlannedInstant::from_millis(self.at / 1_000_000).unwrap_or(PlannedInstant::MAX);
+        self.operator.acts(store.records(), &grant.name, wall, self.healed);
         let (told, judged) = match entry {
             LedgerCall::Last => (LedgerReply::Last(store.last_claim(&grant.name)), Ok(())),
-            LedgerCall::Claim { planned, begins } => {
-                let claimed = store.claim(now, session, grant, planned, repeat);
-                if claimed == Claimed::Granted && !begins {
+            LedgerCall::Pause(_) => (
+                LedgerReply::Pause(
+                    Operator::version(store.records(), &grant.name),
+                    self.operator.pause.clone(),
+                ),
+                Ok(()),
+            ),
+            LedgerCall::Claim { planned, pause } => {
+                let claimed = match pause {
+                    Some(version) => store.claim_unless(
+                        now,
+                        session,
+                        &GuardedClaim::new(grant.clone(), planned, repeat, version),
+                    ),
+                    None => Some(store.claim(now, session, grant, planned, repeat)),
+                };
+                let Some(claimed) = claimed else { return LedgerReply::PauseChanged };
+                let mut judged = model.claimed(now, (session, grant), (planned, repeat), claimed);
+                if claimed == Claimed::Granted && pause.is_some() {
                     self.oracle.runs.granted(planned);
+                    judged = judged.and(self.operator.judge(planned));
                 }
-                let judged = model.claimed(now, (session, grant), (planned, repeat), claimed);
                 (LedgerReply::Claimed(claimed), judged)
             }
             LedgerCall::Finish(planned) => {
@@ -287,15 +318,23 @@ impl World {
         match (entry, told, &mut runner.agenda) {
             (LedgerCall::Last, LedgerReply::Last(last), place @ None) => {
                 *place = Some(Agenda::new(Grid(period), manner, term.token(), last));
+                self.read_pause(node);
+            }
+            (LedgerCall::Pause(asked_at), LedgerReply::Pause(version, pause), Some(agenda)) => {
+                agenda.read_pause(version, pause.as_ref(), asked_at);
                 self.step(node);
             }
-            (LedgerCall::Claim { planned, begins }, LedgerReply::Claimed(claimed), Some(agenda)) => {
+            (LedgerCall::Claim { .. }, LedgerReply::PauseChanged, Some(_)) => {
+                self.oracle.reach.hit(Point::PauseMetAClaim);
+                self.read_pause(node);
+            }
+            (LedgerCall::Claim { planned, pause }, LedgerReply::Claimed(claimed), Some(agenda)) => {
                 let verdict = agenda.claimed(planned, claimed, valid);
                 if claimed == Claimed::Granted && !valid {
                     self.oracle.reach.hit(Point::GrantedTooLate);
                 }
                 match verdict {
-                    Verdict::Run if begins => self.ask(node, LedgerCall::Finish(planned)),
+                    Verdict::Run if pause.is_none() => self.ask(node, LedgerCall::Finish(planned)),
                     Verdict::Run => self.run(node, &term, planned),
                     Verdict::GoOn => {
                         self.oracle.reach.hit(Point::InstantTaken);
@@ -308,7 +347,11 @@ impl World {
                 agenda.finished(planned);
                 self.step(node);
             }
-            (LedgerCall::Last | LedgerCall::Claim { .. } | LedgerCall::Finish(_), _, _) => {}
+            (
+                LedgerCall::Last | LedgerCall::Pause(_) | LedgerCall::Claim { .. } | LedgerCall::Finish(_),
+                _,
+                _,
+            ) => {}
         }
     }
 
@@ -333,19 +376,29 @@ impl World {
         self.plan(long, Event::Schedule { node, boot, happening: ScheduleEvent::RunEnds { number } });
     }
 
+    fn wall_clock(&self, node: usize) -> PlannedInstant {
+        PlannedInstant::from_millis((self.at + self.skew(node)) / 1_000_000).unwrap_or(PlannedInstant::MAX)
+    }
+
+    fn read_pause(&mut self, node: usize) {
+        if self.nodes[node].runner.as_ref().is_some_and(|runner| runner.term.end_reason().is_none()) {
+            self.ask(node, LedgerCall::Pause(self.wall_clock(node)));
+        }
+    }
+
     /// Does what the agenda says, at the wall clock of this node.
     fn step(&mut self, node: usize) {
         let skew = self.skew(node);
-        let now = PlannedInstant::from_millis((self.at + skew) / 1_000_000).unwrap_or(PlannedInstant::MAX);
+        let now = self.wall_clock(node);
         let Some(runner) = &mut self.nodes[node].runner else { return };
         if runner.term.end_reason().is_some() {
             return;
         }
         let Some(agenda) = &mut runner.agenda else { return };
-        let step = agenda.step(now);
+        let (step, pause) = (agenda.step(now), Some(agenda.pause_version()));
         match step {
-            Step::Begin(planned) => self.ask(node, LedgerCall::Claim { planned, begins: true }),
-            Step::Claim { planned, .. } => self.ask(node, LedgerCall::Claim { planned, begins: false }),
+            Step::Begin(planned) => self.ask(node, LedgerCall::Claim { planned, pause: None }),
+            Step::Claim { planned, .. } => self.ask(node, LedgerCall::Claim { planned, pause }),
             Step::Wait(until) | Step::Ahead { next: Some(until), .. } => {
                 let number = self.number(node);
                 let boot = self.nodes[node].boot;

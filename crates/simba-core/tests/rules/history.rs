@@ -1,0 +1,137 @@
+//! The history of a schedule, and its pause.
+
+use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion, Repeat};
+use simba_core::schedule::{
+    Agenda, Calendar, History, Manner, Missed, Pause, RecordedPlan, Run, RunOutcome, Step,
+};
+
+struct Minutes;
+
+impl Calendar for Minutes {
+    fn next_after(&self, at: PlannedInstant) -> Option<PlannedInstant> {
+        PlannedInstant::from_millis((at.as_millis() / 60_000 + 1) * 60_000)
+    }
+
+    fn last_until(&self, at: PlannedInstant) -> Option<PlannedInstant> {
+        PlannedInstant::from_millis(at.as_millis() / 60_000 * 60_000)
+    }
+}
+
+fn at(second: u64) -> PlannedInstant {
+    PlannedInstant::from_millis(second * 1_000).unwrap()
+}
+
+fn token(number: u64) -> FencingToken {
+    FencingToken::new(number).unwrap()
+}
+
+/// The second term of a schedule whose first one has claimed the first minute.
+fn agenda(missed: Missed, finished: bool) -> Agenda<Minutes> {
+    let last = Claim { planned: at(60), token: token(1), finished };
+    Agenda::new(Minutes, Manner { missed, repeat: Repeat::Unfinished }, token(2), Some(last))
+}
+
+fn pause(since: u64, resumed: Option<u64>) -> Pause {
+    let mut pause = Pause::new(at(since));
+    pause.resumed = resumed.map(at);
+    pause
+}
+
+#[test]
+fn a_pause_uses_up_its_times_and_no_later_one() {
+    for missed in [Missed::Once, Missed::Skip] {
+        let mut agenda = agenda(missed, true);
+        agenda.read_pause(RecordVersion(1), Some(&pause(70, None)), at(600));
+        assert_eq!(agenda.step(at(600)), Step::Wait(at(660)));
+        // The leader learns of the resume only when the next time has come.
+        agenda.read_pause(RecordVersion(2), Some(&pause(70, Some(659))), at(661));
+        assert_eq!(agenda.step(at(661)), Step::Claim { planned: at(660), missed: 0 });
+    }
+}
+
+#[test]
+fn an_operators_clock_neither_prolongs_a_pause_nor_has_its_times_made_up() {
+    for resumed in [5, 900_000] {
+        let mut agenda = agenda(Missed::Once, true);
+        agenda.read_pause(RecordVersion(1), Some(&pause(resumed, None)), at(600));
+        assert!(agenda.is_paused());
+        agenda.read_pause(RecordVersion(2), Some(&pause(resumed, Some(resumed))), at(610));
+        assert_eq!(agenda.step(at(610)), Step::Wait(at(660)));
+    }
+}
+
+#[test]
+fn an_interrupted_run_restarts_after_the_pause() {
+    let mut agenda = agenda(Missed::Once, false);
+    agenda.read_pause(RecordVersion(1), Some(&pause(70, None)), at(600));
+    assert_eq!((agenda.step(at(600)), agenda.by_hand(at(600))), (Step::Wait(at(660)), None));
+    agenda.read_pause(RecordVersion(2), Some(&pause(70, Some(605))), at(610));
+    assert_eq!(agenda.step(at(610)), Step::Claim { planned: at(60), missed: 0 });
+    assert!(agenda.is_still_due(at(60)) && !agenda.is_still_due(at(600)));
+    agenda.claimed(at(60), Claimed::Granted, true);
+    assert_eq!(agenda.step(at(611)), Step::Wait(at(660)));
+}
+
+fn run(second: u64, term: u64, outcome: RunOutcome) -> Run {
+    let mut run = Run::new(at(second), token(term), outcome);
+    run.started = Some(at(second + term));
+    run
+}
+
+#[test]
+fn a_change_of_the_history_may_be_repeated() {
+    let mut history = History::default();
+    for minute in 1..=30 {
+        for outcome in [RunOutcome::Running, RunOutcome::Failed].repeat(2) {
+            history.record(run(minute * 60, 1, outcome));
+        }
+    }
+    assert_eq!((history.runs.len(), history.failures, history.failing_since), (20, 30, Some(at(60))));
+    assert!(history.runs.iter().all(|run| run.outcome == RunOutcome::Failed && run.attempt == 1));
+}
+
+#[test]
+fn a_late_report_corrects_an_interruption() {
+    let mut history = History::default();
+    history.record(run(60, 1, RunOutcome::Running));
+    history.lead(RecordedPlan::new("every 60s".into(), at(70), token(2)));
+    assert_eq!((history.runs[0].outcome, history.failures), (RunOutcome::Interrupted, 1));
+    history.record(run(60, 1, RunOutcome::Succeeded));
+    assert_eq!((history.runs.len(), history.failing_since, history.last_success), (1, None, Some(at(61))));
+}
+
+#[test]
+fn the_last_claim_completes_the_history() {
+    let claimed = |outcome| Some(Run::new(at(60), token(1), outcome));
+    for (written, claim, settled) in [
+        (false, RunOutcome::Running, RunOutcome::Interrupted),
+        (false, RunOutcome::Failed, RunOutcome::Failed),
+        (true, RunOutcome::Running, RunOutcome::Interrupted),
+        (true, RunOutcome::Succeeded, RunOutcome::Succeeded),
+        (true, RunOutcome::Ended, RunOutcome::Ended),
+    ] {
+        let mut history = History::default();
+        if written {
+            history.record(run(60, 1, RunOutcome::Running));
+        }
+        for _ in 0..2 {
+            history.settle(claimed(claim), |_| false);
+        }
+        let outcomes: Vec<_> = history.runs.iter().map(|run| run.outcome).collect();
+        assert_eq!((outcomes, history.failures), (vec![settled], u32::from(settled.is_failure())));
+    }
+    let mut retired = History::retired_after(token(1));
+    retired.settle(claimed(RunOutcome::Failed), |_| false);
+    assert_eq!(retired.runs, []);
+}
+
+#[test]
+fn restarts_are_counted_beyond_the_entries_that_are_kept() {
+    let mut history = History::default();
+    assert!(!history.may_restart(at(60), 0), "the claim proves a first attempt");
+    for term in 1..=30 {
+        assert!(history.may_restart(at(60), 29));
+        history.record(run(60, term, RunOutcome::Interrupted));
+    }
+    assert!(!history.may_restart(at(60), 29) && history.may_restart(at(120), 29));
+}

@@ -1,0 +1,50 @@
+//! The contract's records (C19). The version of a record is the revision that wrote its key.
+
+use simba_backend::{InspectQuery, Record, RecordPage, RecordQuery, RecordVersion, RecordWrite};
+
+use crate::{
+    context::Context,
+    failure::Fault,
+    records::name,
+    rpc::{Client, KeyValue, RangeRequest, TxnRequest, behind, get_range, put, read_at, written_at},
+};
+
+pub(crate) async fn read(
+    context: &Context,
+    mut client: Client,
+    query: &RecordQuery,
+) -> Result<RecordPage, Fault> {
+    let (all, InspectQuery { prefix, after, limit }) =
+        (context.layout.versioned(query.kind, ""), &query.names);
+    // The next possible key after a key is the same one with a zero.
+    let first = after.as_ref().map(|after| format!("{after}\0")).unwrap_or_default().max(prefix.clone());
+    let (key, range_end) = (format!("{all}{first}").into_bytes(), behind(&format!("{all}{prefix}")));
+    if key >= range_end {
+        return Ok(RecordPage::new());
+    }
+    let page = RangeRequest { key, range_end, limit: i64::from(*limit).max(1), ..RangeRequest::default() };
+    let response =
+        client.call(TxnRequest { success: vec![get_range(page)], ..TxnRequest::default() }).await?;
+    let record = |kv: &KeyValue| {
+        let version = RecordVersion(kv.mod_revision.cast_unsigned());
+        let record = Record::unpack(name(kv, &all)?, version, &String::from_utf8_lossy(&kv.value));
+        record.ok_or(Fault::Unreadable("a record has another format"))
+    };
+    read_at(&response.responses, 0).iter().map(record).collect()
+}
+
+pub(crate) async fn write(
+    context: &Context,
+    mut client: Client,
+    write: &RecordWrite,
+) -> Result<Option<RecordVersion>, Fault> {
+    let key = context.layout.versioned(write.kind, write.name.as_str());
+    let request = TxnRequest {
+        compare: vec![written_at(&key, write.replaces.0.cast_signed())],
+        success: vec![put(&key, write.packed(), 0)],
+        failure: Vec::new(),
+    };
+    let response = client.call(request).await?;
+    let revision = response.header.as_ref().ok_or("a response has no header")?.revision;
+    Ok(response.succeeded.then_some(RecordVersion(revision.cast_unsigned())))
+}

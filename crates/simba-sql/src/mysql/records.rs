@@ -1,0 +1,60 @@
+//! The statements of records (C19), and their replies.
+
+use simba_backend::{
+    GuardedClaim, LeaseName, Record, RecordPage, RecordQuery, RecordVersion, RecordWrite, Repeat, SessionId,
+};
+
+use super::{
+    connection::literal,
+    login::ResultSets,
+    replies::{column, only, rows},
+};
+use crate::{names::StoredNames, server::Parsed};
+
+/// `None` if no name has the query's prefix. The others need no escape.
+pub(crate) fn read_text(
+    RecordQuery { kind, names: wanted, .. }: &RecordQuery,
+    names: &StoredNames,
+) -> Option<String> {
+    if !matches!(&*wanted.prefix, "" | "." | "..") {
+        LeaseName::new(&wanted.prefix).ok()?;
+    }
+    let (first, end, behind) = (names.first_after(wanted), names.end(wanted), names.prefix().len() + 1);
+    Some(format!(
+        "select name, version, content from simba_record \
+         where kind = '{kind}' and name >= '{first}' and name < '{end}' and locate('/', name, {behind}) = 0 order by name limit {}",
+        wanted.limit.max(1)
+    ))
+}
+
+pub(crate) fn write_text(write: &RecordWrite, names: &StoredNames) -> String {
+    let (kind, key, version, content) =
+        (write.kind, names.key(&write.name), write.replaces.0, literal(&write.packed()));
+    format!("call simba_if_record('{kind}', '{key}', {version}, {content}, null, null, null, null)")
+}
+
+pub(crate) fn claim_text(session: SessionId, claim: &GuardedClaim, names: &StoredNames) -> String {
+    let (kind, key, version, token) =
+        (claim.kind, names.key(&claim.grant.name), claim.version.0, claim.grant.token);
+    let (planned, again) = (claim.planned.as_millis(), claim.repeat == Repeat::Unfinished);
+    format!(
+        "call simba_if_record('{kind}', '{key}', {version}, null, x'{session}', {token}, {planned}, {again})"
+    )
+}
+
+/// Whether the record had the version that the call named.
+pub(crate) fn had_version(results: &ResultSets) -> Parsed<bool> {
+    Ok(column::<i64>(only(results)?, 0)? != 3)
+}
+
+pub(crate) fn page(results: &ResultSets, names: &StoredNames) -> Parsed<RecordPage> {
+    let record = |row| {
+        let (key, content): (String, Vec<u8>) = (column(row, 0)?, column(row, 2)?);
+        let version = RecordVersion(column(row, 1)?);
+        let record = names
+            .name(&key)
+            .and_then(|name| Record::unpack(name, version, &String::from_utf8_lossy(&content)));
+        record.ok_or_else(|| format!("the record {key:?} has another format"))
+    };
+    rows(results, 0)?.iter().map(record).collect()
+}

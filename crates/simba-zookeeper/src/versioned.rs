@@ -1,0 +1,84 @@
+//! The contract's records (C19). The version of a record is that of its node plus one.
+
+use simba_backend::{
+    Effect, Failure, LeaseName, Record, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+};
+use simba_store::Deadline;
+use zookeeper_client::Error;
+
+use crate::{
+    connection::{ANY, Connection, Op, Read, SharedConnection},
+    failure::{Fault, unreadable},
+};
+
+/// The version of a record's node; `None` if it is missing.
+fn node_version(version: RecordVersion) -> Option<i32> {
+    version.0.checked_sub(1).map(|version| i32::try_from(version).unwrap_or(i32::MAX))
+}
+
+/// The steps of a transaction that fail unless a record has this version. Only a create can check that a node is missing.
+pub(crate) fn check(node: String, version: RecordVersion) -> Vec<Op> {
+    match node_version(version) {
+        Some(version) => vec![Op::Check(node, version)],
+        None => vec![Op::Create(node.clone(), Vec::new()), Op::Delete(node, ANY)],
+    }
+}
+
+pub(crate) async fn read(
+    shared: &SharedConnection,
+    query: &RecordQuery,
+    deadline: Deadline,
+) -> Result<RecordPage, Failure> {
+    let connection = shared.get(deadline).await?;
+    page(shared, &connection, query, deadline).await.map_err(|fault| shared.failed(&connection, fault))
+}
+
+async fn page(
+    shared: &SharedConnection,
+    connection: &Connection,
+    query: &RecordQuery,
+    deadline: Deadline,
+) -> Result<RecordPage, Fault> {
+    let RecordQuery { kind, names: wanted, .. } = query;
+    let mut names: Vec<LeaseName> = query.only().cloned().into_iter().collect();
+    if names.is_empty() {
+        let nodes = connection.children(&shared.layout.fires(), deadline).await?;
+        let name = |node: &String| LeaseName::new(node.strip_prefix(kind.as_str())?.strip_prefix('@')?).ok();
+        names.extend(nodes.iter().filter_map(name));
+        names.retain(|name| name.as_str().starts_with(&wanted.prefix) && Some(name) > wanted.after.as_ref());
+        names.sort_unstable();
+        names.truncate(wanted.limit.max(1) as usize);
+    }
+    let reads: Vec<_> = names.iter().map(|name| Read::Data(shared.layout.versioned(*kind, name))).collect();
+    let mut records = RecordPage::new();
+    for (name, node) in names.into_iter().zip(connection.read(&reads, Effect::None, deadline).await?) {
+        let Some(stat) = node.stat else { continue };
+        let version = RecordVersion(u64::from(stat.version.cast_unsigned()) + 1);
+        let record = Record::unpack(name, version, &String::from_utf8_lossy(&node.data));
+        records.push(
+            record.ok_or_else(|| Fault::Failed(unreadable(&shared.config, "a record has another format")))?,
+        );
+    }
+    Ok(records)
+}
+
+pub(crate) async fn write(
+    shared: &SharedConnection,
+    write: &RecordWrite,
+    deadline: Deadline,
+) -> Result<Option<RecordVersion>, Failure> {
+    let connection = shared.get(deadline).await?;
+    let (node, data) = (shared.layout.versioned(write.kind, &write.name), write.packed().into_bytes());
+    let op = match node_version(write.replaces) {
+        Some(version) => Op::Set(node, data, version),
+        None => Op::Create(node, data),
+    };
+    match connection.commit(&[op], deadline).await {
+        Ok(_) => Ok(Some(RecordVersion(write.replaces.0 + 1))),
+        // A create finds no parent only if the store is missing.
+        Err(Fault::Node { error, .. }) if write.replaces != RecordVersion::NONE || error != Error::NoNode => {
+            Ok(None)
+        }
+        Err(fault) => Err(shared.failed(&connection, fault)),
+    }
+}
