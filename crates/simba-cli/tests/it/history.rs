@@ -14,7 +14,7 @@ fn the_history_has_standard_error_only_with_the_flag() {
     let stage = Stage::new();
     let trigger = |flags: &[&str], line: &str| {
         let every = ["every", "job", "--cron", "0 3 1 1 *", LONG_LEASE, OFTEN, "-c", line];
-        let host = stage.spawn(&[&every, flags].concat());
+        let host = stage.spawn(&[&every[..], flags].concat());
         stage.until_held("job");
         stage.run(&["trigger", "job", "--wait", "--timeout", "60s"]);
         host.end().err
