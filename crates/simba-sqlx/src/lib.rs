@@ -7,18 +7,16 @@
 //! # #[cfg(feature = "postgres")]
 //! # mod example {
 //! use simba_backend::FencingToken; // the same as simba::FencingToken
-//! use simba_sqlx::{Written, postgres::{FenceError, FencedTable}};
+//! use simba_sqlx::postgres::FencedTable;
 //! use sqlx::PgPool;
 //!
-//! async fn settle(pool: &PgPool, token: FencingToken, batch: i64) -> Result<(), FenceError> {
+//! async fn settle(pool: &PgPool, token: FencingToken, batch: i64) -> Result<(), Box<dyn std::error::Error>> {
 //!     // create table ledger (id text primary key, last_batch bigint, fencing_token bigint)
 //!     let ledger = FencedTable::new("ledger", "id");
 //!     let mut db = pool.acquire().await?;
 //!     ledger.ensure(&mut db, &"eu").await?;
-//!     match ledger.write(&mut db, &"eu", token, &[("last_batch", &batch)]).await? {
-//!         Written::Accepted => Ok(()),
-//!         Written::Stale { highest } => panic!("stop: the term with token {highest} has begun"),
-//!     }
+//!     ledger.write(&mut db, &"eu", token, &[("last_batch", &batch)]).await?.into_result()?;
+//!     Ok(())
 //! }
 //! # }
 //! ```
@@ -28,6 +26,8 @@
 //! | `postgres` | `postgres` | PostgreSQL |
 //! | `mysql` | `mysql` | MariaDB, MySQL |
 //! | `sqlite` | `sqlite` | SQLite |
+//!
+//! For statements of your own, bind a [`Token`].
 //!
 //! The statements are those of `simba-sql`, which has the writers for the drivers that Simba itself uses. Your program chooses the runtime
 //! and TLS of sqlx.
@@ -40,9 +40,12 @@ pub mod postgres;
 pub mod sqlite;
 #[cfg(any(feature = "postgres", feature = "mysql", feature = "sqlite"))]
 mod table;
+mod token;
 
+pub use simba_backend::StaleWrite;
 pub use simba_sql::fence::{LeaseCheck, Written};
 use sqlx::{Arguments, Database, Encode, Type, error::BoxDynError};
+pub use token::Token;
 
 /// Why a fenced write failed. It says nothing about the token.
 pub type FenceError = simba_sql::fence::FenceError<sqlx::Error>;

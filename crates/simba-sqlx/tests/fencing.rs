@@ -7,7 +7,7 @@ use std::sync::{
 
 use simba_backend::{FencingToken, LeaseName};
 use simba_services::{Mysqld, Postgres, brand::MariaDb, wait_until};
-use simba_sqlx::{FenceError, LeaseCheck, Written, mysql, postgres, sqlite};
+use simba_sqlx::{FenceError, LeaseCheck, Token, Written, mysql, postgres, sqlite};
 use simba_tck::{
     failed,
     fencing::{self, FencedResource, judge},
@@ -70,6 +70,21 @@ macro_rules! on {
                 let server = <$server>::new();
                 let judged = judge(|| Box::new(Ledger::new(&server)));
                 assert_eq!(failed(&judged), [] as [&str; 0], "{judged:#?}");
+            }
+
+            #[test]
+            fn a_token_is_bound_and_read_back() {
+                let server = <$server>::new();
+                Ledger::new(&server).call(async |db| {
+                    let read = || query_scalar::<_, Token>("select fencing_token from ledger");
+                    let highest = Token(token(i64::MAX.unsigned_abs()));
+                    let mut update = sqlx::QueryBuilder::new("update ledger set fencing_token = ");
+                    update.push_bind(highest).build().execute(&mut *db).await.expect("a write");
+                    assert_eq!(read().fetch_one(&mut *db).await.expect("a token"), highest);
+                    raw_sql("update ledger set fencing_token = 0").execute(&mut *db).await.expect("a write");
+                    let error = read().fetch_one(db).await.expect_err("0 is no token").to_string();
+                    assert!(error.contains("from 1 to"), "{error}");
+                });
             }
 
             #[test]

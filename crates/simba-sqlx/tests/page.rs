@@ -1,16 +1,14 @@
 //! The example of the page about fencing compiles, and the page has it as it stands here.
 
 use simba::Term;
-use simba_sqlx::{Written, postgres::FencedTable};
+use simba_sqlx::postgres::FencedTable;
 use sqlx::PgConnection;
 
 async fn settle(db: &mut PgConnection, term: &Term, batch: i64) -> Result<(), Box<dyn std::error::Error>> {
     let ledger = FencedTable::new("ledger", "id");
     ledger.ensure(db, &"eu").await?; // creates the row if it is missing
-    match ledger.write(db, &"eu", term.token(), &[("last_batch", &batch)]).await? {
-        Written::Accepted => Ok(()),
-        Written::Stale { highest } => Err(format!("token {highest} has written since: stop").into()),
-    }
+    ledger.write(db, &"eu", term.token(), &[("last_batch", &batch)]).await?.into_result()?;
+    Ok(())
 }
 
 #[test]

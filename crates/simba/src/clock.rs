@@ -217,6 +217,12 @@ impl Clock for RuntimeClock {
     }
 }
 
+/// The current instant of the timers of the caller's runtime, which a test may have paused. It measures a caller's time limits, and
+/// never a term.
+pub(crate) fn timer_now() -> tokio::time::Instant {
+    tokio::time::Instant::now()
+}
+
 /// The clock of a client. The machine's own is called without indirection, since every `is_valid` reads it.
 #[derive(Clone, Debug)]
 pub(crate) enum ClientClock {

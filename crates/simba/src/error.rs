@@ -40,6 +40,11 @@ pub enum Error {
     /// The client is closed or closing.
     #[error("this client is closed; build a new one")]
     Closed,
+    /// The client has [begun to shut down](crate::Simba::begin_shutdown).
+    #[error(
+        "this client is shutting down, and starts no election, schedule or group any more; locks work until it is closed"
+    )]
+    ShuttingDown,
     /// The caller is a forked child of the process that built the client.
     #[error(
         "this client belongs to the process that built it (pid {parent}), and this process was forked from it; build a new client in \

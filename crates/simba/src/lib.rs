@@ -164,7 +164,6 @@ mod user_code;
 
 pub mod blocking;
 mod counters;
-mod queue;
 mod wait;
 
 mod driver;
@@ -216,8 +215,8 @@ pub use simba_macros::{partitioned, scheduled};
 pub use simba_backend as backend;
 pub use simba_backend::{
     FencingToken, Forced, Forgotten, Held, HeldRecord, Identity, IdentityState, InspectQuery, Inspection,
-    LeaseName, LeaseRecord, NameError, Namespace, NodeLabel, Owner, PlannedInstant, SessionId, StoreId,
-    TokenError,
+    LeaseName, LeaseRecord, NameError, Namespace, NodeLabel, Owner, PlannedInstant, SessionId, StaleWrite,
+    StoreId, TokenError,
 };
 pub use simba_core::{
     Drift, DriftError, ElectionView, Instant, RevokeReason, Role, SessionEnd, SessionStatus, SessionView,

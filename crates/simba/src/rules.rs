@@ -13,8 +13,8 @@
 //! | [`start`], [`watch`], [`terms`] (the last handle, watch and stream) | The election stops, because nobody would learn of a term. | works | – |
 //! | [`Terms::next`], [`Events::next`], [`LeadershipWatch::changed`] | No event is lost. | works | – |
 //! | [`Election::elected`], [`Election::leader`] | Nothing changes. | works | – |
-//! | [`stop`], [`step_down`], [`close`] | The operation continues. Call it again to await its end. | works | – |
-//! | [`Simba::shutdown_on_signal`] | Signals still close the client. | works | – |
+//! | [`stop`], [`step_down`], [`close`], [`Simba::begin_shutdown`] | The operation continues. Call it again to await its end. | works | – |
+//! | [`Simba::shutdown_on_signal`], [`Simba::begin_shutdown_on_signal`] | Signals still shut the client down. | works | – |
 //! | the last handle of a client, while it has no work, listener, lock or group | The client closes in the background, without blocking. | works | – |
 //! | [`Term::spawn`], [`Term::spawn_blocking`] (the handle) | The task continues until the term ends. | [`Error::NoRuntime`] | The task ends, and its handle returns the panic. |
 //! | [`Lock::acquire`], [`Lock::try_acquire`], [`LockAll::acquire`] | The task leaves the queue. A lock that it has just won is released in the background. | works | – |
@@ -25,7 +25,7 @@
 //! | [`Schedule::run_blocking`] (the handle) | as above | works, on a thread of its own | as above |
 //! | [`GroupTask::stop`] | The stop continues. Call it again to await its end. | works | – |
 //! | [`blocking::wait`] | – | works; on a thread of a runtime it returns [`Error::InAsyncContext`] | The panic unwinds to the caller. |
-//! | [`Term::revoked`], [`Term::cancelled`] | Nothing is lost. | works | – |
+//! | [`Term::revoked`], [`Term::cancelled`], [`Term::sleep`] | Nothing is lost. | works | – |
 //! | [`Term::sleep_blocking`] | – | works; it blocks the thread, so do not call it in async code | – |
 //! | [`inspect`] | Nothing changes. | works | – |
 //!
@@ -113,10 +113,13 @@
 //! [`Term::spawn`]: crate::Term::spawn
 //! [`Term::spawn_blocking`]: crate::Term::spawn_blocking
 //! [`Term::revoked`]: crate::Term::revoked
+//! [`Term::sleep`]: crate::Term::sleep
 //! [`Term::sleep_blocking`]: crate::Term::sleep_blocking
 //! [`Term::cancelled`]: crate::Term::cancelled
 //! [`Terms::next`]: crate::Terms::next
 //! [`Events::next`]: crate::Events::next
+//! [`Simba::begin_shutdown`]: crate::Simba::begin_shutdown
+//! [`Simba::begin_shutdown_on_signal`]: crate::Simba::begin_shutdown_on_signal
 //! [`Simba::shutdown_on_signal`]: crate::Simba::shutdown_on_signal
 //! [`Election::elected`]: crate::Election::elected
 //! [`Election::leader`]: crate::Election::leader

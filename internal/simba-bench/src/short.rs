@@ -66,12 +66,14 @@ fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
 /// The peers and the floors on a store.
 fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'static str, Peer)>> {
     let url: String = stage.url();
+    let limited =
+        || awaited(client, |lock| lock.acquire().wait(LIMIT)).map(|load| ("Simba, with a time limit", load));
     let mut others: Vec<(&str, Peer)> = match stage {
-        Stage::Memory => return Ok(Vec::new()),
+        Stage::Memory => return Ok(vec![limited()?]),
         Stage::Sqlite(_) => Vec::new(),
         Stage::Redis(_) => vec![
-            ("Simba, with a time limit", awaited(client, |lock| lock.acquire().wait(LIMIT))?),
-            ("Simba, release not awaited", dropped(client)?),
+            limited()?,
+            ("Simba, with a time limit, guard dropped", dropped(client)?),
             ("rslock", Program::rslock(&url)?.pairs()),
             ("floor, plain locks through a thread of their own", floors::redis_locks(&url)?),
         ],
@@ -110,7 +112,7 @@ fn awaited(client: &Simba, acquire: fn(&Lock) -> Acquire) -> Result<Peer> {
 fn dropped(client: &Simba) -> Result<Peer> {
     let (locks, next) = (locks(client, 4 * TASKS[3])?, Arc::new(AtomicUsize::new(0)));
     let pair = move |_: usize| {
-        let acquire = locks[next.fetch_add(1, Ordering::Relaxed) % locks.len()].acquire();
+        let acquire = locks[next.fetch_add(1, Ordering::Relaxed) % locks.len()].acquire().wait(LIMIT);
         async { drop(acquire.await.expect("the name is free")) }
     };
     Ok(Box::new(move |runtime, tasks| runtime.block_on(pairs(tasks, pair.clone()))))

@@ -121,6 +121,18 @@ impl Simba {
         shared.check()
     }
 
+    /// Hands over all elections, schedules and groups, but keeps the session. A service calls this first, then lets its requests finish,
+    /// and then calls [`close`](Self::close).
+    ///
+    /// The elections stop as in a close. Held locks stay valid, and you can acquire more. So do elections whose work
+    /// [ends by itself](crate::ElectionBuilder::ends_by_itself). Starting any other election, a schedule or a group fails with
+    /// [`Error::ShuttingDown`] from now on.
+    ///
+    /// The handover starts with the call, whether or not you await the result. The result resolves when its leases are released.
+    pub fn begin_shutdown(&self) -> Completion {
+        Completion::new(self.shared().begin_shutdown(), self.shared().id)
+    }
+
     /// Closes the client: stops every election in the handover order and closes the session, which frees all its leases at
     /// once.
     ///

@@ -1,4 +1,4 @@
-//! Closing a client when the process is asked to end.
+//! Shutting a client down when the process is asked to end.
 
 use std::{io, sync::Arc, time::Duration};
 use tokio::{
@@ -19,6 +19,8 @@ impl Simba {
     /// The client then [closes](Self::close) in the usual order: it ends all terms, waits until your work has saved what it has (see
     /// [`Interrupt::Graceful`](crate::Interrupt::Graceful)), and frees the leases. The result resolves when the client is closed, for
     /// whatever reason. A second signal, half a second later or more, resolves it at once: a program that ends then does not wait for its work.
+    ///
+    /// The close ends held locks too. If requests take locks, use [`begin_shutdown_on_signal`](Self::begin_shutdown_on_signal) instead.
     ///
     /// The signals no longer end the process, so end it yourself: return from `main` when the result resolves. Call this early, because a
     /// signal before it ends the process at once. Other code may listen for the same signals. It works outside of a tokio runtime too, and
@@ -41,6 +43,45 @@ impl Simba {
     /// # Errors
     /// [`Error::System`] if the system refuses a thread or the signals. [`Error::Closed`], [`Error::Forked`].
     pub fn shutdown_on_signal(&self) -> Result<Completion, Error> {
+        self.on_signals(|shared, _| shared.close(), |_| {})
+    }
+
+    /// [Begins the shutdown](Self::begin_shutdown) on SIGTERM or Ctrl-C, from this call on: hands over all elections, schedules and groups,
+    /// while locks keep working.
+    ///
+    /// The result resolves with the signal, or when the client is closed. Stop accepting requests then, let the running ones finish, and
+    /// [close](Self::close) the client. A second signal, half a second later or more, closes it without waiting for that.
+    ///
+    /// As with [`shutdown_on_signal`](Self::shutdown_on_signal), the signals no longer end the process.
+    ///
+    /// ```no_run
+    /// # async fn serve_until(signal: simba::Completion) {}
+    /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+    /// let simba = simba::Simba::connect("memory:").await?;
+    /// let signal = simba.begin_shutdown_on_signal()?;
+    /// serve_until(signal).await; // with axum: `with_graceful_shutdown(signal)`
+    /// simba.close().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`shutdown_on_signal`](Self::shutdown_on_signal).
+    pub fn begin_shutdown_on_signal(&self) -> Result<Completion, Error> {
+        let begin = |shared: &Arc<Shared>, result: &CancellationToken| {
+            shared.begin_shutdown();
+            result.cancel();
+        };
+        self.on_signals(begin, Shared::close)
+    }
+
+    /// The result resolves after the second signal or the close. `first` may resolve it earlier.
+    fn on_signals(
+        &self,
+        first: fn(&Arc<Shared>, &CancellationToken),
+        second: fn(&Shared),
+    ) -> Result<Completion, Error> {
         let shared = self.shared();
         shared.check()?;
         // On a thread of its own, so that a signal counts while the program blocks every thread of its runtime.
@@ -49,40 +90,26 @@ impl Simba {
             drop(own.block_on(ended));
             own.shutdown_background();
         })?;
-        let signals = {
+        let mut signals = {
             let _inside = runtime.enter();
             Signals::listen().map_err(refused)?
         };
         let over = CancellationToken::new();
-        let end = over.clone().drop_guard();
+        let (result, end) = (over.clone(), over.clone().drop_guard());
         let shared = Arc::clone(shared);
         let client = shared.id;
         runtime.spawn(async move {
-            close_on_signal(&shared, signals).await;
+            let listen = async {
+                signals.next().await;
+                first(&shared, &result);
+                signals.later().await;
+                second(&shared);
+            };
+            shared.closed.run_until_cancelled(listen).await;
             drop(end);
             drop(done);
         });
         Ok(Completion::new(over, client))
-    }
-}
-
-async fn close_on_signal(shared: &Shared, mut signals: Signals) {
-    tokio::select! {
-        () = shared.closed.cancelled() => return,
-        () = signals.next() => shared.close(),
-    }
-    let second = async {
-        let _over = tokio::time::timeout(TOGETHER, async {
-            loop {
-                signals.next().await
-            }
-        })
-        .await;
-        signals.next().await;
-    };
-    tokio::select! {
-        () = shared.closed.cancelled() => {}
-        () = second => {}
     }
 }
 
@@ -98,6 +125,17 @@ struct Signals {
 impl Signals {
     fn listen() -> io::Result<Self> {
         Ok(Self { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
+    }
+
+    /// Waits for a signal that does not belong to the last one.
+    async fn later(&mut self) {
+        let together = async {
+            loop {
+                self.next().await
+            }
+        };
+        let _over = tokio::time::timeout(TOGETHER, together).await;
+        self.next().await;
     }
 
     async fn next(&mut self) {

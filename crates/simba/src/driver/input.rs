@@ -5,7 +5,7 @@ use simba_backend::{
     GuardedClaim, Held, Hint, Identity, IfRecords, InspectQuery, Inspection, LeaseName, PlannedInstant,
     Record, RecordQuery, RecordVersion, RecordWrite, Repeat, SessionId, StoreId, Turn,
 };
-use simba_core::{CallId, ElectionId, Reply, RevokeReason, Term, TermId, Wait};
+use simba_core::{CallId, ElectionId, Reply, RevokeReason, Term, TermId};
 use std::{
     future::Future,
     pin::Pin,
@@ -26,8 +26,6 @@ pub(crate) enum Input {
         observer: Box<dyn ElectionObserver>,
     },
     Stop(LateId),
-    /// Stops the election of a lock, and then ends its holder's work. Two inputs would often wake the engine's thread twice.
-    Unlock(LateId, TermId),
     StepDown {
         id: LateId,
         cooldown: Duration,
@@ -44,7 +42,7 @@ pub(crate) enum Input {
     Turn(Turn),
     WorkExited(TermId),
     Refused(TermId),
-    /// Time may have moved.
+    /// Time may have moved, or a caller has given the engine a command.
     Nudge,
     /// Drops `done` after this time on the client's clock, which may be one that a test moves.
     Rest {
@@ -78,9 +76,6 @@ pub(crate) enum Input {
 
 /// Receives the state changes of one election from the driver. It runs on the engine's thread, so it neither blocks nor runs user code.
 pub(crate) trait ElectionObserver: Send {
-    /// How the election waits for a lease that somebody else has.
-    fn wait(&self) -> Wait;
-
     /// A term has begun. Returns whether anybody learns of it.
     fn elected(&mut self, term: Term) -> bool;
 

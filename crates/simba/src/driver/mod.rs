@@ -4,27 +4,29 @@
 //! The engine and the store's connections run on a thread of their own with a current-thread runtime. So user code that
 //! blocks every other thread cannot make a keep-alive late. No user code runs on that thread.
 
+mod account;
 mod event_name;
 mod events;
 mod hints;
 mod identity;
 mod input;
+mod lock_request;
 mod lockout;
+mod locks;
 mod loss;
 mod low_tokens;
 mod measured;
 mod process;
 mod registration;
+mod registry;
 mod renewals;
 mod shared;
 mod store_calls;
 mod task;
 mod terms;
 mod timeout;
-mod timers;
 mod waits;
 mod wake;
-mod wakers;
 
 pub(crate) use events::Entry;
 pub use events::{Event, Events};
@@ -32,6 +34,8 @@ pub(crate) use identity::new_store_id;
 pub(crate) use input::{
     AdminCall, AdminReply, ElectionObserver, FailedAttempt, Input, LateId, LedgerCall, LedgerReply,
 };
+pub(crate) use lock_request::{LockRequest, Obstacle};
+pub(crate) use locks::LockKind;
 pub use loss::{EndedTerm, Loss};
 pub(crate) use registration::{AtWork, Pause, Registration, Use};
 pub(crate) use shared::Shared;

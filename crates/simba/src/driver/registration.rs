@@ -1,7 +1,7 @@
-//! The registry of the lease names that a client uses. Handovers and metrics read it.
+//! What handovers and metrics know of a lease name that a client uses.
 
 use simba_backend::{FencingToken, LeaseName};
-use simba_core::Instant;
+use simba_core::{Instant, group::slot_of};
 use std::{
     collections::HashMap,
     future::Future,
@@ -9,10 +9,12 @@ use std::{
     sync::{Arc, Weak},
     time::Duration,
 };
+use tokio_util::sync::CancellationToken;
 
+use super::locks::LockKind;
 use crate::counters::RunCounters;
 
-/// The names in use, each with its registration.
+/// The names of elections, schedules and groups, each with its registration.
 pub(crate) type Names = HashMap<LeaseName, Weak<dyn Registration>>;
 
 /// Work that ends by itself, so that a handover can wait for it.
@@ -56,6 +58,14 @@ pub(crate) enum Use {
     },
 }
 
+impl Use {
+    pub(super) fn of_lock(name: &LeaseName, kind: LockKind) -> Self {
+        // Only a name with a colon can be the slot of a group's member, and few have any.
+        let is_slot = || name.as_str().contains(':') && slot_of(name.as_str()).is_some();
+        if kind == LockKind::Note || is_slot() { Self::Note } else { Self::Lock }
+    }
+}
+
 /// An election, a lock, a schedule, or the membership in a group.
 pub(crate) trait Registration: Send + Sync {
     /// What its name is used for.
@@ -63,9 +73,6 @@ pub(crate) trait Registration: Send + Sync {
 
     /// Whether this is a group, to which all names belong that begin with its own and a dot.
     fn is_group(&self) -> bool;
-
-    /// Whether nobody works under it, so that a drain leaves it.
-    fn is_note(&self) -> bool;
 
     /// The token of its term, while that is valid.
     fn token(&self) -> Option<FencingToken>;
@@ -81,4 +88,7 @@ pub(crate) trait Registration: Send + Sync {
 
     /// Competes again, also if it has not handed over yet.
     fn resume(&self);
+
+    /// Stops it for good, unless it belongs to a task. The result is cancelled when it has ended.
+    fn shut_down(&self) -> Option<CancellationToken>;
 }

@@ -6,7 +6,7 @@ use std::{
     fmt,
     future::Future,
     sync::{
-        Arc, Mutex,
+        Arc, Mutex, Weak,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
@@ -18,14 +18,14 @@ use super::{
     events::{Event, Publisher},
     identity::KnownStore,
     input::{AdminCall, AdminReply, Input, LedgerCall, LedgerReply},
+    locks::Locks,
     loss::EndedTerms,
     process::Process,
-    registration::{AtWork, Names, Registration},
+    registration::{AtWork, Names},
     renewals::Renewals,
     terms::TermTable,
-    wakers::Wakers,
 };
-use crate::{clock::ClientClock, counters::Counters, error::Error, queue::Queues, wait::lock};
+use crate::{clock::ClientClock, counters::Counters, error::Error, wait::lock};
 
 pub(crate) struct Shared {
     /// Greater than zero, and different for every client of the process.
@@ -43,23 +43,22 @@ pub(crate) struct Shared {
     /// callback.
     pub(crate) open: Mutex<Option<Arc<DropGuard>>>,
     pub(crate) session: watch::Sender<Session>,
-    /// Locked by the driver for each input and by a snapshot; never while user code runs.
+    /// Locked by the driver for each input, by the callers of locks and by a snapshot; never while user code runs.
     pub(crate) engine: Mutex<Engine>,
-    /// The names in use, from the start of an election until its last callback has run.
+    /// The names in use, except those of locks, from the start of an election until its last callback has run.
     pub(crate) names: Mutex<Names>,
     /// Until when this client takes no lease, because its host is drained.
     pub(crate) drain: watch::Sender<Option<Instant>>,
     /// What is removed when the client has closed.
     pub(crate) at_close: Mutex<Option<Box<dyn Send>>>,
-    /// The tasks that wait for locks.
-    pub(crate) queues: Arc<Queues>,
-    pub(crate) wakers: Arc<Wakers>,
+    pub(crate) locks: Locks,
     pub(crate) counters: Counters,
     pub(crate) renewals: Renewals,
     pub(crate) ended: EndedTerms,
     /// The number of tasks for which a close waits.
     pub(super) unfinished: AtomicUsize,
     pub(super) closing: AtomicBool,
+    pub(super) shutting_down: AtomicBool,
     pub(super) inputs: mpsc::UnboundedSender<Input>,
 }
 
@@ -84,11 +83,26 @@ impl Shared {
         drop(self.inputs.send(input));
     }
 
+    /// Gives the engine an input.
+    pub(super) fn with_engine<T>(&self, act: impl FnOnce(&mut Engine, Instant) -> T) -> T {
+        let mut engine = lock(&self.engine);
+        // Read under the lock, so that the instants handed in never go back.
+        let now = self.clock.now();
+        act(&mut engine, now)
+    }
+
+    /// Whether the caller is the process that built this client.
+    pub(super) fn check_process(&self) -> Result<(), Error> {
+        if self.process.is_forked() { Err(Error::Forked { parent: self.process.id }) } else { Ok(()) }
+    }
+
+    pub(crate) fn is_shutting_down(&self) -> bool {
+        self.shutting_down.load(Ordering::SeqCst)
+    }
+
     /// Whether this client can be used.
     pub(crate) fn check(&self) -> Result<(), Error> {
-        if self.process.is_forked() {
-            return Err(Error::Forked { parent: self.process.id });
-        }
+        self.check_process()?;
         if self.closing.load(Ordering::Acquire) {
             return Err(Error::Closed);
         }
@@ -114,29 +128,23 @@ impl Shared {
     pub(super) fn pause_of(&self, name: &LeaseName) -> Option<Duration> {
         let left = self.drained()?;
         let registration = lock(&self.names).get(name)?.upgrade()?;
-        match (registration.is_note(), registration.is_task()) {
-            (true, _) => None,
-            (false, true) => self.drained_for_tasks(),
-            (false, false) => Some(left),
-        }
+        if registration.is_task() { self.drained_for_tasks() } else { Some(left) }
     }
 
     /// How long this client takes no lock, if it is drained and holds none.
     pub(crate) fn drained_for_tasks(&self) -> Option<Duration> {
         let left = self.drained()?;
-        let is_at_work = |registration: &Arc<dyn Registration>| registration.at_work() == Some(AtWork::Term);
-        (!self.registrations().iter().any(|(_, registration)| is_at_work(registration))).then_some(left)
+        let locks: usize = self.locks.table().tasks_at_work;
+        (!self.has_task_at_work(locks)).then_some(left)
     }
 
-    /// The names in use, each with its user, and without notes.
-    pub(crate) fn registrations(&self) -> Vec<(LeaseName, Arc<dyn Registration>)> {
-        let names = lock(&self.names);
-        let mut registrations: Vec<_> = names
-            .iter()
-            .filter_map(|(name, registration)| Some((name.clone(), registration.upgrade()?)))
-            .collect();
-        registrations.retain(|(_, registration)| !registration.is_note());
-        registrations
+    /// Whether a task works under one of so many held locks, or under an election whose work ends by itself.
+    pub(super) fn has_task_at_work(&self, locks: usize) -> bool {
+        locks > 0
+            || lock(&self.names)
+                .values()
+                .filter_map(Weak::upgrade)
+                .any(|user| user.at_work() == Some(AtWork::Term))
     }
 
     /// The group of which this client is a member, if the name is that of one of its partitions.
@@ -154,12 +162,6 @@ impl Shared {
         self.drain
             .send_modify(|present| *present = Some(present.map_or(until, |present| present.max(until))));
         self.events.publish(Event::Drained { left: self.drained().unwrap_or_default() });
-    }
-
-    /// Ends a drain early.
-    pub(crate) fn end_drain(&self) {
-        self.drain.send_replace(None);
-        self.registrations().iter().for_each(|(_, registration)| registration.resume());
     }
 
     /// Calls the ledger of the store once.

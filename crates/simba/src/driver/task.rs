@@ -3,15 +3,22 @@
 use foldhash::HashMap;
 use simba_backend::{DynBackend, LeaseName, Owner, StoreId};
 use simba_core::{
-    ElectionId, Engine, Instant, Notice, Output, SessionEnd, SessionStatus, StartOptions, TermId, Ticket,
-    Timing,
+    ElectionId, Engine, Instant, Notice, Output, RevokeReason, SessionEnd, SessionStatus, StartOptions,
+    TermId, Ticket, Timing,
     batch::{Answer, Batches, Call},
 };
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, atomic::AtomicBool},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
 };
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    time::{Instant as TimerInstant, sleep, sleep_until},
+};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
@@ -19,14 +26,15 @@ use super::{
     identity::KnownStore,
     input::{ElectionObserver, FailedAttempt, Input, LateId},
     lockout::Lockout,
+    locks::Locks,
     loss::EndedTerms,
     low_tokens::LowTokens,
     process::Process,
+    registration::Use,
     renewals::Renewals,
     shared::{Session, Shared},
     store_calls,
     terms::TermTable,
-    timers::Timers,
     waits::Waits,
     wake,
 };
@@ -47,8 +55,8 @@ pub(crate) struct Parts {
     pub(crate) store_id: Option<StoreId>,
 }
 
-/// Runs one engine: takes every input that waits, then the wake-up if it is due, then carries out every output in
-/// order, then waits.
+/// Runs one engine: takes every input that waits, then the wake-up if it is due, and carries out every output in
+/// order, then waits. The callers of locks give the engine their commands themselves.
 pub(crate) struct Driver {
     shared: Arc<Shared>,
     queue: mpsc::UnboundedReceiver<Input>,
@@ -57,13 +65,16 @@ pub(crate) struct Driver {
     backend: Arc<dyn DynBackend>,
     owner: Arc<Owner>,
     batches: Batches,
-    overlaps_from: Option<usize>,
+    /// Replies on their way to the engine. Kept for its memory.
+    answers: Vec<Answer>,
+    /// The elections that are not those of locks.
     elections: HashMap<ElectionId, Box<dyn ElectionObserver>>,
     held: HashMap<TermId, ElectionId>,
     tickets: HashMap<Ticket, Waiting>,
     /// Timers on the client's clock, ordered by deadline.
     sleepers: BTreeMap<Instant, Vec<oneshot::Sender<()>>>,
-    timers: Timers,
+    /// When the table of locks needs the next turn.
+    locks_due: Option<TimerInstant>,
     waits: Waits,
     low_tokens: LowTokens,
     lockout: Lockout,
@@ -103,13 +114,13 @@ impl Driver {
             names: Mutex::default(),
             drain: watch::Sender::new(None),
             at_close: Mutex::default(),
-            queues: Arc::default(),
-            wakers: Arc::default(),
+            locks: Locks::default(),
             counters: Counters::default(),
             renewals: Renewals::default(),
             ended: EndedTerms::default(),
             unfinished: 0.into(),
             closing: AtomicBool::new(false),
+            shutting_down: AtomicBool::new(false),
             inputs,
         });
         if let ClientClock::Other(clock) = &shared.clock {
@@ -128,12 +139,12 @@ impl Driver {
             backend,
             owner: Arc::new(owner),
             batches: Batches::new(&profile),
-            overlaps_from: profile.overlaps_from,
+            answers: Vec::new(),
             elections: HashMap::default(),
             held: HashMap::default(),
             tickets: HashMap::default(),
             sleepers: BTreeMap::new(),
-            timers: Timers::default(),
+            locks_due: None,
             low_tokens: LowTokens::default(),
             lockout: Lockout::new(&timing),
             due: shared.clock.now(),
@@ -144,12 +155,7 @@ impl Driver {
     /// Runs until the client has closed. Must be called on a runtime whose timers are enabled.
     pub(crate) async fn run(mut self) {
         while !self.is_over() {
-            // A test that moves the clock expects no timer.
-            if self.shared.clock.is_real() {
-                self.shared.wakers.collect();
-            }
             self.turn();
-            self.shared.wakers.wake_first();
             if self.backlog.is_empty() && !self.is_over() {
                 self.wait().await;
             }
@@ -163,51 +169,52 @@ impl Driver {
     }
 
     fn engine<T>(&self, act: impl FnOnce(&mut Engine, Instant) -> T) -> T {
-        let mut engine = lock(&self.shared.engine);
-        // Read under the lock, so that the instants handed in never go back.
-        let now = self.shared.clock.now();
-        act(&mut engine, now)
+        self.shared.with_engine(act)
     }
 
     fn next_output(&self) -> Option<Output> {
+        // The caller of a lock has panicked within a command.
+        assert!(!self.shared.engine.is_poisoned(), "the engine has failed");
         lock(&self.shared.engine).poll_output()
+    }
+
+    fn carry_out_all(&mut self) {
+        while let Some(output) = self.next_output() {
+            self.carry_out(output);
+        }
     }
 
     fn is_over(&self) -> bool {
         self.tickets.is_empty() && self.backlog.is_empty() && lock(&self.shared.engine).is_closed()
     }
 
-    /// If batches overlap, a turn takes about half of a burst, so that the store begins on that half.
-    fn most_inputs(&self) -> usize {
-        let half = |from: usize| (self.queue.len() / 2).max(from.saturating_mul(2)).clamp(2, MOST_INPUTS);
-        // One input has ended the wait.
-        self.overlaps_from.map_or(MOST_INPUTS, |from| half(from) - 1)
-    }
-
     /// One turn of the loop.
     fn turn(&mut self) {
-        for input in std::mem::take(&mut self.backlog) {
-            self.take(input);
-        }
-        for _ in 0..self.most_inputs() {
+        let mut backlog: Vec<Input> = std::mem::take(&mut self.backlog);
+        backlog.drain(..).for_each(|input| self.take(input));
+        self.backlog = backlog;
+        for _ in 0..MOST_INPUTS {
             let Ok(input) = self.queue.try_recv() else { break };
             self.take(input);
         }
-        let now = self.engine(|engine, now| {
+        // After the last input, which may be a nudge, and before the outputs: a later command sends another nudge.
+        self.shared.locks.is_nudged.swap(false, Ordering::AcqRel);
+        let now: Instant = self.shared.clock.now();
+        // Before the outputs, which may be the end of a term.
+        self.shared.renewals.woke(self.due, now);
+        // A term without work is released in the same turn in which it ends.
+        self.carry_out_all();
+        self.engine(|engine, now| {
             if engine.next_wakeup().is_some_and(|at| at <= now) {
                 engine.handle_wakeup(now);
             }
-            now
         });
-        // Before the outputs, which may be the end of a term.
-        self.shared.renewals.woke(self.due, now);
-        while let Some(output) = self.next_output() {
-            self.carry_out(output);
-        }
+        self.carry_out_all();
         self.waits.carry_out(&self.shared);
         let now = self.shared.clock.now();
         self.make_calls(now);
-        self.timers.start();
+        // A test that moves the clock expects no timer.
+        self.locks_due = self.shared.locks.end_turn(!self.shared.clock.is_real());
         while let Some(due) = self.sleepers.first_entry().filter(|first| *first.key() <= now) {
             drop(due.remove());
         }
@@ -245,16 +252,16 @@ impl Driver {
         let is_lone_reply = |input: &mut Input| matches!(input, Input::Reply { .. }) && self.queue.is_empty();
         let Some(Input::Reply { id, result }) = self.backlog.pop_if(is_lone_reply) else { return };
         let now: Instant = self.shared.clock.now();
-        let answers: Vec<Answer> = self.batches.answer(now, id, result);
+        self.batches.answer_into(now, id, result, &mut self.answers);
         if self.make_calls(now) {
             tokio::task::yield_now().await;
         }
-        self.hand_in(answers);
+        self.hand_in();
     }
 
-    fn hand_in(&self, answers: Vec<Answer>) {
-        for (id, result) in answers {
-            self.engine(|engine, now| engine.handle_reply(now, id, result));
+    fn hand_in(&mut self) {
+        for (id, result) in self.answers.drain(..) {
+            self.shared.with_engine(|engine, now| engine.handle_reply(now, id, result));
         }
     }
 
@@ -263,6 +270,7 @@ impl Driver {
             biased;
             input = self.queue.recv() => self.backlog.extend(input),
             () = wake::until(&self.shared.clock, at) => {}
+            Some(()) = async { sleep_until(self.locks_due?).await; Some(()) } => {}
         }
     }
 
@@ -283,12 +291,6 @@ impl Driver {
         match input {
             Input::Start { name, id, observer } => self.start(name, &id, observer),
             Input::Stop(id) => self.stop(&id),
-            Input::Unlock(id, term) => {
-                self.stop(&id);
-                if self.shared.terms.exit(term) {
-                    self.take(Input::WorkExited(term));
-                }
-            }
             Input::StepDown { id, cooldown, done } => {
                 if let Some(&id) = id.get() {
                     let ticket = self.engine(|engine, now| engine.step_down(now, id, cooldown));
@@ -305,8 +307,8 @@ impl Driver {
                 self.tickets.insert(ticket, Waiting::Close);
             }
             Input::Reply { id, result } => {
-                let answers: Vec<Answer> = self.batches.answer(self.shared.clock.now(), id, result);
-                self.hand_in(answers);
+                self.batches.answer_into(self.shared.clock.now(), id, result, &mut self.answers);
+                self.hand_in();
             }
             Input::Hint(hint) => self.engine(|engine, now| engine.handle_hint(now, &hint)),
             Input::Turn(turn) => {
@@ -317,7 +319,7 @@ impl Driver {
             Input::WorkExited(term) => self.engine(|engine, now| engine.handle_work_exited(now, term)),
             Input::Refused(term) => self.engine(|engine, now| engine.handle_delivery_refused(now, term)),
             Input::Nudge => {}
-            Input::Sleep { time, done } => self.timers.add(time, done),
+            Input::Sleep { time, done } => drop(tokio::spawn(drop_after(time, done))),
             Input::Rest { time, done } => {
                 let at = self.shared.clock.now().saturating_add(time);
                 self.sleepers.entry(at).or_default().push(done);
@@ -340,7 +342,6 @@ impl Driver {
         let pause = self.shared.pause_of(&name);
         match self.engine(|engine, now| engine.start(now, name, StartOptions { work: true })) {
             Ok(id) => {
-                lock(&self.shared.engine).set_wait(id, observer.wait());
                 let first = late.set(id);
                 debug_assert!(first.is_ok(), "the driver starts each election once");
                 self.elections.insert(id, observer);
@@ -371,17 +372,27 @@ impl Driver {
                 let id = term.id();
                 self.low_tokens.over(term.name());
                 self.held.insert(id, election);
-                if !self.elections.get_mut(&election).is_some_and(|observer| observer.elected(term)) {
+                let is_delivered: bool = match self.elections.get_mut(&election) {
+                    Some(observer) => observer.elected(term),
+                    None => {
+                        let event = Event::Elected { name: term.name().clone(), token: term.token() };
+                        self.shared.events.publish_routine(event);
+                        self.shared.locks.elected(election, term)
+                    }
+                };
+                if !is_delivered {
                     self.backlog.push(Input::Refused(id));
                 }
             }
             Output::Ended { term, reason } => {
-                let election = self.held.remove(&term);
-                if let Some(observer) = election.and_then(|election| self.elections.get_mut(&election)) {
-                    observer.ended(term, reason);
+                if let Some(election) = self.held.remove(&term) {
+                    match self.elections.get_mut(&election) {
+                        Some(observer) => observer.ended(term, reason),
+                        None => self.lock_ended(election, reason),
+                    }
                 }
                 if self.shared.terms.ended(term) {
-                    self.backlog.push(Input::WorkExited(term));
+                    self.engine(|engine, now| engine.handle_work_exited(now, term));
                 }
             }
             Output::Revoked { election, term, reason } => {
@@ -392,6 +403,13 @@ impl Driver {
             Output::Finished { ticket } => self.finished(ticket),
             Output::Notice(notice) => self.notice(notice),
         }
+    }
+
+    fn lock_ended(&self, election: ElectionId, reason: RevokeReason) {
+        let Some((term, kind)) = self.shared.locks.ended(election) else { return };
+        let (name, token) = (term.name(), term.token());
+        self.shared.events.publish_routine(Event::Revoked { name: name.clone(), token, reason });
+        self.shared.account_for(name, token, &Use::of_lock(name, kind), reason);
     }
 
     fn finished(&mut self, ticket: Ticket) {
@@ -407,12 +425,13 @@ impl Driver {
                 None => drop(done.disarm()),
             },
             Some(Waiting::Close) => self.end_all(),
-            None => {}
+            None => self.shared.locks.finished(ticket),
         }
     }
 
     /// Ends every election that is left, and with the last of them the client.
     fn end_all(&mut self) {
+        self.shared.locks.close();
         for (_, observer) in self.elections.drain() {
             observer.over();
         }
@@ -433,11 +452,15 @@ impl Driver {
         let session = &self.shared.session;
         let status = |status| session.send_modify(|now| now.status = status);
         match &notice {
-            Notice::SessionOpened { .. } => {
+            Notice::SessionOpened { .. } | Notice::SessionResumed { .. } => {
                 session.send_replace(Session { status: SessionStatus::Live, last_failure: None });
             }
-            Notice::SessionResumed { .. } => status(SessionStatus::Live),
-            Notice::SessionSuspended { .. } => status(SessionStatus::Suspended),
+            Notice::SessionSuspended { failure, .. } => {
+                session.send_replace(Session {
+                    status: SessionStatus::Suspended,
+                    last_failure: Some(failure.clone()),
+                });
+            }
             Notice::SessionEnded { reason, .. } => status(match reason {
                 SessionEnd::Closed => SessionStatus::Closed,
                 SessionEnd::DeadlinePassed | SessionEnd::Expired => SessionStatus::Opening,
@@ -474,8 +497,9 @@ impl Driver {
 
     fn report_failed(&self, name: &LeaseName, attempt: &dyn Fn() -> FailedAttempt) {
         let id = self.engine(|engine, _| engine.election(name));
-        if let Some(observer) = id.and_then(|id| self.elections.get(&id)) {
-            observer.not_elected(attempt);
+        match id.and_then(|id| self.elections.get(&id)) {
+            Some(observer) => observer.not_elected(attempt),
+            None => self.shared.locks.not_elected(name, attempt),
         }
     }
 
@@ -487,11 +511,18 @@ impl Driver {
     }
 }
 
+/// Drops `done` after this time, or when nobody waits for it any more.
+async fn drop_after(time: Duration, mut done: oneshot::Sender<()>) {
+    tokio::select! {
+        () = sleep(time) => {}
+        () = done.closed() => {}
+    }
+}
+
 /// However the driver ends (after a close, by a panic, or with the runtime it ran on), nobody waits for it in vain
 /// and no term reads valid.
 impl Drop for Driver {
     fn drop(&mut self) {
-        self.shared.wakers.end();
         if std::thread::panicking() {
             let error = "the engine panicked; this is a bug in Simba, please report it";
             self.shared.events.publish(Event::EngineFailed { error: error.into() });

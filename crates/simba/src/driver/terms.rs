@@ -20,8 +20,8 @@ struct Table {
 
 #[derive(Debug, Default)]
 struct Entry {
-    /// Cancelled when the term ends.
-    end: CancellationToken,
+    /// Cancelled when the term ends. Created for the first one who waits.
+    end: Option<CancellationToken>,
     has_ended: bool,
     waiting: usize,
     working: usize,
@@ -40,7 +40,7 @@ impl TermTable {
             }
             found
         };
-        end.cancel();
+        end.iter().for_each(CancellationToken::cancel);
         is_idle
     }
 
@@ -49,7 +49,7 @@ impl TermTable {
         let ends: Vec<CancellationToken> = {
             let mut table = lock(&self.0);
             table.gone = true;
-            table.entries.drain().map(|(_, entry)| entry.end).collect()
+            table.entries.drain().filter_map(|(_, entry)| entry.end).collect()
         };
         ends.iter().for_each(CancellationToken::cancel);
     }
@@ -77,7 +77,7 @@ impl TermTable {
     pub(crate) fn wait(&self, term: &Term) -> Option<CancellationToken> {
         self.with(term, |entry| {
             entry.waiting += 1;
-            entry.end.clone()
+            entry.end.get_or_insert_default().clone()
         })
     }
 

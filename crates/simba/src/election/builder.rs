@@ -8,7 +8,7 @@ use super::{
     handle::{Election, LeadershipWatch, Terms},
     listener::{Listener, dispatch},
     mailbox::Mailbox,
-    reporter::{Attempts, Reporter},
+    reporter::Reporter,
     run::{AsyncWork, BlockingWork, CallersWork, begin_in_caller},
     runner::{Policy, Runner},
     term::Term,
@@ -83,8 +83,7 @@ impl ElectionBuilder {
     /// # Errors
     /// [`Error::AlreadyStarted`], [`Error::Closed`], [`Error::Forked`].
     pub fn start(self) -> Result<Election, Error> {
-        let contender =
-            Reporter::start(self.client.shared(), self.name, None, Attempts::Unreported, self.finishes)?;
+        let contender = Reporter::start(self.client.shared(), self.name, None, self.finishes)?;
         Ok(Election::new(contender, self.client, true))
     }
 
@@ -156,7 +155,7 @@ impl ElectionBuilder {
         Fut: Future<Output = Result<Flow<T>, E>>,
         E: fmt::Display,
     {
-        let mailbox = Mailbox::start(&self.client, self.name, Attempts::Unreported, self.finishes)?;
+        let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
         let client = self.client.shared().id;
         let work = CallersWork(|term, guard| begin_in_caller(client, term, guard, &mut work));
         Runner::new(mailbox, work, self.policy).run().await.into_result()
@@ -217,7 +216,7 @@ impl ElectionBuilder {
         self,
         run: impl FnOnce(Mailbox, u64) -> Result<(), Error>,
     ) -> Result<Election, Error> {
-        let mailbox = Mailbox::start(&self.client, self.name, Attempts::Unreported, self.finishes)?;
+        let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
         let contender = Arc::clone(mailbox.contender());
         run(mailbox, self.client.shared().id)?;
         Ok(Election::new(contender, self.client, false))

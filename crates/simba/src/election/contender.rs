@@ -1,13 +1,12 @@
 //! A started election on this side of the engine: what its handles, its streams and the driver's reports share.
 
 use simba_backend::{FencingToken, Held, LeaseName};
-use simba_core::{Instant, RevokeReason, group::slot_of};
+use simba_core::{Instant, RevokeReason};
 use std::{
-    collections::hash_map::Entry,
     fmt,
     future::Future,
     pin::Pin,
-    sync::{Arc, Mutex, OnceLock, Weak},
+    sync::{Arc, Mutex, OnceLock},
     time::Duration,
 };
 use tokio::sync::{Notify, futures::Notified, mpsc, watch};
@@ -17,7 +16,6 @@ use super::{finish::Finishes, term::Term};
 use crate::{
     driver::{AtWork, FailedAttempt, Input, LateId, Pause, Registration, Shared, Use},
     error::Error,
-    queue::QueuePlace,
     wait::{Completion, lock},
 };
 
@@ -86,8 +84,6 @@ pub(super) struct State {
     streams: Vec<TermStream>,
     /// The deadline of the last term as it was when the engine ended it. The lease is kept no longer for work in a handover.
     kept_until: Option<Instant>,
-    /// The place in the queue for the name, if this is a lock.
-    place: Option<QueuePlace>,
 }
 
 struct TermStream {
@@ -115,13 +111,8 @@ impl Contender {
         finishes: Finishes,
     ) -> Result<(Arc<Self>, EndGuard), Error> {
         let open = lock(&shared.open).clone().ok_or(Error::Closed)?;
-        let state = State {
-            leadership: Leadership::Candidate,
-            version: 0,
-            streams: Vec::new(),
-            kept_until: None,
-            place: None,
-        };
+        let state =
+            State { leadership: Leadership::Candidate, version: 0, streams: Vec::new(), kept_until: None };
         let contender = Arc::new(Self {
             shared: Arc::clone(shared),
             name,
@@ -132,14 +123,7 @@ impl Contender {
             finishes,
             holder: OnceLock::new(),
         });
-        let name = &contender.name;
-        match lock(&shared.names).entry(name.clone()) {
-            Entry::Occupied(_) => return Err(Error::AlreadyStarted(name.clone())),
-            Entry::Vacant(entry) => {
-                let registration: Weak<Self> = Arc::downgrade(&contender);
-                entry.insert(registration);
-            }
-        }
+        shared.register(&contender.name, Arc::<Self>::clone(&contender))?;
         let end = EndGuard { contender: Arc::clone(&contender), open };
         Ok((contender, end))
     }
@@ -180,10 +164,6 @@ impl Contender {
         let done = stepped_down.clone().drop_guard();
         self.shared.send(Input::StepDown { id: Arc::clone(&self.id), cooldown, done });
         Completion::new(stepped_down, self.shared.id)
-    }
-
-    pub(super) const fn is_lock(&self) -> bool {
-        matches!(self.finishes, Finishes::Term | Finishes::Note)
     }
 
     fn has_term(&self) -> bool {
@@ -265,14 +245,6 @@ impl Contender {
         self.put_back(streams);
     }
 
-    /// Keeps the place of a lock until the name can be used again.
-    pub(crate) fn keep_until_end(&self, place: QueuePlace) {
-        let mut state = lock(&self.state);
-        if !matches!(state.leadership, Leadership::Over) {
-            state.place = Some(place);
-        }
-    }
-
     pub(super) fn subscribe(&self) -> mpsc::UnboundedReceiver<TermEvent> {
         let (events, receiver) = mpsc::unbounded_channel();
         let mut stream = TermStream { events, open: None };
@@ -296,12 +268,6 @@ impl Registration for Contender {
     fn used_as(&self) -> Use {
         match &self.finishes {
             Finishes::Nothing | Finishes::Work => Use::Election,
-            // The slot of a group's member. Only a name with a colon can be one, and few have any.
-            Finishes::Term if self.name.as_str().contains(':') && slot_of(self.name.as_str()).is_some() => {
-                Use::Note
-            }
-            Finishes::Term => Use::Lock,
-            Finishes::Note => Use::Note,
             Finishes::Run(runs) => Use::Schedule(Arc::clone(&runs.counters)),
         }
     }
@@ -314,18 +280,14 @@ impl Registration for Contender {
         lock(&self.state).leadership.term().map(Term::token)
     }
 
-    fn is_note(&self) -> bool {
-        matches!(self.finishes, Finishes::Note)
-    }
-
     fn is_task(&self) -> bool {
-        matches!(self.finishes, Finishes::Term | Finishes::Work)
+        matches!(self.finishes, Finishes::Work)
     }
 
     fn at_work(&self) -> Option<AtWork> {
         match &self.finishes {
-            Finishes::Nothing | Finishes::Note => None,
-            Finishes::Term | Finishes::Work => self.has_term().then_some(AtWork::Term),
+            Finishes::Nothing => None,
+            Finishes::Work => self.has_term().then_some(AtWork::Term),
             Finishes::Run(runs) => runs.is_at_work().then_some(AtWork::Run),
         }
     }
@@ -334,7 +296,7 @@ impl Registration for Contender {
         Box::pin(async move {
             let runs = match &self.finishes {
                 Finishes::Run(runs) => Some(runs.hold_back()),
-                Finishes::Nothing | Finishes::Term | Finishes::Work | Finishes::Note => None,
+                Finishes::Nothing | Finishes::Work => None,
             };
             if let Some(runs) = &runs
                 && waits
@@ -355,6 +317,13 @@ impl Registration for Contender {
             runs.recall();
         }
         Self::resume(self);
+    }
+
+    fn shut_down(&self) -> Option<CancellationToken> {
+        (!self.is_task()).then(|| {
+            self.stop();
+            self.over.clone()
+        })
     }
 }
 
@@ -379,9 +348,6 @@ impl Drop for EndGuard {
         let contender = &self.contender;
         lock(&contender.shared.names).remove(&contender.name);
         contender.change(Leadership::Over, Vec::clear);
-        let place = lock(&contender.state).place.take();
-        // Who has awaited the end finds the name free, and nobody before him in the queue.
-        drop(place);
         contender.over.cancel();
     }
 }

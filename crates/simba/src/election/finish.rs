@@ -14,12 +14,8 @@ pub(crate) enum Finishes {
     /// Nothing: it ends the term at once.
     #[default]
     Nothing,
-    /// The end of the term, of a lock.
-    Term,
     /// The end of the term, of an election whose work ends by itself.
     Work,
-    /// Nobody works under the lease, and a handover leaves it.
-    Note,
     /// The end of the present run.
     Run(Arc<Runs>),
 }

@@ -27,7 +27,7 @@ use crate::{
 
 /// A started election. Clones are handles to the same election. A handle keeps the client open.
 #[derive(Clone)]
-#[must_use = "dropped, an election without work or a listener stops, and one with them runs on: say so by `drop`"]
+#[must_use = "dropped, an election without work or a listener stops, and one with them runs on; call `detach` to let it run on"]
 pub struct Election(Arc<StartedElection>);
 
 struct StartedElection {
@@ -174,6 +174,13 @@ impl Election {
     /// then.
     pub fn ended(&self) -> Completion {
         Completion::new(self.0.contender.over.clone(), self.0.contender.shared.id)
+    }
+
+    /// Drops this handle, and lets the election run until it is stopped or the client closes.
+    ///
+    /// An election with work or a listener keeps the client open. One without ends with the last handle of the client.
+    pub fn detach(self) {
+        self.0.stop_on_drop.store(false, Ordering::Relaxed);
     }
 
     /// Stops the election when its last handle is dropped. Without this, an election with work or a listener continues.

@@ -51,7 +51,7 @@ pub(super) async fn dispatch(listener: impl Listener, mut mailbox: Mailbox) {
                 caught(within(client, async { listener.revoked(term, reason).await })).await
             }
             // Dropping it ends the wait for it.
-            Message::Finished(_) | Message::NotElected(_) => continue,
+            Message::Finished(_) => continue,
             Message::End(guard) => {
                 // Nothing of the listener is left when the stop is complete.
                 drop(listener);

@@ -1,6 +1,6 @@
 //! The messages of an election for the one task that runs its user code: a queue, so that callbacks are ordered and never overlap.
 //!
-//! Each acquire of a lock has a mailbox. A channel of Tokio would allocate room for 32 messages each time.
+//! Each partition has a mailbox. A channel of Tokio would allocate room for 32 messages in each.
 
 use futures_channel::mpsc;
 use simba_backend::LeaseName;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::{
     contender::Contender,
     finish::Finishes,
-    reporter::{Attempts, Message, Reporter},
+    reporter::{Message, Reporter},
 };
 use crate::{client::Simba, driver::Input, error::Error};
 
@@ -29,25 +29,14 @@ pub(crate) struct Mailbox {
 
 impl Mailbox {
     /// Starts an election whose messages arrive here.
-    pub(crate) fn start(
-        client: &Simba,
-        name: LeaseName,
-        attempts: Attempts,
-        finishes: Finishes,
-    ) -> Result<Self, Error> {
+    pub(crate) fn start(client: &Simba, name: LeaseName, finishes: Finishes) -> Result<Self, Error> {
         let (sender, queue) = mpsc::unbounded();
-        let contender = Reporter::start(client.shared(), name, Some(sender), attempts, finishes)?;
+        let contender = Reporter::start(client.shared(), name, Some(sender), finishes)?;
         Ok(Self { queue, contender, is_over: false, client: client.clone() })
     }
 
     pub(crate) const fn contender(&self) -> &Arc<Contender> {
         &self.contender
-    }
-
-    /// Stops reading without ending the election.
-    pub(crate) fn leave(mut self) -> Arc<Contender> {
-        self.is_over = true;
-        Arc::clone(&self.contender)
     }
 
     /// The next message; `None` only if the driver is gone.

@@ -3,7 +3,6 @@
 //! The driver reports the state changes of an election to its `reporter`. That updates what the handles share (`contender`), and fills
 //! the `mailbox`, which one task reads: the `runner` of the work, or the dispatcher of a `listener`.
 
-mod account;
 mod builder;
 mod contender;
 mod finish;
@@ -22,12 +21,9 @@ mod work;
 pub use builder::ElectionBuilder;
 pub(crate) use contender::Contender;
 pub use contender::{Leadership, TermEvent};
-pub(crate) use finish::{Finishes, RunGuard, Runs};
+pub(crate) use finish::{RunGuard, Runs};
 pub use handle::{Election, LeadershipWatch, Terms};
 pub use leader::Leader;
 pub use listener::Listener;
-pub(crate) use mailbox::Mailbox;
-pub(crate) use reporter::{Attempts, Message};
-pub(crate) use term::WorkGuard;
 pub use term::{Revoked, Term};
 pub use work::{Flow, Interrupt, OnError, WorkOutput};

@@ -2,7 +2,7 @@
 
 use futures_channel::mpsc;
 use simba_backend::LeaseName;
-use simba_core::{RevokeReason, TermId, Wait};
+use simba_core::{RevokeReason, TermId};
 use std::sync::Arc;
 use tokio_util::sync::DropGuard;
 
@@ -12,7 +12,7 @@ use super::{
     term::Term,
 };
 use crate::{
-    driver::{ElectionObserver, Event, FailedAttempt, Input, Shared},
+    driver::{ElectionObserver, Event, FailedAttempt, Input, Registration, Shared},
     error::Error,
     wait::lock,
 };
@@ -22,28 +22,16 @@ use crate::{
 pub(crate) enum Message {
     Elected(Term),
     Revoked(Term, RevokeReason),
-    /// Only for those who asked to hear of it.
-    NotElected(FailedAttempt),
     /// Somebody waits until everything before this has run. Dropping it ends the wait.
     Finished(#[expect(dead_code, reason = "dropping it is what matters")] DropGuard),
     /// The election is over. Dropping the guard tells everybody.
     End(EndGuard),
 }
 
-/// What becomes of attempts that do not win.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Attempts {
-    /// Nobody hears of them, and the election goes on.
-    Unreported,
-    /// The reader of the mailbox hears of each.
-    Reported(Wait),
-}
-
 pub(super) struct Reporter {
     contender: Arc<Contender>,
     /// The task that runs user code, if there is one.
     mailbox: Option<mpsc::UnboundedSender<Message>>,
-    attempts: Attempts,
     end: EndGuard,
     current: Option<Term>,
     /// The term that could not be delivered. Only a stream that began in the instant in which it was shown has heard
@@ -57,25 +45,22 @@ impl Reporter {
         shared: &Arc<Shared>,
         name: LeaseName,
         mailbox: Option<mpsc::UnboundedSender<Message>>,
-        attempts: Attempts,
         finishes: Finishes,
     ) -> Result<Arc<Contender>, Error> {
         shared.check()?;
         let (contender, end) = Contender::new(shared, name.clone(), finishes)?;
         let (current, refused) = (None, None);
-        let observer = Self { contender: Arc::clone(&contender), mailbox, attempts, end, current, refused };
+        let observer = Self { contender: Arc::clone(&contender), mailbox, end, current, refused };
         shared.send(Input::Start { name, id: Arc::clone(&contender.id), observer: Box::new(observer) });
+        if shared.is_shutting_down() {
+            // The shutdown may have found the name before the driver knew the election.
+            contender.shut_down();
+        }
         Ok(contender)
     }
 
     fn publish(&self, event: Event) {
         self.contender.shared.events.publish(event);
-    }
-
-    /// Publishes that a term has begun or ended.
-    fn publish_change(&self, event: Event) {
-        let events = &self.contender.shared.events;
-        if self.contender.is_lock() { events.publish_routine(event) } else { events.publish(event) }
     }
 
     fn tell(&self, message: Message) {
@@ -87,10 +72,6 @@ impl Reporter {
 }
 
 impl ElectionObserver for Reporter {
-    fn wait(&self) -> Wait {
-        if let Attempts::Reported(wait) = self.attempts { wait } else { Wait::Standby }
-    }
-
     fn elected(&mut self, term: simba_core::Term) -> bool {
         let term = Term::new(term, Arc::clone(&self.contender.shared));
         let (name, token) = (term.name().clone(), term.token());
@@ -100,7 +81,7 @@ impl ElectionObserver for Reporter {
         let delivered = self.contender.elected(&term, || self.mailbox.as_ref().is_none_or(deliver));
         if delivered {
             self.current = Some(term);
-            self.publish_change(Event::Elected { name, token });
+            self.publish(Event::Elected { name, token });
         } else {
             self.refused = Some(term);
             self.publish(Event::DeliveryRefused { name, token });
@@ -112,8 +93,8 @@ impl ElectionObserver for Reporter {
         if let Some(term) = self.current.as_ref().filter(|term| term.id() == id) {
             self.contender.keep_until(lock(&self.contender.shared.engine).session().deadline);
             self.contender.ended();
-            self.publish_change(Event::Revoked { name: term.name().clone(), token: term.token(), reason });
-            self.contender.account_for(term, reason);
+            self.publish(Event::Revoked { name: term.name().clone(), token: term.token(), reason });
+            self.contender.shared.account_for(term.name(), term.token(), &self.contender.used_as(), reason);
         }
     }
 
@@ -128,9 +109,6 @@ impl ElectionObserver for Reporter {
 
     fn not_elected(&self, attempt: &dyn Fn() -> FailedAttempt) {
         self.contender.not_elected(attempt);
-        if self.attempts != Attempts::Unreported {
-            self.tell(Message::NotElected(attempt()));
-        }
     }
 
     fn finish(&self, done: DropGuard) {

@@ -98,7 +98,7 @@ impl<W: Work> Runner<W> {
                         }
                     }
                     // Dropping it ends the wait for it.
-                    Some(Message::Finished(_) | Message::NotElected(_)) => {}
+                    Some(Message::Finished(_)) => {}
                     Some(Message::End(_)) | None => break,
                 },
                 outcome = progress(&mut run, self.policy.interrupt, &contender), if run.is_some() => match outcome {

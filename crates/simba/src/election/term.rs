@@ -15,7 +15,7 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use crate::{
     blocking::block_on_while,
-    driver::{Input, LateId, Shared},
+    driver::{Input, Shared},
     error::{Error, TermExpired},
     runtime, user_code,
 };
@@ -95,6 +95,42 @@ impl Term {
             remaining,
             needed: min,
         })
+    }
+
+    /// Waits for this time, but not beyond the end of the term. It needs no tokio runtime.
+    ///
+    /// Use it in work that Simba does not drop at the end of its term: [graceful](crate::Interrupt::Graceful) or cooperative work, and
+    /// work under a [`LockTerm`](crate::LockTerm). With `tokio::time::sleep` a stop would wait for the whole sleep.
+    ///
+    /// ```
+    /// use simba::{Term, TermExpired};
+    /// use std::time::Duration;
+    ///
+    /// async fn poll(term: Term) -> Result<(), TermExpired> {
+    ///     loop {
+    ///         // Look for new orders here.
+    ///         term.sleep(Duration::from_secs(60)).await?;
+    ///     }
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// [`TermExpired`] as soon as the term has ended.
+    ///
+    /// # Cancel safety
+    /// You may drop the future at any time.
+    pub async fn sleep(&self, time: Duration) -> Result<(), TermExpired> {
+        self.ensure_valid(Duration::ZERO)?;
+        let shared = &self.shared;
+        // Only `rest` follows a clock that a test moves. It keeps its timer until the end, even if nobody waits for it.
+        let slept =
+            async { if shared.clock.is_real() { shared.sleep(time).await } else { shared.rest(time).await } };
+        tokio::select! {
+            biased;
+            _ = self.revoked() => {}
+            () = slept => {}
+        }
+        self.ensure_valid(Duration::ZERO)
     }
 
     /// Blocks the thread for this time, but not beyond the end of the term.
@@ -232,7 +268,7 @@ impl Term {
     /// Registers work with the term; `None` if the term has ended.
     pub(crate) fn enter(&self) -> Option<WorkGuard> {
         let shared = Arc::clone(&self.shared);
-        self.shared.terms.enter(&self.core).then(|| WorkGuard { id: Some(self.id()), shared })
+        self.shared.terms.enter(&self.core).then(|| WorkGuard { id: self.id(), shared })
     }
 }
 
@@ -280,24 +316,14 @@ impl Drop for Revoked {
 /// Work that runs under a term. Dropping it reports the end of the work.
 #[derive(Debug)]
 pub(crate) struct WorkGuard {
-    /// `None` once the driver ends the work.
-    id: Option<TermId>,
+    id: TermId,
     shared: Arc<Shared>,
-}
-
-impl WorkGuard {
-    /// Stops the election first, and then ends the work. In the other order a lost term would make the election compete again.
-    pub(crate) fn end_with(&mut self, election: &LateId) {
-        if let Some(id) = self.id.take() {
-            self.shared.send(Input::Unlock(Arc::clone(election), id));
-        }
-    }
 }
 
 impl Drop for WorkGuard {
     fn drop(&mut self) {
-        if let Some(id) = self.id.filter(|&id| self.shared.terms.exit(id)) {
-            self.shared.send(Input::WorkExited(id));
+        if self.shared.terms.exit(self.id) {
+            self.shared.send(Input::WorkExited(self.id));
         }
     }
 }

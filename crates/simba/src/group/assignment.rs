@@ -99,6 +99,9 @@ impl GroupTask {
         self.stop.cancel();
         Completion::new(self.left.clone(), self.client)
     }
+
+    /// Drops this handle. The member stays in the group until the client closes.
+    pub fn detach(self) {}
 }
 
 impl fmt::Debug for GroupTask {

@@ -2,12 +2,7 @@
 
 use simba_backend::LeaseName;
 use simba_core::group::{MOST_PARTITIONS, NameTooLong, partition_name};
-use std::{
-    collections::hash_map::Entry,
-    future::Future,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{future::Future, sync::Arc, time::Duration};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -89,6 +84,11 @@ impl Group {
         self
     }
 
+    /// Short for [`interrupt`](Self::interrupt) with [`Interrupt::Graceful`].
+    pub const fn graceful(self) -> Self {
+        self.interrupt(Interrupt::Graceful)
+    }
+
     /// Sets what happens when the work of a partition fails or panics. The default is [`OnError::StepDown`].
     ///
     /// [`OnError::Stop`] does the same here: the other members leave the partition to this one, so it must run it again.
@@ -120,15 +120,10 @@ impl Group {
         let membership = Arc::new(Membership {
             partitions: self.partitions,
             is_out: watch::Sender::new(true),
+            stop: CancellationToken::new(),
             left: CancellationToken::new(),
         });
-        match lock(&shared.names).entry(self.name.clone()) {
-            Entry::Occupied(_) => return Err(Error::AlreadyStarted(self.name)),
-            Entry::Vacant(entry) => {
-                let registration: Weak<Membership> = Arc::downgrade(&membership);
-                entry.insert(registration);
-            }
-        }
+        shared.register(&self.name, Arc::<Membership>::clone(&membership))?;
         let Self { client, name, partitions, grace, moves, interrupt, on_error } = self;
         let renew = client.timing().renew();
         let on_error = match on_error {
@@ -157,7 +152,7 @@ impl Group {
             })
         };
         let (assignment, told) = watch::channel(Assignment::default());
-        let (stop, left) = (CancellationToken::new(), membership.left.clone());
+        let (stop, left) = (membership.stop.clone(), membership.left.clone());
         let member = Member::new(
             client,
             name.clone(),

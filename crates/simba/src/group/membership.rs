@@ -13,6 +13,8 @@ pub(super) struct Membership {
     pub(super) partitions: u32,
     /// Whether it has left the group for a drain.
     pub(super) is_out: watch::Sender<bool>,
+    /// Cancelled to leave the group.
+    pub(super) stop: CancellationToken,
     /// Cancelled when the member has left for good.
     pub(super) left: CancellationToken,
 }
@@ -28,10 +30,6 @@ impl Registration for Membership {
 
     fn token(&self) -> Option<FencingToken> {
         None
-    }
-
-    fn is_note(&self) -> bool {
-        false
     }
 
     fn is_task(&self) -> bool {
@@ -56,4 +54,9 @@ impl Registration for Membership {
 
     /// The member notices the end of the drain.
     fn resume(&self) {}
+
+    fn shut_down(&self) -> Option<CancellationToken> {
+        self.stop.cancel();
+        Some(self.left.clone())
+    }
 }

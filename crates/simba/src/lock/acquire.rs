@@ -3,8 +3,9 @@
 use simba_backend::LeaseName;
 use simba_core::{Instant, Wait};
 use std::{
-    future::{Future, IntoFuture, pending, poll_fn},
+    future::{Future, IntoFuture, poll_fn},
     pin::{Pin, pin},
+    sync::Arc,
     task::Poll,
     time::Duration,
 };
@@ -16,10 +17,9 @@ use super::{
 use crate::{
     client::Simba,
     counters::Outcome,
-    driver::FailedAttempt,
-    election::{Attempts, Finishes, Mailbox, Message, Term},
+    driver::{FailedAttempt, LockKind, LockRequest, Obstacle},
+    election::Term,
     error::Error,
-    queue::QueuePlace,
 };
 
 /// A lock that you can acquire by its name, any number of times.
@@ -54,7 +54,7 @@ use crate::{
 pub struct Lock {
     client: Simba,
     name: LeaseName,
-    is_note: bool,
+    kind: LockKind,
 }
 
 impl Simba {
@@ -70,13 +70,13 @@ impl Simba {
 
 impl Lock {
     pub(crate) const fn new(client: Simba, name: LeaseName) -> Self {
-        Self { client, name, is_note: false }
+        Self { client, name, kind: LockKind::Task }
     }
 
     /// Sets that nobody works under this lock, such as one that only shows that a process is there. A
     /// [drained](crate::Builder::drainable) client keeps it, and still acquires it.
     pub const fn note(mut self) -> Self {
-        self.is_note = true;
+        self.kind = LockKind::Note;
         self
     }
 
@@ -101,20 +101,19 @@ impl Lock {
     /// # Cancel safety
     /// As for [`acquire`](Self::acquire).
     pub async fn try_acquire(&self) -> Result<Option<LockTerm>, LockError> {
-        let mut attempt = Attempt::begin(self, Some(self.client.timing().lease()))?;
-        if !self.is_note && self.client.shared().drained_for_tasks().is_some() {
+        let shared = self.client.shared();
+        shared.check()?;
+        if self.drained().is_some() {
             return Ok(None);
         }
-        let mut place = QueuePlace::join(&self.client.shared().queues, &self.name);
-        if !place.try_turn() {
+        let (begun, limit) = (shared.clock.now(), Some(self.client.timing().lease()));
+        let Some(request) = LockRequest::join(shared, &self.name, self.kind, limit, Wait::Once)? else {
             return Ok(None);
-        }
-        attempt.contend(place, Wait::Once)?;
-        let step: Step = self.client.shared().wakers.join(pin!(attempt.next())).await?;
-        match step {
-            Step::Won(term) => Ok(Some(*term)),
-            Step::Refused => Ok(None),
-            Step::Failed | Step::OutOfTime => Err(attempt.late()),
+        };
+        match request.outcome(begun).await? {
+            Ok(term) => Ok(Some(self.held(request, term))),
+            Err(Obstacle::Attempt(FailedAttempt::Refused(_))) => Ok(None),
+            Err(obstacle) => Err(self.timed_out(obstacle, begun)),
         }
     }
 
@@ -199,11 +198,12 @@ impl IntoFuture for Acquire {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let mut attempt = Attempt::begin(&self.lock, self.limit)?;
             let shared = self.lock.client.shared();
+            shared.check()?;
+            let begun: Instant = shared.clock.now();
             // Nobody waits under a note.
-            let wait = (!self.lock.is_note).then(|| shared.counters.wait(&shared.clock, attempt.begun));
-            let result = shared.wakers.join(pin!(attempt.acquire())).await;
+            let wait = (self.lock.kind != LockKind::Note).then(|| shared.counters.wait(&shared.clock, begun));
+            let result = self.lock.wait(begun, self.limit).await;
             match (wait, &result) {
                 (Some(wait), Ok(_)) => wait.end(Outcome::Succeeded),
                 (Some(wait), Err(LockError::TimedOut { .. })) => wait.end(Outcome::TimedOut),
@@ -214,127 +214,40 @@ impl IntoFuture for Acquire {
     }
 }
 
-/// What has become of an attempt.
-enum Step {
-    Won(Box<LockTerm>),
-    Refused,
-    Failed,
-    OutOfTime,
-}
-
-/// One wait.
-struct Attempt<'a> {
-    lock: &'a Lock,
-    begun: Instant,
-    limit: Option<Duration>,
-    /// Never resolves without a limit.
-    timeout: Pin<Box<dyn Future<Output = ()> + Send>>,
-    /// Set when it is this task's turn. Dropping it stops the election.
-    mailbox: Option<Mailbox>,
-    last: Option<FailedAttempt>,
-}
-
-impl<'a> Attempt<'a> {
-    fn begin(lock: &'a Lock, limit: Option<Duration>) -> Result<Self, Error> {
-        let shared = lock.client.shared();
-        shared.check()?;
-        let timeout: Pin<Box<dyn Future<Output = ()> + Send>> = match limit {
-            Some(limit) => Box::pin(shared.sleep(limit)),
-            None => Box::pin(pending()),
-        };
-        let begun: Instant = shared.clock.now();
-        Ok(Self { lock, begun, limit, timeout, mailbox: None, last: None })
-    }
-
+impl Lock {
     /// Waits for the earlier tasks of this client, then for the lease.
-    async fn acquire(&mut self) -> Result<LockTerm, LockError> {
-        let mut place = QueuePlace::join(&self.lock.client.shared().queues, &self.lock.name);
-        self.in_time(place.turn()).await.ok_or_else(|| self.timed_out(InTheWay::ThisClient))?;
-        let until = self.limit.map_or(Instant::MAX, |limit| self.begun.saturating_add(limit));
-        self.contend(place, if self.lock.is_note { Wait::Standby } else { Wait::Lock { until } })?;
-        loop {
-            match self.next().await? {
-                Step::Won(term) => return Ok(*term),
-                Step::Refused | Step::Failed => {}
-                Step::OutOfTime => return Err(self.late()),
-            }
-        }
+    async fn wait(&self, begun: Instant, limit: Option<Duration>) -> Result<LockTerm, LockError> {
+        let shared = self.client.shared();
+        let until: Instant = limit.map_or(Instant::MAX, |limit| begun.saturating_add(limit));
+        let wait: Wait = if self.kind == LockKind::Note { Wait::Standby } else { Wait::Lock { until } };
+        let request = LockRequest::join(shared, &self.name, self.kind, limit, wait)?.ok_or(Error::Closed)?;
+        let term = request.outcome(begun).await?.map_err(|obstacle| self.timed_out(obstacle, begun))?;
+        Ok(self.held(request, term))
     }
 
-    /// Returns `None` if the time is over first.
-    async fn in_time<T>(&mut self, future: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
-            biased;
-            value = future => Some(value),
-            () = &mut self.timeout => None,
-        }
+    fn held(&self, request: LockRequest, term: simba_core::Term) -> LockTerm {
+        LockTerm::new(request, self.client.clone(), Term::new(term, Arc::clone(self.client.shared())))
     }
 
-    /// Competes for the lease. The place in the queue is kept until the election is over.
-    fn contend(&mut self, place: QueuePlace, wait: Wait) -> Result<(), Error> {
-        let finishes = if self.lock.is_note { Finishes::Note } else { Finishes::Term };
-        let mailbox =
-            Mailbox::start(&self.lock.client, self.lock.name.clone(), Attempts::Reported(wait), finishes)?;
-        mailbox.contender().keep_until_end(place);
-        self.mailbox = Some(mailbox);
-        Ok(())
-    }
-
-    async fn next(&mut self) -> Result<Step, LockError> {
-        loop {
-            let Some(mailbox) = &mut self.mailbox else { return Err(Error::Closed.into()) };
-            let message = tokio::select! {
-                biased;
-                message = mailbox.recv() => message,
-                () = &mut self.timeout => return Ok(Step::OutOfTime),
-            };
-            match message {
-                Some(Message::Elected(term)) => {
-                    // One that was lost at once is followed by its end, and contended for again.
-                    let Some(work) = term.enter() else { continue };
-                    let Some(mailbox) = self.mailbox.take() else { continue };
-                    let held = LockTerm::new(mailbox.leave(), work, self.lock.client.clone(), term);
-                    return Ok(Step::Won(Box::new(held)));
-                }
-                Some(Message::NotElected(attempt)) => {
-                    let step = match &attempt {
-                        FailedAttempt::Refused(_) => Step::Refused,
-                        FailedAttempt::Failed(_) => Step::Failed,
-                    };
-                    self.last = Some(attempt);
-                    return Ok(step);
-                }
-                Some(Message::Revoked(..) | Message::Finished(_)) => {}
-                Some(Message::End(_)) | None => return Err(Error::Closed.into()),
-            }
-        }
+    /// How long a drain keeps this client from taking the lock.
+    fn drained(&self) -> Option<Duration> {
+        self.client.shared().drained_for_tasks().filter(|_| self.kind != LockKind::Note)
     }
 
     /// The time is over, or the store has failed the only attempt.
-    fn late(&self) -> LockError {
-        let drained = self.lock.client.shared().drained_for_tasks();
-        if let Some(left) = drained.filter(|_| !self.lock.is_note) {
-            return self.timed_out(InTheWay::Drain(left));
-        }
-        match &self.last {
-            Some(FailedAttempt::Refused(held)) => self.timed_out(InTheWay::Held(held.clone())),
-            Some(FailedAttempt::Failed(_)) | None => self.timed_out(InTheWay::Unknown),
-        }
-    }
-
-    fn timed_out(&self, in_the_way: InTheWay) -> LockError {
-        let shared = self.lock.client.shared();
-        let failure = match (&self.last, &in_the_way) {
-            (Some(FailedAttempt::Failed(failure)), _) => Some(failure.clone()),
-            (None, InTheWay::Unknown) => shared.session.borrow().last_failure.clone(),
-            _ => None,
+    fn timed_out(&self, obstacle: Obstacle, begun: Instant) -> LockError {
+        let shared = self.client.shared();
+        let waited: Duration = shared.clock.now().saturating_since(begun);
+        // If the session is in trouble, what the store said earlier may be out of date.
+        let of_session = || shared.session.borrow().last_failure.clone();
+        let (in_the_way, failure) = match (self.drained(), obstacle) {
+            (Some(left), _) => (InTheWay::Drain(left), None),
+            (None, Obstacle::Queue) => (InTheWay::ThisClient, of_session()),
+            (None, Obstacle::Attempt(FailedAttempt::Refused(held))) => (InTheWay::Held(held), of_session()),
+            (None, Obstacle::Attempt(FailedAttempt::Failed(failure))) => (InTheWay::Unknown, Some(failure)),
+            (None, Obstacle::Silence) => (InTheWay::Unknown, of_session()),
         };
-        LockError::TimedOut {
-            name: self.lock.name.clone(),
-            waited: shared.clock.now().saturating_since(self.begun),
-            in_the_way,
-            failure: failure.map(Box::new),
-        }
+        LockError::TimedOut { name: self.name.clone(), waited, in_the_way, failure: failure.map(Box::new) }
     }
 }
 
@@ -347,20 +260,20 @@ mod tests {
 
     /// Neither a lock that was held nor one that was waited for leaves anything behind.
     #[tokio::test]
-    async fn locks_leave_no_lines() {
+    async fn locks_leave_no_entries() {
         let clock = ManualClock::new();
         let simba = Simba::builder(MemoryBackend::new(move || clock.now().as_nanos())).build().unwrap();
-        let queues = || simba.shared().queues.len();
+        let entries = || simba.shared().locks.len();
         for round in 1..=100 {
             let lock = simba.lock("a").unwrap();
-            let held = lock.acquire().await.unwrap();
+            let held = lock.acquire().wait(Duration::from_secs(3_600)).await.unwrap();
             assert_eq!(held.token().get(), round);
+            assert_ne!(entries(), 0);
             let mut waiting = lock.acquire().into_future();
             assert!(waiting.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
-            assert_eq!(queues(), 1);
             drop(waiting);
             held.release().await.unwrap();
-            assert_eq!(queues(), 0, "a release that was awaited leaves nobody in the way");
+            assert_eq!(entries(), 0, "a release that was awaited leaves nobody in the way");
         }
         simba.close().await;
     }

@@ -80,6 +80,47 @@ pub enum LockError {
     Simba(Error),
 }
 
+impl LockError {
+    /// Whether the wait timed out because somebody else held the lock: another node, or another task of this client. An HTTP service would
+    /// reply with 409 or 423.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+    /// let simba = simba::Simba::connect("memory:").await?;
+    /// let held = simba.lock("import")?.acquire().await?;
+    /// let error = simba.lock("import")?.acquire().wait(Duration::from_millis(20)).await.unwrap_err();
+    /// assert!(error.is_contended() && !error.is_store_unavailable());
+    /// # held.release().await?;
+    /// # simba.close().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    #[must_use]
+    pub const fn is_contended(&self) -> bool {
+        match self {
+            Self::TimedOut { failure: None, in_the_way, .. } => {
+                !matches!(in_the_way, InTheWay::Unknown | InTheWay::Drain(_))
+            }
+            Self::TimedOut { .. } | Self::Lost { .. } | Self::Simba(_) => false,
+        }
+    }
+
+    /// Whether the lock was not acquired because the store failed or did not reply in time. An HTTP service would reply with 503.
+    ///
+    /// A drain, a lost lock and a closed client count neither as this nor as [contention](Self::is_contended).
+    #[must_use]
+    pub const fn is_store_unavailable(&self) -> bool {
+        matches!(
+            self,
+            Self::TimedOut { failure: Some(_), .. }
+                | Self::TimedOut { in_the_way: InTheWay::Unknown, .. }
+                | Self::Simba(Error::Store(_) | Error::NotReady { .. })
+        )
+    }
+}
+
 impl From<Error> for LockError {
     fn from(error: Error) -> Self {
         Self::Simba(error)

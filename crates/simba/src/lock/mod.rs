@@ -9,7 +9,7 @@
 //! A lock is an election whose *work* is the [`LockTerm`]. The engine never lets two runs of one election overlap: after a
 //! loss it competes again only when the old run has ended. Dropping a `LockTerm` first stops the election and then reports
 //! the end of the work, so that it never competes again. The same order gives the rest: a stop or a close waits for the
-//! `LockTerm`, but not beyond the deadline, and a term that nobody takes out of the mailbox is given up.
+//! `LockTerm`, but not beyond the deadline, and a term that no caller has taken is released.
 
 mod acquire;
 mod error;

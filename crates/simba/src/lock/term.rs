@@ -1,13 +1,10 @@
 //! A lock that is held.
 
 use simba_core::RevokeReason;
-use std::{fmt, future::Future, ops::Deref, pin::pin, sync::Arc};
+use std::{fmt, future::Future, ops::Deref};
 
 use super::error::LockError;
-use crate::{
-    client::Simba,
-    election::{Contender, Term, WorkGuard},
-};
+use crate::{client::Simba, driver::LockRequest, election::Term};
 
 /// A lock that you hold: a [`Term`], which may end by itself as every term may. A lost lock does not come back, and Simba does not
 /// acquire it again for this `LockTerm`.
@@ -19,16 +16,16 @@ use crate::{
 /// deadline.
 #[must_use = "the lock is given back when this is dropped"]
 pub struct LockTerm {
-    contender: Arc<Contender>,
-    work: WorkGuard,
+    // Dropped before the client, which may close with its last handle.
+    request: LockRequest,
     #[expect(dead_code, reason = "it keeps the client open")]
     client: Simba,
     term: Term,
 }
 
 impl LockTerm {
-    pub(super) const fn new(contender: Arc<Contender>, work: WorkGuard, client: Simba, term: Term) -> Self {
-        Self { contender, work, client, term }
+    pub(super) const fn new(request: LockRequest, client: Simba, term: Term) -> Self {
+        Self { request, client, term }
     }
 
     /// Returns the term, to hand it to other code. The term does not keep the lock.
@@ -57,11 +54,11 @@ impl LockTerm {
     /// The result of a release, once the election is over.
     pub(super) fn end(&self) -> impl Future<Output = Result<(), LockError>> + Send + use<> {
         // Not a `Completion`: that resolves at once inside leader work, which would find the name in use then.
-        let contender: Arc<Contender> = Arc::clone(&self.contender);
+        let ended = self.request.ended();
         let before = self.term.end_reason();
         let term = self.term.clone();
         async move {
-            contender.shared.wakers.join(pin!(contender.over.cancelled())).await;
+            ended.await;
             if let Some(reason) = before {
                 // Also after a close of this client, which ends the term for the same reason as a release.
                 return Err(lost(&term, reason));
@@ -87,12 +84,6 @@ impl Deref for LockTerm {
 
     fn deref(&self) -> &Term {
         &self.term
-    }
-}
-
-impl Drop for LockTerm {
-    fn drop(&mut self) {
-        self.work.end_with(&self.contender.id);
     }
 }
 

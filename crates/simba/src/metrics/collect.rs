@@ -11,7 +11,7 @@ use crate::{
     wait::lock,
 };
 
-pub(super) fn families(client: &Shared) -> Vec<Family> {
+pub(super) fn families(client: &Arc<Shared>) -> Vec<Family> {
     let mut families = InUse::read(client).families();
     families.extend(session(client));
     families.extend(calls(&client.counters));
@@ -40,7 +40,7 @@ struct Partitions {
 }
 
 impl InUse {
-    fn read(client: &Shared) -> Self {
+    fn read(client: &Arc<Shared>) -> Self {
         let mut found = Self::default();
         for (name, registration) in client.registrations() {
             let leads = registration.token().is_some();

@@ -11,11 +11,13 @@ mod text;
 #[cfg(feature = "metrics")]
 pub(crate) use feed::Feed;
 
+use std::sync::Arc;
+
 use self::text::Text;
 use crate::{driver::Shared, wait::lock};
 
 /// The metrics of a client as text.
-pub(crate) fn text(client: &Shared) -> String {
+pub(crate) fn text(client: &Arc<Shared>) -> String {
     loop {
         let deadline = lock(&client.engine).session().deadline;
         let deadline = deadline.filter(|deadline| client.clock.now() < *deadline);

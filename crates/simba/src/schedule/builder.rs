@@ -140,6 +140,11 @@ impl Schedule {
         self
     }
 
+    /// Short for [`interrupt`](Self::interrupt) with [`Interrupt::Graceful`].
+    pub const fn graceful(self) -> Self {
+        self.interrupt(Interrupt::Graceful)
+    }
+
     /// Starts the schedule. It runs `work` on the caller's runtime or the client's [executor](crate::Builder::executor), with a
     /// clone of `state` for each run.
     ///

@@ -154,7 +154,7 @@ async fn an_acquire_that_is_dropped_at_any_point_leaves_nothing() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
     // Whether the caller had the lock at the drop, and whether the store had granted it.
-    let mut points = BTreeSet::new();
+    let (mut points, mut events) = (BTreeSet::new(), a.events());
     for waits_for_cleanup in [true, false] {
         for mut polls in 0..30 {
             let (mut acquire, store) = (a.lock("x").unwrap().acquire().into_future(), lab.clone());
@@ -187,6 +187,10 @@ async fn an_acquire_that_is_dropped_at_any_point_leaves_nothing() {
         .release()
         .await
         .unwrap();
+    soon("closed", a.close()).await;
+    while let Some(event) = events.next().await {
+        assert!(!matches!(event, Event::DeliveryRefused { .. }), "a dropped acquire is no reason to warn");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -460,7 +464,9 @@ async fn what_cannot_be_a_lock_is_refused() {
     let error = a.lock("e").unwrap().try_acquire().await.unwrap_err();
     assert!(matches!(error, LockError::Simba(Error::AlreadyStarted(_))), "{error:?}");
     election.stop().await;
-    take(&a, "e").await.release().await.unwrap();
+    let held = take(&a, "e").await;
+    assert!(matches!(a.election("e").unwrap().start(), Err(Error::AlreadyStarted(_))));
+    held.release().await.unwrap();
     let none = a.lock_all(Vec::<String>::new()).unwrap().acquire().await.unwrap();
     assert!(none.is_empty());
 }
@@ -485,6 +491,39 @@ async fn a_thousand_locks_come_and_go() {
     assert_eq!(tokens.len(), 1, "each is the first term of its name");
     drop(held);
     until("all are free", || a.snapshot().elections.is_empty()).await;
+}
+
+/// The driver wakes one task of a batch, which wakes the others.
+#[test]
+fn a_task_that_is_never_polled_again_does_not_hold_up_the_others() {
+    let simba = real_node();
+    for round in 0..20 {
+        let acquire = |name: &str| simba.lock(&format!("{name}-{round}")).unwrap().acquire().into_future();
+        let mut forgotten = [acquire("a"), acquire("b"), acquire("c")];
+        forgotten.iter_mut().for_each(|acquire| drop(poll(acquire)));
+        let (granted, grants) = std::sync::mpsc::channel();
+        let last = acquire("d");
+        std::thread::spawn(move || granted.send(wait(last).unwrap().is_ok()));
+        assert_eq!(grants.recv_timeout(LONG), Ok(true));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_wait_ends_at_its_own_limit() {
+    let lab = Lab::new();
+    let (a, b) = (lab.node("a"), lab.node("b"));
+    let _held = take(&a, "x").await;
+    let endless = tokio::spawn(b.lock("x").unwrap().acquire().wait(Duration::MAX).into_future());
+    let limits = [secs(60), Duration::ZERO, millis(3), millis(11), millis(11)];
+    let waits = limits.map(|limit| tokio::spawn(b.lock("x").unwrap().acquire().wait(limit).into_future()));
+    for (limit, wait) in limits.into_iter().zip(waits) {
+        let error = lab.run("the limit", wait).await.unwrap().unwrap_err();
+        assert!(
+            matches!(error, LockError::TimedOut { waited, .. } if waited == limit),
+            "{limit:?}: {error:?}"
+        );
+    }
+    assert!(!endless.is_finished());
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod arguments;
 mod by_hand;
 #[path = "../support/capture.rs"]
 mod capture;
+mod conveniences;
 #[cfg(feature = "cron")]
 mod cron;
 mod engine;
@@ -19,6 +20,7 @@ mod history;
 mod jobs;
 mod leader;
 mod listeners;
+mod lock_errors;
 mod locks;
 mod losses;
 mod metrics;
@@ -27,6 +29,7 @@ mod plain;
 mod registry;
 mod rules;
 mod schedules;
+mod shutdown;
 #[cfg(unix)]
 mod signals;
 #[cfg(feature = "sqlite")]

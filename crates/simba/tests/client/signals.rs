@@ -58,6 +58,28 @@ async fn a_signal_closes_the_client_after_its_work_and_a_second_one_does_not_wai
     saves.send_replace(true);
     soon("closed", simba.closed()).await;
 
+    // A web service: the first signal leaves the locks alone, and the second one closes.
+    let (simba, election) = at_work(&lab, &saves);
+    let signal = simba.begin_shutdown_on_signal().unwrap();
+    led(&election).await;
+    let lock = simba.lock("request").unwrap();
+    let held = soon("a lock", lock.acquire().into_future()).await.unwrap();
+    assert!(!signal.is_complete());
+    kill_process(getpid(), Signal::TERM).unwrap();
+    soon("the signal", signal).await;
+    soon("the handover", election.ended()).await;
+    assert!(!lab.is_held("job"));
+    soon("a release", held.release()).await.unwrap();
+    let held = soon("another lock", lock.acquire().into_future()).await.unwrap();
+    until("a later signal closes", || {
+        kill_process(getpid(), Signal::TERM).unwrap();
+        std::thread::sleep(millis(20));
+        !held.is_valid()
+    })
+    .await;
+    drop(held);
+    soon("closed", simba.closed()).await;
+
     let simba = lab.node("b");
     let closed = simba.shutdown_on_signal().unwrap();
     soon("closed", simba.close()).await;

@@ -1,0 +1,37 @@
+//! Accounts for each ended term: counts it, remembers it, and says why it was lost.
+
+use simba_backend::{FencingToken, LeaseName};
+use simba_core::RevokeReason;
+use std::sync::Arc;
+
+use super::{events::Event, loss::EndedTerm, registration::Use, shared::Shared};
+use crate::counters::LeaseKind;
+
+impl Shared {
+    /// A lock that was released is only counted: there may be thousands a second.
+    pub(crate) fn account_for(
+        &self,
+        name: &LeaseName,
+        token: FencingToken,
+        used_as: &Use,
+        reason: RevokeReason,
+    ) {
+        let kind = match used_as {
+            Use::Note => return,
+            Use::Lock => LeaseKind::Lock,
+            Use::Schedule(_) => LeaseKind::Schedule,
+            Use::Election if self.group_of(name).is_some() => LeaseKind::Partition,
+            Use::Election | Use::Group { .. } => LeaseKind::Election,
+        };
+        self.counters.ended(kind, reason);
+        if kind == LeaseKind::Lock && !reason.is_loss() {
+            return;
+        }
+        let at = self.clock.now();
+        let loss = reason.is_loss().then(|| Arc::new(self.renewals.loss(reason, at)));
+        self.ended.add(EndedTerm { name: name.clone(), token, reason, at, loss: loss.clone() });
+        if let Some(loss) = loss {
+            self.events.publish(Event::TermLost { name: name.clone(), token, loss });
+        }
+    }
+}

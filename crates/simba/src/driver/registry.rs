@@ -1,0 +1,158 @@
+//! The names that a client uses: those of its elections, schedules and groups, and those in its table of locks.
+
+use simba_backend::{FencingToken, LeaseName};
+use std::{
+    collections::hash_map::Entry,
+    future::Future,
+    pin::Pin,
+    sync::{Arc, atomic::Ordering},
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    input::Input,
+    locks::{LockKind, Request, RequestId, Table},
+    registration::{AtWork, Pause, Registration, Use},
+    shared::Shared,
+};
+use crate::{error::Error, wait::lock};
+
+impl Shared {
+    /// Takes a name for an election, a schedule or a group.
+    pub(crate) fn register(
+        &self,
+        name: &LeaseName,
+        registration: Arc<dyn Registration>,
+    ) -> Result<(), Error> {
+        let locks = self.locks.table();
+        let mut names = lock(&self.names);
+        if self.is_shutting_down() && !registration.is_task() {
+            return Err(Error::ShuttingDown);
+        }
+        match names.entry(name.clone()) {
+            Entry::Vacant(entry) if !locks.queues.contains_key(name) => {
+                entry.insert(Arc::downgrade(&registration));
+                Ok(())
+            }
+            Entry::Vacant(_) | Entry::Occupied(_) => Err(Error::AlreadyStarted(name.clone())),
+        }
+    }
+
+    /// The names in use, each with its user, and without notes.
+    pub(crate) fn registrations(self: &Arc<Self>) -> Vec<(LeaseName, Arc<dyn Registration>)> {
+        let mut all: Vec<(LeaseName, Arc<dyn Registration>)> = lock(&self.names)
+            .iter()
+            .filter_map(|(name, user)| Some((name.clone(), user.upgrade()?)))
+            .collect();
+        let table = self.locks.table();
+        for (&id, request) in table.elections.values().filter_map(|id| table.requests.get_key_value(id)) {
+            if request.kind != LockKind::Note {
+                let (name, kind) = (request.name.clone(), request.kind);
+                all.push((
+                    name.clone(),
+                    Arc::new(RegisteredLock { shared: Arc::clone(self), id, name, kind }),
+                ));
+            }
+        }
+        all
+    }
+
+    /// Ends a drain early.
+    pub(crate) fn end_drain(self: &Arc<Self>) {
+        self.drain.send_replace(None);
+        self.registrations().iter().for_each(|(_, registration)| registration.resume());
+    }
+
+    /// Stops all elections, schedules and groups. The result is cancelled when they have ended.
+    pub(crate) fn begin_shutdown(self: &Arc<Self>) -> CancellationToken {
+        let done = CancellationToken::new();
+        let guard = done.clone().drop_guard();
+        if self.check_process().is_ok() {
+            self.shutting_down.store(true, Ordering::SeqCst);
+            let ends: Vec<_> = self.registrations().iter().filter_map(|(_, user)| user.shut_down()).collect();
+            self.send(Input::Accompany(Box::pin(async move {
+                for end in ends {
+                    end.cancelled().await;
+                }
+                drop(guard);
+            })));
+        }
+        done
+    }
+}
+
+/// A lock, as handovers and metrics see it.
+struct RegisteredLock {
+    shared: Arc<Shared>,
+    id: RequestId,
+    name: LeaseName,
+    kind: LockKind,
+}
+
+impl RegisteredLock {
+    fn read<T>(&self, read: impl FnOnce(&Request) -> Option<T>) -> Option<T> {
+        self.shared.locks.table().requests.get(&self.id).and_then(read)
+    }
+
+    async fn until(&self, holds: impl Fn(&Table) -> bool) {
+        loop {
+            // Created before the check, so that no change is missed.
+            let changed = self.shared.locks.changed.notified();
+            if holds(&self.shared.locks.table()) {
+                return;
+            }
+            changed.await;
+        }
+    }
+}
+
+impl Registration for RegisteredLock {
+    fn used_as(&self) -> Use {
+        Use::of_lock(&self.name, self.kind)
+    }
+
+    fn is_group(&self) -> bool {
+        false
+    }
+
+    fn token(&self) -> Option<FencingToken> {
+        let term = self.read(|request| request.term.clone())?;
+        term.is_valid(|| self.shared.clock.now()).then(|| term.token())
+    }
+
+    fn is_task(&self) -> bool {
+        self.kind == LockKind::Task
+    }
+
+    fn at_work(&self) -> Option<AtWork> {
+        self.read(|request| (self.is_task() && request.term.is_some()).then_some(AtWork::Term))
+    }
+
+    fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        Box::pin(async move {
+            if self.is_task() && waits {
+                self.until(|table| table.requests.get(&self.id).is_none_or(|request| request.term.is_none()))
+                    .await;
+            }
+            let ticket = self.shared.with_locks(|access| {
+                let election = access.table.requests.get(&self.id)?.election?;
+                let ticket = access.engine(|engine, now| engine.step_down(now, election, pause.left(now)));
+                access.table.tickets.insert(ticket, None);
+                Some(ticket)
+            });
+            self.until(|table| ticket.is_none_or(|ticket| !table.tickets.contains_key(&ticket))).await;
+        })
+    }
+
+    fn resume(&self) {
+        self.shared.with_locks(|access| {
+            if let Some(election) = access.table.requests.get(&self.id).and_then(|request| request.election) {
+                access.engine(|engine, now| engine.resume(now, election));
+            }
+        });
+    }
+
+    fn shut_down(&self) -> Option<CancellationToken> {
+        None
+    }
+}
