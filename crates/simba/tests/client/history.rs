@@ -58,13 +58,13 @@ async fn trigger(lab: &Lab, simba: &Simba) {
 async fn the_history_has_each_outcome_across_leaders() {
     let lab = Lab::new();
     let (a, b, log) = (lab.killable_node("a"), lab.node("b"), Log::default());
-    log.start(job(&a.simba, "every 60s"), secs(10));
+    drop(log.start(job(&a.simba, "every 60s"), secs(10)));
     lab.run_for(secs(185)).await;
     assert_eq!(outcomes(&b).await, [(60, "succeeded"), (120, "failed"), (180, "running")]);
     a.kill().await;
     lab.run_for(secs(190)).await;
     assert_eq!(outcomes(&b).await[2], (180, "interrupted"), "although no leader has written that");
-    log.start(job(&b, "every 60s").missed(Missed::Skip), secs(1));
+    drop(log.start(job(&b, "every 60s").missed(Missed::Skip), secs(1)));
     lab.run_for(secs(1)).await;
     let found = history(&b).await;
     let [missed, _, failed, _] = &found.runs[..] else { panic!("{found:#?}") };
@@ -84,7 +84,7 @@ async fn the_history_has_each_outcome_across_leaders() {
 async fn a_client_that_closes_records_the_run_that_it_interrupts() {
     let lab = Lab::new();
     let (a, log) = (lab.node("a"), Log::default());
-    log.start(job(&a, "60s after each run"), secs(100));
+    drop(log.start(job(&a, "60s after each run"), secs(100)));
     lab.run_for(secs(70)).await;
     lab.store.set(Mode::Timed);
     lab.run("the close", a.close()).await;
@@ -102,7 +102,7 @@ async fn a_history_that_cannot_be_written_delays_no_run() {
     let (a, log) = (lab.node("a"), Log::default());
     let mut events = a.events();
     lab.store.set(Mode::Unrecorded);
-    log.start(job(&a, "every 1s"), Duration::ZERO);
+    drop(log.start(job(&a, "every 1s"), Duration::ZERO));
     lab.run_for(millis(50_001)).await;
     assert_eq!(log.seen(), (1..=50).map(Some).collect::<Vec<_>>());
     while !matches!(soon("a report", events.next()).await, Some(Event::HistoryNotSaved { .. })) {}
@@ -119,8 +119,8 @@ async fn long_errors_and_outputs_leave_room_for_twenty_runs() {
         tick.set_stderr(&format!("{}last line\n", "\u{1b}\u{e9}\n".repeat(9_000)));
         Err::<(), _>("\u{1}".repeat(9_000))
     };
-    job(&a, "every 1s").run((), work).unwrap();
-    lab.run_for(secs(120)).await;
+    drop(job(&a, "every 1s").run((), work).unwrap());
+    lab.run_for(secs(22)).await;
     let runs = history(&a).await.runs;
     assert_eq!(runs.len(), History::KEPT);
     assert!(runs[0].stderr.as_ref().is_some_and(|text| text.ends_with("\nlast line")), "{:?}", runs[0]);
@@ -131,12 +131,12 @@ async fn a_pause_survives_its_leader_and_nothing_is_made_up() {
     for (when, next) in [("every 60s", 660), ("60s after each run", 670)] {
         let lab = Lab::new();
         let (a, b, log) = (lab.node("a"), lab.node("b"), Log::default());
-        log.start(job(&a, when), Duration::ZERO);
+        drop(log.start(job(&a, when), Duration::ZERO));
         lab.run_for(millis(119_999)).await;
         pause(&b, PauseOptions::default().reason("migration")).await;
         lab.run_for(millis(190_001)).await;
         lab.run("the close", a.close()).await;
-        log.start(job(&b, when), Duration::ZERO);
+        drop(log.start(job(&b, when), Duration::ZERO));
         lab.run_for(secs(310)).await;
         assert_eq!(log.seen(), [Some(60)], "{when}");
         assert!(soon("the resume", b.inspect().resume_schedule("job")).await.unwrap());
@@ -154,7 +154,7 @@ async fn a_pause_expires_while_nobody_leads() {
     pause(&a, PauseOptions::default().duration(secs(200))).await;
     lab.run("the stop", first.stop()).await;
     lab.run_for(secs(300)).await;
-    log.start(job(&a, "every 60s").missed(simba::schedule::up_to(9)), Duration::ZERO);
+    drop(log.start(job(&a, "every 60s").missed(simba::schedule::up_to(9)), Duration::ZERO));
     lab.run_for(secs(1)).await;
     assert_eq!(log.seen(), [Some(240), Some(300)]);
 }
@@ -167,15 +167,15 @@ async fn a_trigger_works_whenever_no_run_is_in_progress() {
         let (a, log) = (lab.node("a"), Log::default());
         let schedule = match state {
             "paused" => job(&a, "every 60s"),
-            "spread" => job(&a, "every 8760000h at 60s").jitter(hour * 8_000_000),
+            "spread" => job(&a, "every 31536000s at 60s").jitter(hour * 8_760),
             "initial delay" => job(&a, "every 60s").initial_delay(hour),
-            _ => job(&a, "60s after each run").jitter(hour * 8_000_000),
+            _ => job(&a, "60s after each run").jitter(hour * 8_760),
         };
         if state == "spread" {
             // The first scheduled time is a minute away.
-            lab.clock.set_unix_millis(8_760_000 * 3_600_000);
+            lab.clock.set_unix_millis(57 * 31_536_000_000);
         }
-        log.start(schedule, secs(1));
+        drop(log.start(schedule, secs(1)));
         lab.run_for(secs(1)).await;
         if state == "paused" {
             pause(&a, PauseOptions::default()).await;
@@ -193,13 +193,13 @@ async fn a_run_that_kills_its_host_is_abandoned_at_the_limit() {
     let limited = |simba: &Simba| job(simba, "every 600s").at_least_once().max_restarts(2);
     for attempt in 1..=3 {
         let node = lab.killable_node("victim");
-        log.start(limited(&node.simba), secs(3_600));
+        drop(log.start(limited(&node.simba), secs(3_600)));
         lab.run_until("a run", || log.seen().len() == attempt).await;
         node.kill().await;
     }
     let last = lab.node("last");
     let mut events = last.events();
-    log.start(limited(&last), Duration::ZERO);
+    drop(log.start(limited(&last), Duration::ZERO));
     while !matches!(lab.run("the report", events.next()).await, Some(Event::RunAbandoned { restarts: 2, .. }))
     {
     }
