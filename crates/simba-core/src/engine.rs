@@ -205,7 +205,7 @@ impl Engine {
     /// Takes the store's reply to a call, or the call's failure. Ignores a reply to an unknown call.
     pub fn handle_reply(&mut self, now: Instant, id: CallId, result: Result<Reply, Failure>) {
         self.advance(now);
-        let Some(pending) = self.calls.finish(id) else {
+        let Some(pending) = self.calls.finish(id, result.is_ok()) else {
             self.mark(Mark::ForeignReply);
             self.settle();
             return;
@@ -215,7 +215,7 @@ impl Engine {
             self.flow.replied(self.now.saturating_since(pending.sent_at), is_keep_alive);
         }
         if pending.is_in_window() && !pending.abandoned {
-            self.resize_window(pending.load, pending.sent_at, result.is_ok());
+            self.resize_window(pending.sent_at, pending.before, result.is_ok());
         }
         match pending.kind {
             CallKind::Open => self.on_opened(id, &pending, result),
@@ -417,7 +417,7 @@ impl Engine {
     fn give_up(&mut self, id: CallId) {
         self.calls.abandon(id);
         if let Some(pending) = self.calls.get(id).filter(|pending| pending.is_in_window()) {
-            self.resize_window(pending.load, pending.sent_at, false);
+            self.resize_window(pending.sent_at, pending.before, false);
         }
         let Some(pending) = self.calls.get(id) else { return };
         match pending.kind {

@@ -8,10 +8,10 @@
 //! Acquires and releases share a **window**: the most leases in flight. Candidates and releases that do not fit stay in the engine, in
 //! order, where no time limit runs. Releases go first, because they free leases for others.
 //!
-//! Each reply measures the store. If `n` leases were in flight and the reply took `t`, the store serves at least `n` leases in `t`. The
-//! window is what it serves in the **target time**: a quarter of the time limit, and more on a link whose round trips alone need it. A
-//! quick reply can only widen the window, and a slow reply or a timeout only narrows it. Each call has its own reply, so a timeout loses
-//! no finished work.
+//! Each reply measures the store's rate: the leases served while the call was in flight, in the time since the oldest of them was sent. The
+//! window is what the store serves in the **target time**: a quarter of the time limit, and more on a link whose round trips alone need it.
+//! A quick reply can only widen the window, because the store may have been idle. A slow reply or a timeout sets it to the measured value.
+//! Each call has its own reply, so a timeout loses no finished work.
 //!
 //! Keep-alives never wait for the window. While one is late or has failed, the window has its minimum, so that the store catches up.
 //!
@@ -21,7 +21,7 @@
 use core::time::Duration;
 use simba_backend::Profile;
 
-use crate::{engine::Engine, time::Instant};
+use crate::{engine::Engine, pending::Progress, time::Instant};
 
 /// The most leases in one call, unless the store's profile has another limit.
 const MAX_BATCH: usize = 10_000;
@@ -65,11 +65,12 @@ impl Flow {
 }
 
 impl Engine {
-    /// Resizes the window after a reply or a timeout. `load` leases were in flight when the call was sent.
-    pub(crate) fn resize_window(&mut self, load: usize, sent_at: Instant, has_succeeded: bool) {
+    /// Resizes the window after the reply to a call, or its timeout.
+    pub(crate) fn resize_window(&mut self, sent_at: Instant, before: Progress, has_succeeded: bool) {
         let Some(target) = self.live().map(|live| self.flow.target(live.period)) else { return };
-        let took = self.now.saturating_since(sent_at);
-        let served = target.as_nanos().saturating_mul(load as u128) / took.as_nanos().max(1);
+        let (took, span) = (self.now.saturating_since(sent_at), self.now.saturating_since(before.since));
+        let leases = self.calls.served().wrapping_sub(before.served);
+        let served = target.as_nanos() * leases as u128 / span.as_nanos().max(1);
         let served = usize::try_from(served).unwrap_or(usize::MAX);
         if took > target {
             self.flow.window = served;

@@ -19,8 +19,16 @@ pub(crate) struct Pending {
     pub(crate) sent_at: Instant,
     pub(crate) give_up_at: Instant,
     pub(crate) abandoned: bool,
-    /// The leases in flight when it was sent, with its own.
-    pub(crate) load: usize,
+    pub(crate) before: Progress,
+}
+
+/// What the store had done when a call was sent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Progress {
+    /// [`Calls::served`] at that instant.
+    pub(crate) served: usize,
+    /// When the oldest call in flight was sent. The store has worked on no later reply before that.
+    pub(crate) since: Instant,
 }
 
 /// What the call does, and for which elections.
@@ -42,6 +50,7 @@ pub(crate) struct Calls {
     /// The leases in the acquires and in the releases that are not abandoned.
     acquiring: usize,
     releasing: usize,
+    served: usize,
 }
 
 impl CallKind {
@@ -63,7 +72,9 @@ impl Calls {
         let (acquires, releases) = kind.leases();
         self.acquiring += acquires;
         self.releasing += releases;
-        self.pending.insert(id, Pending { kind, sent_at, give_up_at, abandoned: false, load: self.load() });
+        let since = self.pending.values().next().map_or(sent_at, |oldest| oldest.sent_at);
+        let before = Progress { served: self.served, since };
+        self.pending.insert(id, Pending { kind, sent_at, give_up_at, abandoned: false, before });
         id
     }
 
@@ -73,9 +84,11 @@ impl Calls {
     }
 
     /// Removes the entry of a call that has its reply.
-    pub(crate) fn finish(&mut self, id: CallId) -> Option<Pending> {
+    pub(crate) fn finish(&mut self, id: CallId, has_succeeded: bool) -> Option<Pending> {
         let pending = self.pending.remove(&id)?;
-        self.stop_waiting(id, pending.give_up_at, pending.kind.leases());
+        let (acquires, releases) = pending.kind.leases();
+        self.stop_waiting(id, pending.give_up_at, (acquires, releases));
+        self.served = self.served.wrapping_add(if has_succeeded { acquires + releases } else { 0 });
         Some(pending)
     }
 
@@ -98,6 +111,11 @@ impl Calls {
     /// The leases in all calls that are not abandoned.
     pub(crate) const fn load(&self) -> usize {
         self.acquiring + self.releasing
+    }
+
+    /// The leases in all successful calls so far. It wraps.
+    pub(crate) const fn served(&self) -> usize {
+        self.served
     }
 
     pub(crate) const fn releasing(&self) -> usize {

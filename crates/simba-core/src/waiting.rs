@@ -187,13 +187,12 @@ impl Engine {
     /// The normal retry.
     pub(crate) fn retry_at(&mut self) -> Instant {
         let from = self.now.saturating_add((self.timing.renew() / 2).max(self.profile.min_poll_interval));
-        let jitter = self.timing.retry_jitter();
-        self.join_or_draw(from, jitter, jitter)
+        self.join_or_draw(from, self.timing.retry_jitter())
     }
 
-    /// The retry time of another candidate within `range` after `from`, or else a random one within `jitter`.
-    fn join_or_draw(&mut self, from: Instant, range: Duration, jitter: Duration) -> Instant {
-        if let Some(joined) = self.elections.retry_between(from, from.saturating_add(range)) {
+    /// The retry time of another candidate within `jitter` after `from`, or else a random one.
+    fn join_or_draw(&mut self, from: Instant, jitter: Duration) -> Instant {
+        if let Some(joined) = self.elections.retry_between(from, from.saturating_add(jitter)) {
             self.mark(Mark::JoinedRetry);
             return joined;
         }
@@ -264,7 +263,7 @@ impl Engine {
         let least = [relief, POLL_PER_LEASE.saturating_mul(leases), self.profile.min_poll_interval, spread];
         let interval = least.into_iter().fold(interval, Duration::max);
         (interval < LAST_POLL.min(self.timing.renew() / 2))
-            .then(|| self.join_or_draw(self.now.saturating_add(interval), spread + interval / 4, spread))
+            .then(|| self.join_or_draw(self.now.saturating_add(interval), spread.max(interval / 8)))
     }
 
     /// An instant shortly after the end of the owner's session, if the store returned that. A store that returns "no time left" again and

@@ -70,9 +70,10 @@ fn a_thousand_nodes_that_want_one_lock_at_once_are_all_served() {
     assert!(served.attempts <= 8_000, "{served:?}");
 }
 
+/// A turn costs a refusal and a win. On a slow link the wait is long enough for a normal retry, and the second in line tries too.
 #[test]
 fn contended_locks_are_served_on_every_kind_of_store_and_link() {
-    for (waiters, most_attempts) in [(Waiters::Queued, 3), (Waiters::Turnstile, 3), (Waiters::Polling, 20)] {
+    for (waiters, most_attempts) in [(Waiters::Queued, 4), (Waiters::Turnstile, 4), (Waiters::Polling, 20)] {
         for round_trip in [1, 20, 100, 300].map(ms) {
             let load = Load { nodes: 10, waiters, round_trip, locks: 20, interval: None, ..requests() };
             let served = served(Load { limit: ms(300_000), ..load });

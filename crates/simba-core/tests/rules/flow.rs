@@ -51,7 +51,20 @@ fn a_timeout_narrows_the_window() {
     let mut rig = Rig::live();
     start_many(&mut rig, 0..5_000);
     rig.advance_renewing(5_000);
-    assert_eq!(sizes(&rig), [256, 64]);
+    assert_eq!(sizes(&rig), [256, 32]);
+}
+
+/// The store has worked on the large call for a second, not for the millisecond of the small one.
+#[test]
+fn a_call_that_ends_with_an_older_one_does_not_inflate_the_window() {
+    let mut rig = Rig::live();
+    start_many(&mut rig, 0..250);
+    rig.advance(999);
+    rig.start("small");
+    wins_after(&mut rig, 1);
+    wins_after(&mut rig, 0);
+    start_many(&mut rig, 250..5_000);
+    assert!(sizes(&rig)[0] < 400, "{:?}", sizes(&rig));
 }
 
 #[test]

@@ -87,7 +87,7 @@ fn a_slow_store_is_polled_less_often_until_it_is_quick_again() {
     for (term, (took, least)) in (1..).zip([(0, 25), (40, 40), (150, 800), (1, 25), (900, 2_500)]) {
         rig.advance_renewing(took);
         refuse(&mut rig, term);
-        let most = if least == 2_500 { 5_000 } else { least + 12 };
+        let most = if least == 2_500 { 5_000 } else { least + least / 5 };
         assert!((least..most).contains(&pause(&rig)), "{} ms after {took} ms", pause(&rig));
         retry(&mut rig);
     }
@@ -101,7 +101,7 @@ fn many_leases_are_polled_less_often_and_together() {
     }
     rig.wake();
     let calls = polls(&mut rig, 20);
-    assert!((15..=45).contains(&calls), "{calls}");
+    assert!((15..=60).contains(&calls), "{calls}");
 }
 
 #[test]

@@ -26,8 +26,8 @@ use tokio::{
 /// How long a login goes on without its call.
 const GOES_ON: Duration = Duration::from_secs(60);
 
-/// How long its connection waits for a call.
-const WAITS: Duration = Duration::from_secs(10);
+/// How long its connection waits for a call. By default a candidate that has backed off returns within this time.
+const WAITS: Duration = Duration::from_secs(15);
 
 type Login<C> = BoxFuture<'static, Result<C, Failure>>;
 
