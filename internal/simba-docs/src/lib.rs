@@ -12,6 +12,7 @@ macro_rules! pages {
 pages! {
     Readme: "README.md"
     Fencing: "docs/fencing.md"
+    KeyedLocks: "docs/keyed-locks.md"
     Rust: "docs/rust.md"
     RustReference: "docs/rust-reference.md"
     Testing: "docs/testing.md"
