@@ -26,7 +26,7 @@ use crate::{
     client::{Inspector, Simba},
     election::ElectionBuilder,
     error::Error,
-    lock::Lock,
+    lock::{Lock, LockAll},
 };
 
 /// Returns the lease name of a keyed lock, as [`Term::name`](crate::Term::name) does. [`Inspector::who`],
@@ -49,6 +49,21 @@ impl Simba {
     /// [`Error::Name`], [`Error::NoKeyedLocks`], [`Error::Closed`], [`Error::Forked`].
     pub fn keyed_lock(&self, family: &str, key: impl AsRef<[u8]>) -> Result<Lock, Error> {
         Ok(Lock::new(self.clone(), self.keyed_name(family, key.as_ref())?))
+    }
+
+    /// Like [`lock_all`](Self::lock_all), for several keys of one family.
+    ///
+    /// # Errors
+    /// [`Error::NamedTwice`], and those of [`keyed_lock`](Self::keyed_lock).
+    pub fn keyed_lock_all<K: AsRef<[u8]>>(
+        &self,
+        family: &str,
+        keys: impl IntoIterator<Item = K>,
+    ) -> Result<LockAll, Error> {
+        LockAll::new(
+            self,
+            keys.into_iter().map(|key| self.keyed_name(family, key.as_ref())).collect::<Result<_, _>>()?,
+        )
     }
 
     /// Returns a builder for an election on the lease of a [keyed lock](Self::keyed_lock), such as a leader for each tenant.

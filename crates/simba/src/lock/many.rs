@@ -40,18 +40,23 @@ impl Simba {
     /// [`Error::Name`], [`Error::NamedTwice`], [`Error::Closed`], [`Error::Forked`].
     pub fn lock_all<N: AsRef<str>>(&self, names: impl IntoIterator<Item = N>) -> Result<LockAll, Error> {
         self.shared().check()?;
-        let mut names =
-            names.into_iter().map(|name| LeaseName::new(name.as_ref())).collect::<Result<Vec<_>, _>>()?;
-        names.sort_unstable();
-        if let Some(twice) = names.windows(2).find(|pair| pair[0] == pair[1]) {
-            return Err(Error::NamedTwice(twice[0].clone()));
-        }
-        let locks = names.into_iter().map(|name| Lock::new(self.clone(), name)).collect();
-        Ok(LockAll { client: self.clone(), locks })
+        LockAll::new(
+            self,
+            names.into_iter().map(|name| LeaseName::new(name.as_ref())).collect::<Result<_, _>>()?,
+        )
     }
 }
 
 impl LockAll {
+    pub(crate) fn new(client: &Simba, mut names: Vec<LeaseName>) -> Result<Self, Error> {
+        names.sort_unstable();
+        if let Some(twice) = names.windows(2).find(|pair| pair[0] == pair[1]) {
+            return Err(Error::NamedTwice(twice[0].clone()));
+        }
+        let locks = names.into_iter().map(|name| Lock::new(client.clone(), name)).collect();
+        Ok(Self { client: client.clone(), locks })
+    }
+
     /// Waits for all locks, for ever or as long as [`AcquireAll::wait`] says. While it waits for one lock, it holds those before
     /// it.
     pub fn acquire(&self) -> AcquireAll {

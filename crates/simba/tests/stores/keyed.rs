@@ -34,6 +34,9 @@ fn waiters_follow_each_other(url: &str) {
         }
         tasks.join_all().await;
         assert_eq!(ledger.read(|count| *count), 30);
+        let both = nodes[0].keyed_lock_all("account", ["b", "a"]).unwrap().acquire().await.unwrap();
+        assert_eq!(nodes[1].inspect().families().await.unwrap()[0].held, 2);
+        both.release().await.unwrap();
         let left = nodes[0].inspect().leases("~").await.unwrap();
         assert_eq!(left.iter().map(|record| record.name.as_str()).collect::<Vec<_>>(), ["~account"]);
         for simba in &nodes {
