@@ -11,7 +11,8 @@
 //!
 //! Two independent lanes would split the tasks into four groups: one under way and one waiting on each. So a call for several leases
 //! holds the other lane back too, and releases go first. Then the groups merge into two. The store works for one while the program works
-//! for the other, and each commit serves twice as many leases.
+//! for the other, and each commit serves twice as many leases. On a distant store the older call goes first instead, so that an acquire
+//! waits for one release at most.
 //!
 //! A store without commits gains little from larger batches, and is idle while a reply and the next call travel. There a batch may
 //! [overlap](Batches::overlapping) the call before it.
@@ -38,6 +39,9 @@ use crate::{
 
 /// No call is late before this time.
 const MIN_HOLD: Duration = Duration::from_millis(10);
+
+/// From this round trip on, the order of calls matters more than the size of batches.
+const DISTANT: Duration = Duration::from_millis(10);
 
 /// A large batch on a nearby store takes many round trips, so the round trip limits no hold below this.
 const NEARBY_HOLD: Duration = Duration::from_millis(100);
@@ -126,8 +130,12 @@ impl Batches {
 
     /// The next call to make now. Its id is that of one of its parts; hand the reply to [`answer`](Self::answer).
     pub fn next_call(&mut self, now: Instant) -> Option<Call> {
+        let since = |lane: &Lane| lane.waiting.front().map_or(Instant::MAX, |waiting| waiting.since);
+        let is_acquires_turn =
+            self.releases.round_trip >= DISTANT && since(&self.acquires) < since(&self.releases);
         self.ready
             .pop_front()
+            .or_else(|| is_acquires_turn.then(|| self.acquires.next_call(now, &self.releases))?)
             .or_else(|| self.releases.next_call(now, &self.acquires))
             .or_else(|| self.acquires.next_call(now, &self.releases))
     }
@@ -176,8 +184,9 @@ impl Batches {
 struct Lane {
     waiting: VecDeque<Waiting>,
     under_way: Vec<UnderWay>,
-    /// How long the last successful call of this kind took, and the last open or keep-alive.
+    /// How long the last successful call of this kind took.
     latency: Option<Duration>,
+    /// How long the last open or keep-alive took, or a quicker call since.
     round_trip: Duration,
     overlaps_from: Option<usize>,
     max_batch: usize,
@@ -276,7 +285,8 @@ impl Lane {
         let is_it = |call: &UnderWay| call.parts.first().is_some_and(|part| part.id == id);
         let call = self.under_way.remove(self.under_way.iter().position(is_it)?);
         if has_succeeded {
-            self.latency = Some(now.saturating_since(call.sent_at));
+            let took = now.saturating_since(call.sent_at);
+            (self.latency, self.round_trip) = (Some(took), self.round_trip.min(took));
         }
         Some(call.parts)
     }

@@ -52,6 +52,8 @@ pub struct Load {
     pub per_call: Duration,
     /// The server's further time for each lease of a call.
     pub per_lease: Duration,
+    /// The round trips of an acquire. ZooKeeper reads before it writes.
+    pub acquire_round_trips: u32,
     /// How the store orders waiters.
     pub waiters: Waiters,
     /// The locks of each node.
@@ -275,7 +277,16 @@ impl Run {
             };
             connection.running = Some(call.id);
             let login = if std::mem::replace(&mut connection.is_open, true) { 0 } else { LOGIN };
-            self.plan(self.load.round_trip * login + self.load.round_trip / 2, node, Event::Arrive(call));
+            let reads = if matches!(call.request, Request::Acquire { .. }) {
+                self.load.acquire_round_trips - 1
+            } else {
+                0
+            };
+            self.plan(
+                self.load.round_trip * (login + reads) + self.load.round_trip / 2,
+                node,
+                Event::Arrive(call),
+            );
         }
         let state = &mut self.nodes[node];
         let wanted = state.engine.next_wakeup().into_iter().chain(state.batches.next_wakeup()).min();

@@ -17,6 +17,7 @@ fn requests() -> Load {
         round_trip: ms(1),
         per_call: Duration::from_micros(500),
         per_lease: Duration::from_micros(50),
+        acquire_round_trips: 1,
         waiters: Waiters::Queued,
         locks: 400,
         interval: Some(ms(50)),
@@ -36,8 +37,14 @@ fn served(load: Load) -> Served {
 #[test]
 fn an_uncontended_lock_takes_four_round_trips_at_most() {
     for round_trip in [1, 20, 60, 100, 200, 300].map(ms) {
-        for interval in [50, 5].map(ms) {
-            let load = Load { round_trip, interval: Some(interval), ..requests() };
+        for (acquire_round_trips, interval, hold) in [(1, 50, 5), (1, 5, 200), (2, 50, 5), (2, 50, 200)] {
+            let load = Load {
+                round_trip,
+                acquire_round_trips,
+                interval: Some(ms(interval)),
+                hold: ms(hold),
+                ..requests()
+            };
             let served = served(load);
             assert!(served.median <= round_trip * 4, "{served:?} of {load:?}");
         }
