@@ -11,6 +11,7 @@ macro_rules! pages {
 
 pages! {
     Readme: "README.md"
+    CustomStore: "docs/stores/custom.md"
     Fencing: "docs/fencing.md"
     KeyedLocks: "docs/keyed-locks.md"
     Rust: "docs/rust.md"

@@ -28,6 +28,7 @@ pub(crate) fn force_release(
     let mut blocker = None;
     let forced = block_on(async {
         blocker = inspector.blockers(Some(name.as_str())).await.unwrap_or_default().pop();
+        blocker.take_if(|found| found.level == simba::backend::Level::Ok);
         if !confirm.yes {
             match inspector.who(name.as_str()).await?.and_then(|found| Some((found.token, found.held?))) {
                 Some((found, held)) if found == token => confirm.ask(&format!(

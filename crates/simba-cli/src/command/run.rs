@@ -62,7 +62,7 @@ async fn decide_and_run(
     let term = tokio::select! {
         biased;
         signal = signals.ending() => return Err(Exit::by_signal(signal)),
-        term = explained(keeper, args, take(args, keeper.connected_in, election.terms(), events)) => term?,
+        term = explained(keeper, args, take(args, keeper, election.terms(), events)) => term?,
         exit = keeper.locked_out() => return Err(exit),
     };
     let begun = keeper.client.now();
@@ -161,8 +161,8 @@ const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
 /// The least time to ask for the lease, if the store took all the others.
 const ONE_ATTEMPT: Duration = Duration::from_secs(1);
 
-/// Waits for the lease. Without `--wait` the first refusal is final. `waited` is the part of the wait that the store has taken.
-async fn take(args: &RunArgs, waited: Duration, mut terms: Terms, mut events: Events) -> Result<Term, Exit> {
+/// Waits for the lease. Without `--wait` the first refusal is final.
+async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Events) -> Result<Term, Exit> {
     let name = &args.name;
     let wait = args.wait.filter(|wait| waits(Some(*wait)));
     if wait.is_none() {
@@ -173,8 +173,9 @@ async fn take(args: &RunArgs, waited: Duration, mut terms: Terms, mut events: Ev
         Some(Wait::AtMost(limit)) => limit,
         Some(Wait::Forever) | None => FOREVER,
     };
-    let left = limit.saturating_sub(waited).max(ONE_ATTEMPT.min(limit));
+    let left = limit.saturating_sub(keeper.connected_in).max(ONE_ATTEMPT.min(limit));
     let mut timeout = std::pin::pin!(tokio::time::sleep(left));
+    let (until, mut is_observing) = (timeout.deadline(), false);
     let mut holder = Held::default();
     // While the store does not answer, its failure is the reason for the wait.
     let mut down: Option<Failure> = None;
@@ -196,6 +197,17 @@ async fn take(args: &RunArgs, waited: Duration, mut terms: Terms, mut events: Ev
                 Some(Event::Drained { left }) if wait.is_none() => return Err(while_drained(left)),
                 Some(Event::Refused { held, .. }) => {
                     (holder, down) = (held, None);
+                    // If every run gave up sooner, a crashed owner would keep its lease for ever.
+                    if let Some(left) = keeper.client.expiry().awaits(&holder) {
+                        let confirmed = tokio::time::sleep(left + keeper.client.timing().lease()).deadline();
+                        timeout.as_mut().reset(until.max(confirmed));
+                        if !std::mem::replace(&mut is_observing, true) {
+                            let owner = holder.holder.as_ref().map_or("its owner".to_owned(), ToString::to_string);
+                            log::info(format!("waiting {} to confirm that {owner} has stopped renewing {:?}", show(left), name.as_str()));
+                        }
+                        continue;
+                    }
+                    timeout.as_mut().reset(until);
                     if wait.is_none() {
                         let advice = if args.busy_code() == 0 { "" } else { ", or --busy-ok to exit with 0" };
                         let text = format!("{}; add --wait 30s to wait{advice}", busy(name, &holder));

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use simba::{Identity, LeaseRecord, keyed::Family};
+use simba::{Identity, LeaseRecord, backend::Expiry, keyed::Family};
 use simba_axum::view::{self, Lease, is_idle};
 
 use super::leases::{owner, store_is_missing};
@@ -44,6 +44,13 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
     let held = records.iter().filter(|record| record.held.is_some()).count();
     let id = found.and_then(|found| found.id()).map_or_else(String::new, |id| format!("; store {id}"));
     log::info(format!("{}: {}{id}", hide_in_url(&settings.url), summary(held, records.len() - held)));
+    if held < records.len()
+        && store::open_unchecked(settings, store::Open::Check)?.profile().expiry == Expiry::Observed
+    {
+        log::info(
+            "a lease counts as free if timestamps say that its owner has stopped renewing; `simba who NAME` says if that is unconfirmed",
+        );
+    }
     Ok(ExitCode::SUCCESS)
 }
 

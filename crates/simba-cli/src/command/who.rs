@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use simba::{HeldRecord, LeaseRecord};
+use simba::{HeldRecord, LeaseRecord, backend::Level};
 use simba_axum::view::Lease;
 
 use super::leases::{describe, owner, store_is_missing};
@@ -34,6 +34,8 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
             Ok((record, blockers))
         })?
     };
+    // A finding of the level `Ok` says only that the free lease is unconfirmed.
+    let is_blocked = blockers.iter().any(|found| found.level > Level::Ok);
     let blockers = blockers.iter().map(|found| format!("{}; {}", found.text, found.advice));
     let held = record.as_ref().and_then(|r| r.held.as_ref());
     if let Some(field) = args.field {
@@ -45,7 +47,7 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         lease.blockers = blockers.collect();
         output::json(&lease);
     } else {
-        output::line(if held.is_none() && blockers.len() > 0 {
+        output::line(if held.is_none() && is_blocked {
             format!("{}: blocked, nobody can acquire it", args.name)
         } else {
             describe(args.name.as_str(), record.as_ref())

@@ -101,7 +101,7 @@ async fn a_renewal_and_a_takeover_across_the_instant_of_expiry(store: Shared) ->
     let (keeper, taker) = (Node::open(&store, "keeper").await?, Node::open(&store, "taker").await?);
     for round in 0..100 {
         let job = format!("job-{round}");
-        let (a, b) = (keeper.again(LEASE).await?, taker.again(LEASE * 2).await?);
+        let (a, b) = (keeper.again(LEASE).await?, taker.again(LEASE * 3).await?);
         let token = a.win(&job).await?;
         store.advance(LEASE.saturating_sub(MOMENT));
         let (kept, won) = race(&store, &a, &b, &job).await?;
@@ -120,7 +120,7 @@ async fn a_renewal_and_a_takeover_across_the_instant_of_expiry(store: Shared) ->
                 a.is_over(&at).await?;
                 let next = match won {
                     Some(next) => next,
-                    None => b.win(&job).await.map_err(|e| format!("{e} in {at}"))?,
+                    None => b.take_over(&store, &job).await.map_err(|e| format!("{e} in {at}"))?,
                 };
                 ensure!(next > token, "the token went from {token:?} to {next:?} in {at}");
             }
@@ -187,7 +187,7 @@ async fn a_late_close_frees_nothing_of_the_next_owner(store: Shared) -> Verdict 
     let (b, c) = (Node::lasting(&store, "b").await?, Node::lasting(&store, "c").await?);
     a.win("job").await?;
     store.advance(OVER);
-    b.win("job").await?;
+    b.take_over(&store, "job").await?;
     a.close().await?;
     c.refused("job").await?;
     b.renew().await
@@ -200,7 +200,7 @@ async fn a_held_lease_keeps_its_token_over_a_restart(store: Shared) -> Verdict {
     ensure!(store.reopen(), "the store could be started anew, and now it cannot");
     // Its session may have come through the restart.
     store.advance(OVER);
-    let next = Node::lasting(&store, "b").await?.win("job").await?;
+    let next = Node::lasting(&store, "b").await?.take_over(&store, "job").await?;
     ensure!(next > token, "a lease was held over a restart; its token went from {token:?} to {next:?}");
     Ok(())
 }

@@ -163,7 +163,7 @@ async fn an_expired_session_leaves_no_key(store: Shared) -> Verdict {
     b.win("~other=1").await?;
     let tokens = crashed.win_all(&[name(ADA), name(BOB)]).await?;
     store.advance(LEASE + Duration::from_millis(20));
-    let next = b.win(ADA).await?;
+    let next = b.take_over(&store, ADA).await?;
     ensure!(next > tokens[0], "the term after {:?} has {next:?}", tokens[0]);
     // Nobody asks for the other key again.
     let expected = [FAMILY, ADA, "~other", "~other=1"];

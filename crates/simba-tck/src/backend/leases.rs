@@ -82,7 +82,7 @@ async fn a_late_release_frees_no_later_term(store: Shared) -> Verdict {
     let c = Node::lasting(&store, "c").await?;
     let old = a.win("job").await?;
     store.advance(LEASE + Duration::from_millis(20));
-    b.win("job").await?;
+    b.take_over(&store, "job").await?;
     a.release("job", old).await?;
     c.refused("job").await?;
     // The same within one session: an earlier term's release comes late.
@@ -129,7 +129,7 @@ async fn tokens_rise_over_release_expiry_and_close(store: Shared) -> Verdict {
     let mut last = 0;
     for round in 0..9 {
         let node = Node::open_for(&store, "a", if round % 3 == 2 { LEASE } else { LEASE * 100 }).await?;
-        let token = node.win("job").await?;
+        let token = node.take_over(&store, "job").await?;
         ensure!(token.get() > last, "round {round}: token {token:?} after {last}");
         last = token.get();
         match round % 3 {

@@ -106,7 +106,7 @@ async fn a_claim_needs_the_lease(store: Shared) -> Verdict {
     store.advance(LEASE * 2);
     ensure!(b.claim(third, night(1)).await? == Claimed::NotOwner, "the session is over");
     let c = Node::lasting(&store, "c").await?;
-    let fourth = c.win("job").await?;
+    let fourth = c.take_over(&store, "job").await?;
     c.close().await?;
     ensure!(c.claim(fourth, night(1)).await? == Claimed::NotOwner, "the session was closed");
     ensure!(Node::open(&store, "d").await?.last("job").await?.is_none(), "nothing was to be written");

@@ -8,6 +8,7 @@ mod instants;
 mod keyed;
 mod leases;
 mod ledger;
+mod observed;
 mod people;
 mod queues;
 mod races;
@@ -31,7 +32,7 @@ pub trait Store: Send + Sync {
     /// Opens another connection to this store, like another process.
     fn handle(&self) -> Arc<dyn DynBackend>;
 
-    /// Advances the store's clock by this much, or waits.
+    /// Advances the store's clock by this much, or waits. With [observed expiry](simba_backend::Expiry) it advances the clocks of all handles.
     fn advance(&self, by: Duration);
 
     /// Sets the store's clock back. Returns whether it can.
@@ -138,7 +139,7 @@ fn cases() -> Vec<Case> {
     .collect()
 }
 
-/// The names of all cases, in their order.
+/// The names of all cases for a store with a clock, in their order.
 #[must_use]
 pub fn names() -> Vec<&'static str> {
     cases().iter().map(|case| case.name).collect()
@@ -163,7 +164,8 @@ fn run_one(case: &Case, store: Box<dyn Store>) -> Verdict {
 /// The cases that apply to the store, and the others.
 fn parted(make: &impl Fn() -> Box<dyn Store>, wanted: impl Fn(&str) -> bool) -> (Vec<Case>, Vec<Case>) {
     let asked = make();
-    cases().into_iter().filter(|case| wanted(case.name)).partition(|case| (case.concerns)(&*asked))
+    let cases = observed::adapt(cases(), asked.handle().profile().expiry);
+    cases.into_iter().filter(|case| wanted(case.name)).partition(|case| (case.concerns)(&*asked))
 }
 
 /// Runs all cases that apply to the backend, as the `main` of a test with `harness = false`. Lists the others on the
@@ -178,7 +180,16 @@ pub fn run_at_once(
     make: impl Fn() -> Box<dyn Store> + Clone + Send + 'static,
     at_once: Option<usize>,
 ) -> ExitCode {
-    let (concerned, others) = parted(&make, |_| true);
+    run_only(make, at_once, |_| true)
+}
+
+/// As [`run_at_once`], but only for the cases whose names `wanted` accepts.
+pub fn run_only(
+    make: impl Fn() -> Box<dyn Store> + Clone + Send + 'static,
+    at_once: Option<usize>,
+    wanted: impl Fn(&str) -> bool,
+) -> ExitCode {
+    let (concerned, others) = parted(&make, wanted);
     for case in others {
         eprintln!("left out: {}: the backend does not claim this, or its test cannot cause it", case.name);
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simba_backend::{Acquired, KeepAlive, Outcome};
+use simba_backend::{Acquired, Expiry, KeepAlive, Outcome};
 
 use super::{Case, Node, Shared, case, name};
 use crate::{Verdict, ensure};
@@ -106,6 +106,11 @@ async fn owner_and_rival(
             a.win(&job).await.map(|_| a)
         };
         match owner.await {
+            // With observed expiry the rival counts from here.
+            Ok(a) if b.store.profile().expiry == Expiry::Observed => {
+                b.refused(&job).await?;
+                return Ok((a, b, job));
+            }
             Ok(a) => return Ok((a, b, job)),
             Err(last) => fault = last,
         }

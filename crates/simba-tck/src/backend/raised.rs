@@ -101,7 +101,7 @@ async fn a_raised_token_survives_expiry(store: Shared) -> Verdict {
     ensure!(next > raised, "the term after {raised:?} has {next:?}");
     store.advance(super::LEASE + std::time::Duration::from_millis(20));
     let c = Node::lasting(&store, "c").await?;
-    let last = c.win("job").await?;
+    let last = c.take_over(&store, "job").await?;
     ensure!(last > next, "the term after {next:?} has {last:?}");
     Ok(())
 }

@@ -73,7 +73,7 @@ async fn a_session_ends_when_it_is_not_renewed(store: Shared) -> Verdict {
     let b = Node::lasting(&store, "b").await?;
     let first = a.win("job").await?;
     store.advance(LEASE + Duration::from_millis(20));
-    let second = b.win("job").await?;
+    let second = b.take_over(&store, "job").await?;
     ensure!(second > first, "the new term has token {second:?} after {first:?}");
     ensure!(a.is_expired().await?, "the old owner is told that it lives");
     Ok(())
@@ -102,7 +102,7 @@ async fn an_expired_session_stays_dead_after_its_lease_was_taken_and_freed(store
     let b = Node::lasting(&store, "b").await?;
     a.win("job").await?;
     store.advance(LEASE + Duration::from_millis(20));
-    let token = b.win("job").await?;
+    let token = b.take_over(&store, "job").await?;
     b.release("job", token).await?;
     ensure!(a.is_expired().await?, "the late renewal was accepted");
     let next = b.win("job").await?;

@@ -1,6 +1,6 @@
 //! The handle to a client.
 
-use simba_backend::{Identity, NodeLabel};
+use simba_backend::{Expiry, Identity, NodeLabel};
 use simba_core::{ElectionView, Instant, SessionStatus, SessionView, Timing};
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -222,6 +222,12 @@ impl Simba {
     #[must_use]
     pub fn node(&self) -> &NodeLabel {
         &self.shared().node
+    }
+
+    /// Returns who measures the lease duration on this client's store.
+    #[must_use]
+    pub fn expiry(&self) -> Expiry {
+        self.shared().store.expiry
     }
 
     /// Returns the timing of this client.

@@ -6,7 +6,7 @@
 //! This is the first call on a new connection. With a store far away it may take longer than the engine waits for a session. Its answer then
 //! counts for the next attempt, so that each attempt gets further than the one before.
 
-use simba_backend::{DynBackend, Effect, Failure, Identity, IdentityState, StoreId};
+use simba_backend::{DynBackend, Effect, Expiry, Failure, Identity, IdentityState, StoreId};
 use std::{sync::Mutex, time::Duration};
 
 use super::{events::Event, timeout::bounded};
@@ -17,6 +17,7 @@ pub(crate) struct KnownStore {
     /// The only store to use.
     pub(crate) wanted: Option<StoreId>,
     pub(crate) keeps_keyed_locks: bool,
+    pub(crate) expiry: Expiry,
     memory: Mutex<Memory>,
     /// Held during a question, so that attempts side by side ask once.
     asking: tokio::sync::Mutex<()>,
@@ -34,7 +35,14 @@ struct Memory {
 impl KnownStore {
     pub(super) fn new(wanted: Option<StoreId>, backend: &dyn DynBackend) -> Self {
         let keeps_keyed_locks = backend.profile().keyed_locks;
-        Self { wanted, keeps_keyed_locks, memory: Mutex::default(), asking: tokio::sync::Mutex::default() }
+        let expiry: Expiry = backend.profile().expiry;
+        Self {
+            wanted,
+            keeps_keyed_locks,
+            expiry,
+            memory: Mutex::default(),
+            asking: tokio::sync::Mutex::default(),
+        }
     }
 
     /// What the store said last of itself.

@@ -181,6 +181,21 @@ impl Locks {
         Some((term, request.kind))
     }
 
+    /// The owner looks dead, and only an observation can confirm that. A request that tries once waits for it, with a new time limit.
+    /// Returns whether there is such a request.
+    pub(super) fn observes(&self, name: &LeaseName, limit: Duration) -> bool {
+        let table = &mut *self.table();
+        let Some(id) = table.queues.get(name).map(|queue| queue.first) else { return false };
+        let is_once = |request: &&mut Request| request.state == State::Waiting && request.wait == Wait::Once;
+        let Some(request) = table.requests.get_mut(&id).filter(is_once) else { return false };
+        if let Some(at) = request.until.take() {
+            table.limits.remove(&(at, id));
+        }
+        table.new_limits.retain(|(other, _)| *other != id);
+        table.new_limits.push((id, limit));
+        true
+    }
+
     pub(super) fn not_elected(&self, name: &LeaseName, attempt: &dyn Fn() -> FailedAttempt) {
         let table = &mut *self.table();
         let first = table.queues.get(name).and_then(|queue| table.requests.get_mut(&queue.first));

@@ -469,7 +469,11 @@ impl Driver {
                 session.send_modify(|now| now.last_failure = Some(failure.clone()));
             }
             Notice::Refused { name, held } => {
-                self.report_failed(name, &|| FailedAttempt::Refused(held.clone()));
+                let left = self.shared.store.expiry.awaits(held);
+                let limit = left.map(|left| left.saturating_add(self.shared.timing.lease()));
+                if !limit.is_some_and(|limit| self.shared.locks.observes(name, limit)) {
+                    self.report_failed(name, &|| FailedAttempt::Refused(held.clone()));
+                }
             }
             Notice::AttemptFailed { names, failure } => {
                 for name in names.iter() {

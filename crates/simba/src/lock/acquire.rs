@@ -95,6 +95,9 @@ impl Lock {
     /// Tries once to acquire the lock. Returns `None` if somebody holds it, if this client has not finished an earlier release, or if
     /// its host is [drained](crate::Builder::drainable).
     ///
+    /// On a store [without a clock](crate::backend::Expiry), if the owner seems to have crashed, it waits up to the owner's lease duration to
+    /// confirm that.
+    ///
     /// # Errors
     /// [`LockError::TimedOut`] if the store has failed, or has not replied within one lease time. [`LockError::Simba`].
     ///

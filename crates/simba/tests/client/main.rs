@@ -25,6 +25,7 @@ mod locks;
 mod losses;
 mod metrics;
 mod nights;
+mod observed;
 mod plain;
 mod registry;
 mod rules;

@@ -79,6 +79,11 @@ const TABLE: &[Allowed] = &[
         ours: &["simba-backend", "simba-store"],
         outside: &["zookeeper-client", "rustix", "tokio"],
     },
+    Allowed {
+        name: "simba-observed",
+        ours: &["simba-backend", "simba-store"],
+        outside: &["futures-util", "serde", "serde_json", "tokio"],
+    },
     Allowed { name: "simba-tck", ours: &["simba-backend"], outside: &["libtest-mimic", "tokio"] },
     Allowed {
         name: "simba-lease",

@@ -40,6 +40,8 @@ const CLOCKS: &[&str] = &[
     "crates/simba-store/src/server/hosts.rs",
     // Since when a lease is held, for people: etcd keeps no time of a key.
     "crates/simba-etcd/src/clock.rs",
+    // How long another node's session has not changed.
+    "crates/simba-observed/src/host.rs",
     // When a keep-alive was sent.
     "crates/simba-zookeeper/src/clock.rs",
     // Bounds on how long a call to a real server takes.

@@ -1,0 +1,215 @@
+//! Calls for operators. They judge owners by timestamps, and tell an owner through its session object.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use simba_backend::{
+    Blockers, Examination, Failure, FencingToken, Finding, Forced, HeldRecord, Identity, IdentityState,
+    InspectQuery, Inspection, LeaseName, LeaseRecord, Level, NodeLabel, Owner, Roughly, SessionId, StoreId,
+};
+use simba_store::next_token;
+
+use crate::{
+    Listed, ObjectStore,
+    call::Call,
+    objects::{
+        Body, Holder, KEYED, LEASES, Lease, Note, Session, State, Stored, lease_at, lease_key, name_in,
+        session_key,
+    },
+    observation::Sighting,
+    protocol::{Protocol, Sightings},
+};
+
+const IDENTITY: &str = "meta/identity";
+
+impl<S: ObjectStore> Protocol<S> {
+    /// The first `most` items that `pick` makes of the objects that match a query, in the order of their names.
+    pub(crate) async fn page<T: Body, R: Send>(
+        call: &Call<'_, S>,
+        directory: &str,
+        query: &InspectQuery,
+        most: usize,
+        pick: impl Fn(LeaseName, T) -> Option<R> + Sync,
+    ) -> Result<Vec<R>, Failure> {
+        let mut listed: Vec<Listed> = call.list(directory).await?;
+        let after: &str = query.after.as_ref().map_or("", LeaseName::as_str);
+        listed.retain(|entry| name_in(&entry.key).starts_with(&query.prefix) && name_in(&entry.key) > after);
+        listed.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+        let (mut listed, mut page) = (listed.into_iter(), Vec::new());
+        while page.len() < most && listed.len() > 0 {
+            let part: Vec<Listed> = listed.by_ref().take(most - page.len()).collect();
+            let objects = call.read_listed::<T>(part).await?;
+            page.extend(objects.into_iter().filter_map(|(key, stored)| pick(lease_at(&key)?, stored.body)));
+        }
+        Ok(page)
+    }
+
+    pub(crate) async fn inspect(
+        &self,
+        call: &Call<'_, S>,
+        query: &InspectQuery,
+    ) -> Result<Inspection, Failure> {
+        let directory: &str = if query.prefix.starts_with(LeaseName::KEYED) { KEYED } else { LEASES };
+        let limit: usize = query.limit.max(1) as usize;
+        let used = |name, lease: Lease| Some((name, lease.token()?, lease.holder));
+        let mut leases = Self::page(call, directory, query, limit.saturating_add(1), used).await?;
+        let more: bool = leases.len() > limit;
+        leases.truncate(limit);
+        let holders: BTreeSet<SessionId> =
+            leases.iter().filter_map(|(.., holder)| Some(holder.as_ref()?.session)).collect();
+        let seen: Sightings = self.sight_all(call, holders).await?;
+        let unix_millis: u64 = self.node.host.unix_millis();
+        let held = |holder: Holder| {
+            let sighting: &Sighting = seen.get(&holder.session).filter(|sighting| !sighting.looks_dead())?;
+            let renewed_ago: Duration = sighting.age.unwrap_or(sighting.unchanged);
+            Some(HeldRecord {
+                session: holder.session,
+                owner: Arc::new(holder.owner),
+                held_for: Duration::from_millis(unix_millis.saturating_sub(holder.since)),
+                renewed_ago,
+                remaining: holder.lease.saturating_sub(renewed_ago),
+            })
+        };
+        let record = |(name, token, holder): (_, _, Option<Holder>)| LeaseRecord {
+            name,
+            token,
+            held: holder.and_then(held),
+        };
+        Ok(Inspection { leases: leases.into_iter().map(record).collect(), more })
+    }
+
+    /// Says so if a lease only looks free. The level is `Ok`, because nothing blocks it.
+    pub(crate) async fn blockers(&self, call: &Call<'_, S>, name: &LeaseName) -> Result<Blockers, Failure> {
+        let lease = call.read::<Lease>(&lease_key(name)).await?;
+        let Some(holder) = lease.and_then(|lease| lease.body.holder) else { return Ok(Blockers::new()) };
+        if self.sight(call, holder.session).await?.is_some_and(|seen| seen.has_ended() || !seen.looks_dead())
+        {
+            return Ok(Blockers::new());
+        }
+        let text =
+            format!("unconfirmed: its last owner, {}, seems to have stopped renewing it", holder.owner);
+        let advice = format!("the next owner waits up to {} to confirm that", Roughly(holder.lease));
+        Ok(vec![Finding::new(Level::Ok, text, advice)])
+    }
+
+    pub(crate) async fn force_release(
+        &self,
+        call: &Call<'_, S>,
+        name: &LeaseName,
+        token: FencingToken,
+    ) -> Result<Forced, Failure> {
+        let key: String = lease_key(name);
+        let lease: Lease = call.read::<Lease>(&key).await?.map(|stored| stored.body).unwrap_or_default();
+        let (Some(holder), Some(present)) = (&lease.holder, lease.token()) else { return Ok(Forced::Free) };
+        if self.sight(call, holder.session).await?.is_none_or(|seen| seen.looks_dead()) {
+            return Ok(Forced::Free);
+        }
+        if present != token {
+            return Ok(Forced::Other { token: present });
+        }
+        // The owner first. In the other order, a crash in between would leave an owner that never hears of it.
+        Self::tell(call, holder.session, name, Some(token.get())).await?;
+        let freed = Forced::Freed { token: token.next().unwrap_or(token) };
+        let revoke = |found: Option<&Lease>| match found.and_then(|lease| Some((lease, lease.token()?))) {
+            Some((lease, present)) if present == token => (Some(lease.revoked()), freed),
+            Some((Lease { holder: Some(_), .. }, present)) => (None, Forced::Other { token: present }),
+            _ => (None, freed),
+        };
+        let forced: Forced = call.update(&key, revoke).await?;
+        if name.is_keyed()
+            && let Some(stored) =
+                call.read::<Lease>(&key).await?.filter(|stored| stored.body.holder.is_none())
+        {
+            call.delete(&key, &stored.revision).await?;
+        }
+        Ok(forced)
+    }
+
+    /// Leaves a note in a session object. The node's next renewal is refused, and reads it.
+    async fn tell(
+        call: &Call<'_, S>,
+        session: SessionId,
+        name: &LeaseName,
+        revoked: Option<u64>,
+    ) -> Result<(), Failure> {
+        let note = Note { name: name.to_string(), revoked };
+        let add = |found: Option<&Session>| {
+            let mut next =
+                found.filter(|found| found.state == State::Live && !found.notes.contains(&note)).cloned();
+            next.iter_mut().for_each(|next| next.notes.push(note.clone()));
+            (next, ())
+        };
+        call.update(&session_key(session), add).await
+    }
+
+    pub(crate) async fn evict(&self, call: &Call<'_, S>, session: SessionId) -> Result<bool, Failure> {
+        let Some(seen) = self.sight(call, session).await? else { return Ok(false) };
+        let was_alive: bool = !seen.looks_dead();
+        self.end(call, session, Some(seen.stored)).await?;
+        if self.store.features().keyed_locks {
+            self.sweep_keyed(call).await?;
+        }
+        Ok(was_alive)
+    }
+
+    pub(crate) async fn raise_token(
+        &self,
+        call: &Call<'_, S>,
+        name: &LeaseName,
+        above: FencingToken,
+    ) -> Result<FencingToken, Failure> {
+        let next: FencingToken = next_token(above)?;
+        let raise = |found: Option<&Lease>| {
+            let lease: Lease = found.cloned().unwrap_or_default();
+            if let Some(present) = lease.token().filter(|present| *present >= above) {
+                return (None, (present, None));
+            }
+            let owner: Option<SessionId> = lease.holder.as_ref().map(|holder| holder.session);
+            let token: FencingToken = if owner.is_some() { next } else { above };
+            (Some(Lease { token: token.get(), ..lease }), (token, owner))
+        };
+        let (token, owner) = call.update(&lease_key(name), raise).await?;
+        if let Some(owner) = owner {
+            Self::tell(call, owner, name, None).await?;
+        }
+        Ok(token)
+    }
+
+    pub(crate) async fn identify(
+        &self,
+        call: &Call<'_, S>,
+        new: Option<StoreId>,
+    ) -> Result<Identity, Failure> {
+        let name = |found: Option<&StoreId>| (new.filter(|_| found.is_none()), found.copied().or(new));
+        let id: Option<StoreId> = call.update(IDENTITY, name).await?;
+        let was_empty: bool = id.is_some() && id == new && call.list(LEASES).await?.is_empty();
+        Ok(Identity::new(self.store.place(), IdentityState::of(id, new, was_empty)))
+    }
+
+    pub(crate) async fn examine(&self, call: &Call<'_, S>) -> Examination {
+        let mut examination: Examination = match call.in_time(self.store.examine()).await {
+            Ok(examination) => examination,
+            Err(failure) => return Examination::failed(failure.message, "check the URL and the network"),
+        };
+        if examination.worst() < Level::Fail {
+            examination.findings.push(match self.rehearse(call).await {
+                Ok(took) => Finding::ok(format!(
+                    "the server obeys the conditions of writes; a read takes {}",
+                    Roughly(took)
+                )),
+                Err(failure) => Finding::fail(failure.message, ""),
+            });
+        }
+        examination
+    }
+
+    /// Tests the conditions on a session of its own. Returns how long a read takes.
+    async fn rehearse(&self, call: &Call<'_, S>) -> Result<Duration, Failure> {
+        let label: NodeLabel = NodeLabel::sanitized("simba-doctor");
+        let owner = Owner { node: label.clone(), host: label, pid: 0, version: String::new() };
+        let session: SessionId = self.open(call, Duration::from_secs(60), &owner).await?.session;
+        let sent: Duration = self.now();
+        let read: Result<Option<Stored<Session>>, Failure> = call.read(&session_key(session)).await;
+        let took: Duration = self.now().saturating_sub(sent);
+        self.close(call, session).await.and(read).map(|_| took)
+    }
+}

@@ -1,0 +1,216 @@
+//! The contract's calls.
+
+use std::{sync::Arc, time::Duration};
+
+use simba_backend::{
+    Acquired, Backend, Blockers, Capabilities, Claim, Claimed, Examination, Expiry, Failure, FencingToken,
+    Forced, Grant, GuardedClaim, Hint, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive,
+    LeaseName, Opened, Owner, PlannedInstant, Profile, Record, RecordQuery, RecordVersion, RecordWrite,
+    Released, Repeat, Schema, SessionId, StoreId, Version,
+};
+
+use crate::{
+    Change, Features, Host, ObjectStore, SystemHost,
+    call::AT_ONCE,
+    objects::{KEYED, LEASES, Lease, lease_at, lease_key},
+    protocol::{Node, Protocol},
+};
+
+/// The [`Backend`] of an [`ObjectStore`]. It needs a tokio runtime with timers.
+///
+/// A session belongs to the backend that has opened it, and to its clones. So does the time for which it has observed other sessions.
+#[derive(Debug)]
+pub struct Observed<S>(Arc<Protocol<S>>);
+
+impl<S> Clone for Observed<S> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<S: ObjectStore> Observed<S> {
+    /// Creates the backend, without a request.
+    pub fn new(store: S) -> Self {
+        Self::with_host(store, SystemHost::default())
+    }
+
+    /// As [`new`](Self::new), with other clocks. For tests.
+    pub fn with_host(store: S, host: impl Host) -> Self {
+        Self(Arc::new(Protocol { store, node: Arc::new(Node::new(host)) }))
+    }
+
+    /// A backend for the same objects with other credentials. It shares the sessions of this one.
+    #[must_use]
+    pub fn reloaded(&self, store: S) -> Self {
+        Self(Arc::new(Protocol { store, node: Arc::clone(&self.0.node) }))
+    }
+
+    /// The store.
+    #[must_use]
+    pub fn store(&self) -> &S {
+        &self.0.store
+    }
+}
+
+impl<S: ObjectStore> Backend for Observed<S> {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities { broadcast: self.0.store.features().watch, ..Capabilities::default() }
+    }
+
+    fn profile(&self) -> Profile {
+        let features: Features = self.0.store.features();
+        let mut profile = Profile::default();
+        profile.capabilities = self.capabilities();
+        profile.raises_tokens = self.raises_tokens();
+        profile.expiry = Expiry::Observed;
+        profile.keyed_locks = features.keyed_locks;
+        profile.max_batch = Some(4 * AT_ONCE);
+        profile.min_poll_interval = features.min_poll_interval;
+        profile
+    }
+
+    fn raises_tokens(&self) -> bool {
+        true
+    }
+
+    async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
+        let call = self.0.call(limit);
+        let chores = call.half();
+        // A process that runs for a moment makes no keep-alive.
+        tokio::join!(self.0.open(&call, lease, owner), self.0.sweep_if_due(&chores, lease)).0
+    }
+
+    async fn keep_alive(
+        &self,
+        session: SessionId,
+        known: Option<Version>,
+        limit: Duration,
+    ) -> Result<KeepAlive, Failure> {
+        self.0.keep_alive(&self.0.call(limit).hedged(), session, known).await
+    }
+
+    async fn acquire(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> Result<Acquired, Failure> {
+        self.0.acquire(&self.0.call(limit), session, names).await
+    }
+
+    async fn release(
+        &self,
+        session: SessionId,
+        grants: &[Grant],
+        limit: Duration,
+    ) -> Result<Released, Failure> {
+        self.0.release(&self.0.call(limit), session, grants).await
+    }
+
+    async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
+        self.0.close(&self.0.call(limit), session).await
+    }
+
+    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
+        self.0.inspect(&self.0.call(limit), query).await
+    }
+
+    async fn force_release(
+        &self,
+        name: &LeaseName,
+        token: FencingToken,
+        limit: Duration,
+    ) -> Result<Forced, Failure> {
+        self.0.force_release(&self.0.call(limit), name, token).await
+    }
+
+    async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
+        self.0.evict(&self.0.call(limit), session).await
+    }
+
+    async fn raise_token(
+        &self,
+        name: &LeaseName,
+        above: FencingToken,
+        limit: Duration,
+    ) -> Result<FencingToken, Failure> {
+        self.0.raise_token(&self.0.call(limit), name, above).await
+    }
+
+    async fn blockers(&self, lease: Option<&LeaseName>, limit: Duration) -> Result<Blockers, Failure> {
+        let Some(name) = lease else { return Ok(Blockers::new()) };
+        self.0.blockers(&self.0.call(limit), name).await
+    }
+
+    async fn claim(
+        &self,
+        session: SessionId,
+        grant: &Grant,
+        planned: PlannedInstant,
+        repeat: Repeat,
+        limit: Duration,
+    ) -> Result<Claimed, Failure> {
+        self.0.claim(&self.0.call(limit), session, grant, planned, repeat).await
+    }
+
+    async fn claim_unless(
+        &self,
+        session: SessionId,
+        claim: &GuardedClaim,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
+        self.0.claim_unless(&self.0.call(limit), session, claim).await.map(Ok)
+    }
+
+    async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
+        Protocol::finish(&self.0.call(limit), grant, planned).await
+    }
+
+    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
+        Ok(self.0.call(limit).read::<Lease>(&lease_key(name)).await?.and_then(|lease| lease.body.claim()))
+    }
+
+    async fn read_records(
+        &self,
+        query: &RecordQuery,
+        limit: Duration,
+    ) -> Result<IfRecords<Vec<Record>>, Failure> {
+        Protocol::read_records(&self.0.call(limit), query).await.map(Ok)
+    }
+
+    async fn write_record(
+        &self,
+        write: &RecordWrite,
+        limit: Duration,
+    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+        Protocol::write_record(&self.0.call(limit), write).await.map(Ok)
+    }
+
+    async fn examine(&self, limit: Duration) -> Examination {
+        self.0.examine(&self.0.call(limit)).await
+    }
+
+    fn schema(&self) -> Option<Schema> {
+        self.0.store.schema()
+    }
+
+    async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
+        self.0.identify(&self.0.call(limit), new).await
+    }
+
+    /// Watches no sessions: each node would hear every other node's renewals.
+    async fn watch(&self, sink: HintSink) -> Failure {
+        let report = move |change: Change<'_>| match change {
+            Change::Began => sink.send(Hint::Missed),
+            Change::Object { key, body } => {
+                // A keyed lock is free only for the moment before it is taken, and its release is the delete.
+                let is_freed =
+                    |name: &LeaseName| body.is_none_or(|body| !name.is_keyed() && Lease::is_free(body));
+                if let Some(name) = lease_at(key).filter(is_freed) {
+                    sink.send(Hint::Freed(name));
+                }
+            }
+        };
+        self.0.store.watch(&[LEASES, KEYED], &report).await
+    }
+}

@@ -1,0 +1,234 @@
+//! The requests of one call: their time limit, their retries, and writes whose reply was lost.
+
+use std::{
+    future::Future,
+    pin::pin,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use simba_backend::{Effect, Failure, FailureKind, Roughly};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::{
+    Host, Listed, ObjectStore, Revision,
+    host::runtime_now,
+    objects::{Body, Stamp, Stored, encode},
+};
+
+/// How many requests of one call are in flight.
+pub(crate) const AT_ONCE: usize = 16;
+
+/// The first pause after the store has throttled a request. It doubles.
+const BACKOFF: Duration = Duration::from_millis(200);
+
+/// The pause after a refused write if the object looks unchanged: the read was stale, or another write is in progress.
+const UNSETTLED: Duration = Duration::from_millis(25);
+
+/// Far beyond any call, and no overflow.
+const LONGEST: Duration = Duration::from_secs(24 * 3_600);
+
+/// The result of a conditional write.
+pub(crate) enum Write<T> {
+    Done(Stored<T>),
+    /// The object as it was read afterwards.
+    Refused(Option<Stored<T>>),
+}
+
+pub(crate) struct Call<'a, S> {
+    store: &'a S,
+    host: &'a dyn Host,
+    limit: Duration,
+    deadline: Instant,
+    /// Repeats a late request on a new connection.
+    hedges: bool,
+    wrote: AtomicBool,
+    unsure: AtomicBool,
+}
+
+impl<'a, S: ObjectStore> Call<'a, S> {
+    pub(crate) fn new(store: &'a S, host: &'a dyn Host, limit: Duration) -> Self {
+        let deadline: Instant = runtime_now() + limit.min(LONGEST);
+        let (wrote, unsure) = (AtomicBool::new(false), AtomicBool::new(false));
+        Self { store, host, limit, deadline, hedges: false, wrote, unsure }
+    }
+
+    pub(crate) const fn hedged(mut self) -> Self {
+        self.hedges = true;
+        self
+    }
+
+    /// A call with half of the time that is left, for work that must not make this one late.
+    pub(crate) fn half(&self) -> Self {
+        Self::new(self.store, self.host, self.left() / 2)
+    }
+
+    fn left(&self) -> Duration {
+        self.deadline.saturating_duration_since(runtime_now())
+    }
+
+    /// Whether a write of this call may have succeeded unnoticed.
+    pub(crate) fn is_unsure(&self) -> bool {
+        self.unsure.load(Ordering::Relaxed)
+    }
+
+    /// The failure of the whole call.
+    fn failed(&self, failure: Failure) -> Failure {
+        let has_effect: bool = self.is_unsure() || self.wrote.load(Ordering::Relaxed);
+        if has_effect { Failure { effect: Effect::Unknown, ..failure } } else { failure }
+    }
+
+    fn timed_out(&self) -> Failure {
+        let text = format!("{} did not reply within {}", self.store.place(), Roughly(self.limit));
+        Failure::new(FailureKind::TimedOut, Effect::Unknown, text)
+    }
+
+    pub(crate) async fn in_time<T>(&self, future: impl Future<Output = T>) -> Result<T, Failure> {
+        if self.left().is_zero() {
+            return Err(self.timed_out());
+        }
+        timeout_at(self.deadline, future).await.map_err(|_| self.timed_out())
+    }
+
+    /// Sends a request. Repeats it once if its connection broke, and with backoff while the store throttles it.
+    pub(crate) async fn request<T, F>(&self, send: impl Fn() -> F + Sync) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Failure>> + Send,
+    {
+        let (mut backoff, mut was_cut) = (BACKOFF, false);
+        loop {
+            let failure: Failure = match self.in_time(self.attempt(&send)).await? {
+                Ok(reply) => return Ok(reply),
+                Err(failure) => failure,
+            };
+            self.unsure.fetch_or(failure.effect == Effect::Unknown, Ordering::Relaxed);
+            match failure.kind {
+                FailureKind::Unreachable if failure.effect == Effect::Unknown && !was_cut => {
+                    was_cut = true;
+                    self.store.reconnect();
+                }
+                FailureKind::Busy if backoff < self.left() => {
+                    sleep(backoff).await;
+                    backoff *= 2;
+                }
+                _ => return Err(self.failed(failure)),
+            }
+        }
+    }
+
+    async fn attempt<F: Future>(&self, send: &impl Fn() -> F) -> F::Output {
+        let mut first = pin!(send());
+        tokio::select! {
+            biased;
+            reply = &mut first => return reply,
+            () = sleep(self.left() / 3), if self.hedges => {}
+        }
+        self.unsure.store(true, Ordering::Relaxed);
+        self.store.reconnect();
+        tokio::select! {
+            biased;
+            reply = first => reply,
+            reply = send() => reply,
+        }
+    }
+
+    pub(crate) async fn read<T: Body>(&self, key: &str) -> Result<Option<Stored<T>>, Failure> {
+        let object = self.request(|| self.store.get(key)).await?;
+        object.map(|object| Stored::decode(key, object)).transpose()
+    }
+
+    /// The objects in the order of their keys.
+    pub(crate) async fn read_all<T: Body>(&self, keys: &[String]) -> Result<Vec<Option<Stored<T>>>, Failure> {
+        let batches = keys.chunks(self.store.features().read_batch.max(1));
+        let reads: Vec<_> = batches.map(|keys| self.request(move || self.store.get_many(keys))).collect();
+        let objects = all(reads).await?.into_iter().flatten();
+        let decode = |(key, object): (&String, Option<_>)| {
+            object.map(|object| Stored::decode(key, object)).transpose()
+        };
+        keys.iter().zip(objects).map(decode).collect()
+    }
+
+    pub(crate) async fn list(&self, directory: &str) -> Result<Vec<Listed>, Failure> {
+        self.request(|| self.store.list(directory)).await
+    }
+
+    /// The objects of a listing with their keys, except those that were deleted since.
+    pub(crate) async fn read_listed<T: Body>(
+        &self,
+        listed: Vec<Listed>,
+    ) -> Result<Vec<(String, Stored<T>)>, Failure> {
+        let unread = listed.iter().filter(|entry| entry.object.is_none());
+        let unread: Vec<String> = unread.map(|entry| entry.key.clone()).collect();
+        let mut read = self.read_all::<T>(&unread).await?.into_iter();
+        let mut objects = Vec::with_capacity(listed.len());
+        for Listed { key, object, .. } in listed {
+            let stored = match object {
+                Some(object) => Some(Stored::decode(&key, object)?),
+                None => read.next().flatten(),
+            };
+            objects.extend(stored.map(|stored| (key, stored)));
+        }
+        Ok(objects)
+    }
+
+    /// Writes `body` in place of the revision `replaces`, or creates the object.
+    pub(crate) async fn write<T: Body>(
+        &self,
+        key: &str,
+        body: T,
+        replaces: Option<&Revision>,
+    ) -> Result<Write<T>, Failure> {
+        let stamp = Stamp::new(self.host.random()?);
+        let content = encode(&body, &stamp)?;
+        let written = match self.request(|| self.store.put(key, &content, replaces)).await? {
+            Some(revision) => Write::Done(Stored { body, stamp, revision, age: None }),
+            None => match self.read::<T>(key).await? {
+                // A repeated request was refused because the first one had succeeded.
+                Some(found) if found.stamp == stamp => Write::Done(found),
+                found => Write::Refused(found),
+            },
+        };
+        match &written {
+            Write::Done(_) => self.wrote.store(true, Ordering::Relaxed),
+            Write::Refused(found) if revision(found.as_ref()) == replaces => {
+                self.in_time(sleep(UNSETTLED)).await?
+            }
+            Write::Refused(_) => {}
+        }
+        Ok(written)
+    }
+
+    /// Reads an object, and writes what `decide` makes of it, if anything. Starts again if another write came between.
+    pub(crate) async fn update<T: Body, R: Send>(
+        &self,
+        key: &str,
+        decide: impl Fn(Option<&T>) -> (Option<T>, R) + Sync,
+    ) -> Result<R, Failure> {
+        let mut found = self.read::<T>(key).await?;
+        loop {
+            let (next, reply) = decide(found.as_ref().map(|stored| &stored.body));
+            let Some(next) = next else { return Ok(reply) };
+            match self.write(key, next, revision(found.as_ref())).await? {
+                Write::Done(_) => return Ok(reply),
+                Write::Refused(other) => found = other,
+            }
+        }
+    }
+
+    pub(crate) async fn delete(&self, key: &str, revision: &Revision) -> Result<bool, Failure> {
+        self.request(|| self.store.delete(key, revision)).await
+    }
+}
+
+pub(crate) fn revision<T>(stored: Option<&Stored<T>>) -> Option<&Revision> {
+    stored.map(|stored| &stored.revision)
+}
+
+/// Runs the futures, [`AT_ONCE`] at a time, and returns their results in order. The first failure cancels the others.
+pub(crate) async fn all<T, F>(futures: Vec<F>) -> Result<Vec<T>, Failure>
+where
+    F: Future<Output = Result<T, Failure>>,
+{
+    stream::iter(futures).buffered(AT_ONCE).try_collect().await
+}

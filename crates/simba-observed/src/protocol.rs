@@ -1,0 +1,128 @@
+//! One node's state, and its view of other nodes' sessions.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
+    time::Duration,
+};
+
+use simba_backend::{Failure, SessionId};
+
+use crate::{
+    Host, ObjectStore,
+    call::{Call, Write},
+    objects::{Holder, Session, Stored, session_key},
+    observation::{Observations, Read, Sighting},
+    owned::Own,
+};
+
+/// Each change leaves the data consistent, so a panic of another thread does not matter.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[derive(Debug)]
+pub(crate) struct Protocol<S> {
+    pub(crate) store: S,
+    /// It outlives a reload of the store's credentials.
+    pub(crate) node: Arc<Node>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Node {
+    pub(crate) host: Box<dyn Host>,
+    pub(crate) sessions: Mutex<BTreeMap<SessionId, Arc<Own>>>,
+    pub(crate) observations: Mutex<Observations>,
+    /// The store has passed the test of its conditions.
+    pub(crate) is_probed: AtomicBool,
+    pub(crate) next_sweep: Mutex<Duration>,
+    /// `None` until this node uses a keyed lock.
+    pub(crate) next_keyed_sweep: Mutex<Option<Duration>>,
+}
+
+impl Node {
+    pub(crate) fn new(host: impl Host) -> Self {
+        Self {
+            host: Box::new(host),
+            sessions: Mutex::default(),
+            observations: Mutex::default(),
+            is_probed: AtomicBool::new(false),
+            next_sweep: Mutex::default(),
+            next_keyed_sweep: Mutex::default(),
+        }
+    }
+}
+
+/// Sessions as they were read. A missing one has no entry.
+pub(crate) type Sightings = BTreeMap<SessionId, Sighting>;
+
+impl<S: ObjectStore> Protocol<S> {
+    pub(crate) fn call(&self, limit: Duration) -> Call<'_, S> {
+        Call::new(&self.store, &*self.node.host, limit)
+    }
+
+    pub(crate) fn now(&self) -> Duration {
+        self.node.host.now()
+    }
+
+    /// A session of this node, if it is alive.
+    pub(crate) fn own(&self, session: SessionId) -> Option<Arc<Own>> {
+        lock(&self.node.sessions).get(&session).filter(|own| own.is_alive(self.now())).cloned()
+    }
+
+    /// Records a session object that has just been received.
+    pub(crate) fn observe(&self, session: SessionId, stored: Stored<Session>, sent: Duration) -> Sighting {
+        let read = Read { sent, received: self.now(), unix_millis: self.node.host.unix_millis() };
+        lock(&self.node.observations).observe(session, stored, read)
+    }
+
+    pub(crate) async fn sight(
+        &self,
+        call: &Call<'_, S>,
+        session: SessionId,
+    ) -> Result<Option<Sighting>, Failure> {
+        let sent: Duration = self.now();
+        Ok(call.read(&session_key(session)).await?.map(|stored| self.observe(session, stored, sent)))
+    }
+
+    pub(crate) async fn sight_all(
+        &self,
+        call: &Call<'_, S>,
+        sessions: BTreeSet<SessionId>,
+    ) -> Result<Sightings, Failure> {
+        let keys: Vec<String> = sessions.iter().copied().map(session_key).collect();
+        let sent: Duration = self.now();
+        let found = call.read_all(&keys).await?;
+        let observe =
+            |(session, stored): (SessionId, Option<_>)| Some((session, self.observe(session, stored?, sent)));
+        Ok(sessions.into_iter().zip(found).filter_map(observe).collect())
+    }
+
+    /// Writes the holder's tombstone if its session has expired, and returns the session as it is then.
+    ///
+    /// A missing session object proves nothing: its node may still run. It is replaced by one that the node cannot renew, and the count
+    /// begins there.
+    pub(crate) async fn judge(
+        &self,
+        call: &Call<'_, S>,
+        holder: &Holder,
+        mut seen: Option<Sighting>,
+    ) -> Result<Sighting, Failure> {
+        let key: String = session_key(holder.session);
+        loop {
+            let sent: Duration = self.now();
+            let written = match seen {
+                Some(seen) if seen.has_ended() || !seen.has_expired() => return Ok(seen),
+                Some(Sighting { stored, .. }) => {
+                    call.write(&key, stored.body.ended(), Some(&stored.revision)).await?
+                }
+                None => call.write(&key, holder.vanished(), None).await?,
+            };
+            let found = match written {
+                Write::Done(stored) => Some(stored),
+                Write::Refused(found) => found,
+            };
+            seen = found.map(|stored| self.observe(holder.session, stored, sent));
+        }
+    }
+}

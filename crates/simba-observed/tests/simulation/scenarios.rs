@@ -1,0 +1,128 @@
+//! Single faults, and what they cost.
+
+use std::{
+    sync::{Arc, Mutex, atomic::Ordering},
+    time::Duration,
+};
+
+use simba_backend::{Backend, FailureKind, FencingToken, LeaseName};
+use simba_tck::rig::{name, owner};
+use tokio::time::sleep;
+
+use crate::{
+    YEAR,
+    network::{Conditions, World},
+    node::{Node, Order, Witness},
+};
+
+const fn seconds(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+/// A leader of `job`, and a candidate that has been refused.
+struct Pair {
+    world: Arc<World>,
+    witness: Arc<Mutex<Witness>>,
+    leader: Node,
+    _candidate: Node,
+    first: FencingToken,
+}
+
+impl Pair {
+    async fn start(seed: u64, skew: i64) -> Self {
+        let (world, witness) = (World::new(seed, Conditions::Obeyed), Arc::<Mutex<Witness>>::default());
+        let leader = Node::start(world.host(0, skew), &[name("job")], &witness);
+        sleep(seconds(1)).await;
+        let candidate = Node::start(world.host(0, 0), &[name("job")], &witness);
+        sleep(seconds(10) + world.millis_below(5_000)).await;
+        let first = witness.lock().unwrap().leader(&name("job")).expect("a leader");
+        Self { world, witness, leader, _candidate: candidate, first }
+    }
+
+    async fn owner_after(&self, time: Duration) -> Option<FencingToken> {
+        sleep(time).await;
+        let witness = self.witness.lock().unwrap();
+        assert_eq!(witness.violations, [""; 0]);
+        witness.leader(&name("job"))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_candidate_takes_over_within_the_lease_duration_and_one_poll_whatever_the_wall_clocks_say() {
+    for (seed, skew) in (0..30).zip([0, YEAR, -YEAR].into_iter().cycle()) {
+        let pair = Pair::start(seed, skew).await;
+        pair.leader.link.is_cut_off.store(true, Ordering::Relaxed);
+        assert!(pair.owner_after(Duration::from_millis(20_500)).await > Some(pair.first), "seed {seed}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_owner_restores_a_deleted_lease_object_while_the_candidate_waits() {
+    for seed in 0..10 {
+        let pair = Pair::start(seed, 0).await;
+        pair.world.objects.write("lease/job", None, |_| true);
+        assert_eq!(pair.owner_after(seconds(60)).await, Some(pair.first));
+        pair.leader.order(Order::Close);
+        assert!(pair.owner_after(seconds(6)).await > Some(pair.first));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_session_object_ends_the_term_and_starts_a_full_wait() {
+    let pair = Pair::start(0, 0).await;
+    for session in pair.world.objects.list("session") {
+        pair.world.objects.write(&session.key, None, |_| true);
+    }
+    assert_eq!(pair.owner_after(seconds(14)).await, None);
+    assert!(pair.owner_after(seconds(8)).await > Some(pair.first));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_writes_once_per_renew_interval_whatever_it_owns() {
+    let (world, witness) = (World::new(0, Conditions::Obeyed), Arc::<Mutex<Witness>>::default());
+    let names: Vec<LeaseName> = (0..50).map(|number| name(&format!("job-{number}"))).collect();
+    let _node = Node::start(world.host(0, 0), &names, &witness);
+    sleep(seconds(12)).await;
+    let before: u64 = world.writes.load(Ordering::Relaxed);
+    sleep(seconds(100)).await;
+    assert_eq!(world.writes.load(Ordering::Relaxed) - before, 20);
+    assert!(names.iter().all(|name| witness.lock().unwrap().leader(name).is_some()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn closed_and_crashed_nodes_leave_no_session_objects_and_no_keyed_locks() {
+    let (world, witness) = (World::new(0, Conditions::Obeyed), Arc::<Mutex<Witness>>::default());
+    let start = |key: &str, skew| {
+        let names = [name(key), LeaseName::stored(&format!("~family={key}")).unwrap()];
+        Node::start(world.host(0, skew), &names, &witness)
+    };
+    let (closed, crashed, _behind) = (start("a", 0), start("b", YEAR), start("c", -YEAR));
+    let counts = || ["session", "keyed"].map(|directory| world.objects.list(directory).len());
+    sleep(seconds(1)).await;
+    assert_eq!(counts(), [3, 4], "with the family's record");
+    closed.order(Order::Close);
+    drop(crashed);
+    sleep(seconds(1)).await;
+    assert_eq!(counts(), [2, 3]);
+    sleep(seconds(30)).await;
+    assert_eq!(counts(), [2, 2]);
+    sleep(seconds(1_300)).await;
+    assert_eq!(counts(), [1, 2]);
+    assert_eq!(witness.lock().unwrap().terms[&name("c")], 1, "the sweep spares a live session");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_ignores_conditions_is_refused() {
+    for conditions in [Conditions::IgnoredOnCreate, Conditions::IgnoredOnUpdate] {
+        let world = World::new(0, conditions);
+        let backend = world.host(0, 0).backend();
+        for _ in 0..2 {
+            let failure = backend.open(seconds(15), &owner(), seconds(5)).await.unwrap_err();
+            assert!(
+                failure.kind == FailureKind::Unsuitable && failure.message.contains("ignores the conditions"),
+                "{failure}"
+            );
+        }
+        assert_eq!(world.objects.list("session"), []);
+    }
+}
