@@ -5,9 +5,9 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Backend, FailureKind, FencingToken, LeaseName};
+use simba_backend::{Acquired, Backend, FailureKind, FencingToken, KeepAlive, LeaseName, Outcome, Owned};
 use simba_tck::rig::{name, owner};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::{
     YEAR,
@@ -124,5 +124,49 @@ async fn a_store_that_ignores_conditions_is_refused() {
             );
         }
         assert_eq!(world.objects.list("session"), []);
+    }
+}
+
+/// The acquire is dropped at each moment of its course. Its last request arrives all the same, and its sender never asks again.
+#[tokio::test(start_paused = true)]
+async fn a_grant_whose_reply_was_lost_is_freed_by_the_next_keep_alive() {
+    let (job, limit) = ([name("job")], seconds(5));
+    for millis in 0..80 {
+        let world = World::new(millis, Conditions::Obeyed);
+        let [a, b] = [0, 1].map(|_| world.host(0, 0).backend());
+        let first = a.open(seconds(15), &owner(), limit).await.unwrap().session;
+        let second = b.open(seconds(15), &owner(), limit).await.unwrap().session;
+        drop(timeout(Duration::from_millis(millis), a.acquire(first, &job, limit)).await);
+        let kept = a.keep_alive(first, None, limit).await.unwrap();
+        let is_listed = matches!(kept, KeepAlive::Alive { owned: Owned::Listed { leases, .. }, .. } if !leases.is_empty());
+        sleep(seconds(1)).await;
+        let acquired = b.acquire(second, &job, limit).await.unwrap();
+        let is_won = matches!(acquired, Acquired::Judged { outcomes, .. } if matches!(outcomes[..], [Outcome::Won { .. }]));
+        assert_ne!(is_won, is_listed, "dropped after {millis} ms");
+    }
+}
+
+/// The operator crashes at each moment of a forced release. Then it has either not happened, or the owner hears of it.
+#[tokio::test(start_paused = true)]
+async fn an_interrupted_forced_release_leaves_one_owner() {
+    for millis in (0..150).step_by(3) {
+        let (world, limit) = (World::new(millis, Conditions::Obeyed), seconds(5));
+        let [a, b, operator] = [0, 1, 2].map(|_| world.host(0, 0).backend());
+        let first = a.open(seconds(15), &owner(), limit).await.unwrap().session;
+        let second = b.open(seconds(15), &owner(), limit).await.unwrap().session;
+        // The keep-alive verifies only the first one.
+        let names = [name("another"), name("job")];
+        let Acquired::Judged { outcomes, .. } = a.acquire(first, &names, limit).await.unwrap() else {
+            panic!()
+        };
+        let Outcome::Won { token } = outcomes[1] else { panic!("{outcomes:?}") };
+        drop(timeout(Duration::from_millis(millis), operator.force_release(&names[1], token, limit)).await);
+        sleep(seconds(1)).await;
+        let kept = a.keep_alive(first, None, limit).await.unwrap();
+        let is_listed =
+            matches!(kept, KeepAlive::Alive { owned: Owned::Listed { leases, .. }, .. } if leases.len() == 2);
+        let acquired = b.acquire(second, &names[1..], limit).await.unwrap();
+        let is_won = matches!(acquired, Acquired::Judged { outcomes, .. } if matches!(outcomes[..], [Outcome::Won { .. }]));
+        assert_ne!(is_won, is_listed, "interrupted after {millis} ms");
     }
 }
