@@ -74,6 +74,10 @@ pub(crate) fn note(event: &Event) -> Option<Note> {
             let note = Note::new("revoked", Error, format!("lost it: {loss}"));
             Some(note.because(loss.reason.as_str()).of(name).with(token))
         }
+        Event::Stalled { name, token, idle } => {
+            let text = format!("the work reported no progress for {}", Roughly(*idle));
+            Some(Note::new(event.name(), Error, text).of(name).with(token))
+        }
         Event::ReleaseFailed { failure } => {
             note(Warning, format!("the store did not confirm the release of a lease; retrying: {failure}"))
         }

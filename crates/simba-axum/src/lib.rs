@@ -24,12 +24,14 @@
 //! | `/` | a live page: who leads what, nodes, groups, jobs, and why terms ended |
 //! | `/metrics` | [metrics of this node](simba::Simba::metrics) for Prometheus |
 //! | `/healthz` | 200 while the client works, also while the store is down; 503 if it is closed or hangs |
-//! | `/readyz` | 200 while this node has a session with the store, also as a standby; 503 otherwise |
+//! | `/readyz` | 200 while the store has confirmed this node's last renewal, also on a standby; 503 otherwise |
 //! | `/leader/NAME` | 200 while this node leads, 503 while it does not, 404 if it has no election of this name |
 //! | `/api/v1/snapshot` | this node: its session, and what each election does |
 //! | `/api/v1/leases`, `/api/v1/leases/NAME` | the leases of the whole store |
 //! | `/api/v1/nodes`, `groups`, `jobs` | processes, partition groups and schedules of the whole store |
 //! | `/api/v1/events` | the events as a stream ([server-sent events](https://html.spec.whatwg.org/multipage/server-sent-events.html)) |
+//!
+//! The three probes also answer OPTIONS, and `OPTIONS /` is `/readyz`: that is the default check of HAProxy.
 //!
 //! The page polls, and a stream of events ends after 15 seconds, so that neither holds up an orderly stop of your server. An `EventSource`
 //! reconnects by itself and loses nothing, because it sends the id of its last event.
@@ -104,9 +106,7 @@ fn routes<S: Clone + Send + Sync + 'static>(app: App) -> Router<S> {
     Router::new()
         .route("/", get(page::page))
         .route("/metrics", get(metrics::metrics))
-        .route("/healthz", get(probes::health))
-        .route("/readyz", get(probes::readiness))
-        .route("/leader/{name}", get(probes::leader))
+        .merge(probes::routes())
         .route("/api/v1/snapshot", get(api::snapshot))
         .route("/api/v1/leases", get(api::leases))
         .route("/api/v1/leases/{name}", get(api::lease))

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use axum::{
+    Router,
     extract::{Path, State},
     http::StatusCode,
     response::{IntoResponse, Response},
+    routing::{get, options},
 };
-use simba::{Role, Simba, Snapshot};
+use simba::{Role, SessionStatus, Simba, Snapshot};
 use tokio::time::timeout;
 
 use crate::App;
@@ -15,8 +17,17 @@ use crate::App;
 /// How long the engine may take for an answer: less than a usual probe waits.
 const PATIENCE: Duration = Duration::from_millis(900);
 
+/// Load balancers send GET, HEAD or OPTIONS. The default check of HAProxy is `OPTIONS /`.
+pub(crate) fn routes() -> Router<App> {
+    Router::new()
+        .route("/", options(readiness))
+        .route("/healthz", get(health).options(health))
+        .route("/readyz", get(readiness).options(readiness))
+        .route("/leader/{name}", get(leader).options(leader))
+}
+
 /// Whether the process works. A store that is down is no reason to restart it.
-pub(crate) async fn health(State(app): State<App>) -> Response {
+async fn health(State(app): State<App>) -> Response {
     let Some(simba) = &app.node else { return "ok\n".into_response() };
     match timeout(PATIENCE, simba.ping()).await {
         Ok(Ok(())) => "ok\n".into_response(),
@@ -25,20 +36,21 @@ pub(crate) async fn health(State(app): State<App>) -> Response {
     }
 }
 
-/// Whether this node can lead, now or later.
-pub(crate) async fn readiness(State(app): State<App>) -> Response {
-    match &app.node {
-        Some(simba) if has_session(&simba.snapshot()) => "ready\n".into_response(),
-        Some(_) => no("no session with the store"),
-        None => match app.store.seen(PATIENCE).await.failure {
-            None => "ready\n".into_response(),
-            Some(_) => no("the store does not answer"),
-        },
-    }
+/// Whether the store has answered recently. With a `store_id`, only that store opens a session or passes a scan.
+async fn readiness(State(app): State<App>) -> Response {
+    let trouble = match app.node.as_ref().map(Simba::snapshot) {
+        Some(node) if !has_session(&node) => Some("no session with the store"),
+        Some(node) => (node.session.status != SessionStatus::Live).then_some("the last renewal failed"),
+        None => {
+            let seen = app.store.seen(PATIENCE).await;
+            (seen.scan.is_none() || seen.failure.is_some()).then_some("the store does not answer")
+        }
+    };
+    trouble.map_or_else(|| "ready\n".into_response(), no)
 }
 
 /// Whether this node leads.
-pub(crate) async fn leader(State(app): State<App>, Path(name): Path<String>) -> Response {
+async fn leader(State(app): State<App>, Path(name): Path<String>) -> Response {
     let Some(simba) = &app.node else {
         let text = "this server looks at a store and leads nothing; ask the node, which `simba lead --listen` lets you do\n";
         return (StatusCode::NOT_FOUND, text).into_response();

@@ -96,7 +96,12 @@ impl Store {
             // The last one that is known serves after that.
             timeout(patience, updates.changed()).await.ok();
         }
-        self.seen.borrow().clone()
+        let mut seen = self.seen.borrow().clone();
+        // A scan that hangs reports no failure.
+        if seen.failure.is_none() && seen.scan.as_ref().is_some_and(|scan| scan.age() > seen.late()) {
+            seen.failure = Some("the store has not answered the latest scan yet".into());
+        }
+        seen
     }
 
     async fn scan(&self) -> Seen {

@@ -238,3 +238,21 @@ async fn data_from_before_an_outage_are_no_answer() -> Tested {
     a.close().await;
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_is_not_ready_after_a_failed_renewal() -> Tested {
+    let cluster = Cluster::new();
+    let a = node(&cluster, "a")?;
+    let app = nested(&a);
+    let leader = a.election("report")?.start()?;
+    until(&cluster, "a leads", || leader.leadership().is_leader()).await;
+    cluster.cut_off("a");
+    until(&cluster, "a renewal fails", || a.status() == SessionStatus::Suspended).await;
+    assert_eq!(get(&app, "/ops/simba/readyz").await.status, StatusCode::SERVICE_UNAVAILABLE);
+    assert_eq!(get(&app, "/ops/simba/leader/report").await.status, StatusCode::OK, "its term is valid");
+    cluster.heal("a");
+    until(&cluster, "a renewal succeeds", || a.status() == SessionStatus::Live).await;
+    assert_eq!(get(&app, "/ops/simba/readyz").await.status, StatusCode::OK);
+    a.close().await;
+    Ok(())
+}

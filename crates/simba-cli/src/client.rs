@@ -144,6 +144,11 @@ fn report_incident(held_up: &mut String, event: &Event) {
         Event::HistoryNotSaved { name, why } => {
             log::warn(format!("cannot write the history of {:?}; its runs continue: {why}", name.as_str()));
         }
+        Event::Stalled { name, idle, .. } => log::warn(format!(
+            "no `simba progress` for {:?} in {}; terminating the command and stepping down",
+            name.as_str(),
+            show(*idle)
+        )),
         Event::ReleaseFailed { failure } => log::warn(format!(
             "the store did not confirm the release of a lease, which may stay held until its lease time has passed: {failure}"
         )),

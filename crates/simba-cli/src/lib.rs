@@ -133,6 +133,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Health(args) => command::health::health(&settings()?, &args, format),
         Command::Join(args) => command::join::join(settings()?, &args),
         Command::Check(args) => command::check::check(&args),
+        Command::Progress => command::check::progress(),
         Command::Status(args) => command::status::status(&settings()?, &args, format),
         Command::Groups(args) => command::groups::groups(&settings()?, &args, format),
         Command::Resize(args) => command::groups::resize(&settings()?, &args, format),

@@ -3,8 +3,10 @@
 //! It sends each client the milliseconds that the term is still valid, as a line of digits, without a call to the store. It sends `0`
 //! once the term has ended or the command was asked to end. A frozen keeper sends nothing, and the client takes that for `0`.
 //!
-//! # Two sockets
-//! One is a file, which any program can connect to. It is missing if no folder for temporary files is writable, or the disk is full, and
+//! Under a progress timeout, `SIMBA_PROGRESS_SOCK` names another socket. It answers the same, and each connection counts as progress.
+//!
+//! # Two addresses
+//! One address of each socket is a file, which any program can connect to. It is missing if no folder for temporary files is writable, or the disk is full, and
 //! somebody may sweep it away. So another one has the same name in the kernel's own name space, which needs no folder. Each user of the
 //! host can connect there, and could take the name after the keeper's end. So a client asks only a process of its own user, or of root,
 //! which may have started the command with fewer rights.
@@ -36,6 +38,9 @@ use crate::clock::boot_nanos;
 /// The variable that names the socket.
 pub(crate) const VARIABLE: &str = "SIMBA_TERM_SOCK";
 
+/// The variable that names the socket for progress.
+pub(crate) const PROGRESS_VARIABLE: &str = "SIMBA_PROGRESS_SOCK";
+
 /// How long to wait for the keeper, which answers at once.
 const PATIENCE: Duration = Duration::from_secs(1);
 
@@ -43,68 +48,90 @@ const PATIENCE: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct TermSocket {
     path: PathBuf,
-    listeners: Vec<UnixListener>,
+    /// Each with whether a connection counts as progress.
+    listeners: Vec<(UnixListener, bool)>,
     /// Only this user may enter it.
     _folder: Option<TempDir>,
 }
 
 impl TermSocket {
     /// Must be called within a runtime.
-    pub(crate) fn open() -> io::Result<Self> {
-        let (path, file, folder) = match in_folder() {
-            Ok((listener, folder)) => (folder.path().join("term"), Some(listener), Some(folder)),
+    pub(crate) fn open(with_progress: bool) -> io::Result<Self> {
+        let only_this_user = fs::Permissions::from_mode(0o700);
+        let folder = tempfile::Builder::new().prefix("simba-").permissions(only_this_user).tempdir().ok();
+        let path = match &folder {
+            // A longer path fits into no address.
+            Some(folder) if kernel_address(&progress_path(&folder.path().join("term"))).is_ok() => {
+                folder.path().join("term")
+            }
             // The instant keeps apart what containers with the same process ids run.
-            Err(_) => (format!("simba-{}-{}", std::process::id(), boot_nanos()).into(), None, None),
+            _ => format!("simba-{}-{}", std::process::id(), boot_nanos()).into(),
         };
-        let in_kernel = kernel_address(&path).and_then(|address| {
-            let listener = std::os::unix::net::UnixListener::bind_addr(&address)?;
-            listener.set_nonblocking(true)?;
-            UnixListener::from_std(listener)
-        });
-        let listeners = match (file, in_kernel) {
-            (Some(file), in_kernel) => std::iter::once(file).chain(in_kernel.ok()).collect(),
-            (None, in_kernel) => vec![in_kernel?],
-        };
+        let mut listeners: Vec<_> = listen(&path)?.map(|listener| (listener, false)).collect();
+        if with_progress {
+            listeners.extend(listen(&progress_path(&path))?.map(|listener| (listener, true)));
+        }
         Ok(Self { path, listeners, _folder: folder })
     }
 
-    pub(crate) fn path(&self) -> &Path {
-        &self.path
+    /// The variables for the command. Without a timeout of its own, it inherits the progress socket of an outer `simba`.
+    pub(crate) fn variables(&self) -> impl Iterator<Item = (&'static str, Option<String>)> {
+        let has_progress = self.listeners.iter().any(|(_, is_progress)| *is_progress);
+        let progress = has_progress.then(|| (PROGRESS_VARIABLE, progress_path(&self.path)));
+        let all = std::iter::once((VARIABLE, self.path.clone())).chain(progress);
+        all.map(|(name, path)| (name, Some(path.display().to_string())))
     }
 
     /// Serves one client. A command that was asked to end is killed soon, even if the lease is renewed.
     pub(crate) async fn answer(&self, term: &Term, asked_to_end: impl Fn() -> bool) {
         let client = poll_fn(|cx| {
-            let mut clients = self.listeners.iter().map(|listener| listener.poll_accept(cx));
+            let mut clients = self.listeners.iter().map(|(listener, is_progress)| {
+                listener.poll_accept(cx).map_ok(|(stream, _)| (stream, *is_progress))
+            });
             clients.find(Poll::is_ready).unwrap_or(Poll::Pending)
         });
+        let Ok((stream, is_progress)) = client.await else { return };
+        // Root may have started the command as another user.
+        let own = geteuid().as_raw();
+        if is_progress && stream.peer_cred().is_ok_and(|peer| own == 0 || [0, own].contains(&peer.uid())) {
+            term.progress();
+        }
         // The client may be gone.
-        if let Ok((stream, _)) = client.await
-            && stream.writable().await.is_ok()
-        {
+        if stream.writable().await.is_ok() {
             let left = if asked_to_end() { Duration::ZERO } else { term.remaining() };
             drop(stream.try_write(format!("{}\n", left.as_millis()).as_bytes()));
         }
     }
 }
 
-fn in_folder() -> io::Result<(UnixListener, TempDir)> {
-    let only_this_user = fs::Permissions::from_mode(0o700);
-    let folder = tempfile::Builder::new().prefix("simba-").permissions(only_this_user).tempdir()?;
-    Ok((UnixListener::bind(folder.path().join("term"))?, folder))
+fn progress_path(term: &Path) -> PathBuf {
+    term.with_extension("p")
+}
+
+/// Listens on both addresses of a socket, and fails only if neither works.
+fn listen(path: &Path) -> io::Result<impl Iterator<Item = UnixListener> + use<>> {
+    let file = path.is_absolute().then(|| UnixListener::bind(path).ok()).flatten();
+    let in_kernel = kernel_address(path).and_then(|address| {
+        let listener = std::os::unix::net::UnixListener::bind_addr(&address)?;
+        listener.set_nonblocking(true)?;
+        UnixListener::from_std(listener)
+    });
+    let in_kernel = if file.is_some() { in_kernel.ok() } else { Some(in_kernel?) };
+    Ok(file.into_iter().chain(in_kernel))
 }
 
 fn kernel_address(path: &Path) -> io::Result<SocketAddr> {
     SocketAddr::from_abstract_name(path.as_os_str().as_bytes())
 }
 
-/// Removes the file that a killed keeper has left. Its guard calls this when the command has ended.
+/// Removes the files that a killed keeper has left. Its guard calls this when the command has ended.
 pub(crate) fn clear() {
     let Some(path) = std::env::var_os(VARIABLE).map(PathBuf::from).filter(|path| path.is_absolute()) else {
         return;
     };
     // The keeper may have removed them.
     drop(fs::remove_file(&path));
+    drop(fs::remove_file(progress_path(&path)));
     drop(path.parent().map(fs::remove_dir));
 }
 

@@ -225,7 +225,7 @@ impl Engine {
         let serial = self.next_serial;
         let Some(live) = self.live() else { return };
         debug_assert!(live.id == session);
-        let held = LiveTerm::new(serial, slot, token, live.writer.cell());
+        let held = LiveTerm::new(serial, slot, token, live.writer.cell(), self.now);
         self.next_serial += 1;
         let id = self.elections.id(slot);
         let Some(election) = self.elections.get_mut(slot) else { return };

@@ -14,6 +14,7 @@ use crate::{
     mark::{Mark, Marks},
     output::Output,
     pending::{CallKind, Calls},
+    progress::ProgressChecks,
     rng::Rng,
     session_state::{Opening, Session},
     snapshot::{ElectionView, Role, SessionStatus, SessionView, Snapshot},
@@ -59,6 +60,7 @@ pub struct Engine {
     pub(crate) elections: Elections,
     pub(crate) calls: Calls,
     pub(crate) floors: Floors,
+    pub(crate) progress: ProgressChecks,
     pub(crate) queued: VecDeque<QueuedRelease>,
     pub(crate) next_backlog_pass: Instant,
     pub(crate) profile: Profile,
@@ -96,6 +98,7 @@ impl Engine {
             elections: Elections::new(seed),
             calls: Calls::default(),
             floors: Floors::default(),
+            progress: ProgressChecks::default(),
             queued: VecDeque::new(),
             next_backlog_pass: now,
             profile: Profile::default(),
@@ -270,6 +273,7 @@ impl Engine {
         while let Some(id) = self.calls.next_due(self.now) {
             self.give_up(id);
         }
+        self.check_progress();
         self.handle_due_elections();
         self.handle_session_timers();
         self.flush_releases();
@@ -300,6 +304,7 @@ impl Engine {
         [queued, retry, self.elections.next_wakeup(), self.calls.next_give_up(), self.session_wakeup()]
             .into_iter()
             .flatten()
+            .chain(self.progress.next_wakeup().filter(|_| !self.is_closed()))
             .min()
     }
 

@@ -26,6 +26,7 @@
 //! | `floor` | which tokens can belong to no later term |
 //! | `takeover` | what follows from the store's list of our leases |
 //! | `handover` | the order of stop, step-down and release |
+//! | `progress` | when a leader whose work hangs steps down |
 //! | [`batch`] | which calls go out together |
 //! | [`group`] | which member owns which partition |
 //! | [`schedule`] | which planned run is next |
@@ -60,6 +61,7 @@ mod notice;
 mod output;
 mod pause;
 mod pending;
+mod progress;
 mod rng;
 pub mod schedule;
 mod seen;

@@ -9,7 +9,7 @@ use alloc::sync::Arc;
 use core::{fmt, time::Duration};
 use simba_backend::{FencingToken, Grant, LeaseName};
 
-use crate::{time::Instant, validity::DeadlineCell};
+use crate::{progress::ProgressCell, time::Instant, validity::DeadlineCell};
 
 /// Why a term ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -99,6 +99,7 @@ pub(crate) struct TermCore {
     token: FencingToken,
     serial: u64,
     session: Arc<DeadlineCell>,
+    progress: ProgressCell,
     slot: u32,
     reason: AtomicU8,
 }
@@ -155,6 +156,19 @@ impl Term {
     pub fn end_reason(&self) -> Option<RevokeReason> {
         self.core.reason()
     }
+
+    /// Reports that the work is not hung; see [`Engine::set_progress_timeout`](crate::Engine::set_progress_timeout). It never makes an
+    /// ended term valid.
+    #[inline]
+    pub fn progress(&self, now: Instant) {
+        self.core.progress.report(now);
+    }
+
+    /// If the progress timeout has ended this term, returns its last progress, or its start if it had none.
+    #[must_use]
+    pub fn stalled_since(&self) -> Option<Instant> {
+        self.core.progress.stalled_since()
+    }
 }
 
 impl fmt::Debug for Term {
@@ -191,8 +205,19 @@ impl TermCore {
 pub(crate) struct LiveTerm(Arc<TermCore>);
 
 impl LiveTerm {
-    pub(crate) fn new(serial: u64, slot: u32, token: FencingToken, session: Arc<DeadlineCell>) -> Self {
-        Self(Arc::new(TermCore { token, serial, session, slot, reason: AtomicU8::new(0) }))
+    pub(crate) fn new(
+        serial: u64,
+        slot: u32,
+        token: FencingToken,
+        session: Arc<DeadlineCell>,
+        now: Instant,
+    ) -> Self {
+        let progress = ProgressCell::new(now);
+        Self(Arc::new(TermCore { token, serial, session, progress, slot, reason: AtomicU8::new(0) }))
+    }
+
+    pub(crate) fn progress(&self) -> &ProgressCell {
+        &self.0.progress
     }
 
     pub(crate) fn term(&self, name: LeaseName) -> Term {

@@ -157,10 +157,28 @@ impl Field {
         match step.parse::<u32>() {
             // `*/90` for the minutes would run at each full hour, not every 90 minutes.
             Ok(step) if step > self.most => {
-                Err(format!("a step of {step} is too long for a field that ends at {}", self.most))
+                let advice = self.instead_of(step);
+                Err(format!("a step of {step} is too long for a field that ends at {}; {advice}", self.most))
             }
             Ok(step @ 1..) => Ok(format!("{}/{step}", ends.join("-"))),
             Ok(0) | Err(_) => Err(format!("a step is a number from 1 to {}", self.most)),
+        }
+    }
+
+    /// What to write for a step that is longer than the field.
+    fn instead_of(&self, step: u32) -> String {
+        let interval =
+            |unit| format!("use an interval instead of a cron expression, such as --every {step}{unit}");
+        match (self.name, step) {
+            ("minute", 60) => "to run every hour, write \"0 * * * *\"".to_owned(),
+            ("minute", 120 | 180 | 240 | 360 | 480 | 720) => {
+                format!("to run every {0} hours, write \"0 */{0} * * *\"", step / 60)
+            }
+            ("minute", 1_440) | ("hour", 24) => "to run once a day, write \"0 0 * * *\"".to_owned(),
+            ("minute", _) => interval("m"),
+            ("hour", _) => interval("h"),
+            ("month", _) => "a cron expression repeats each year, so list the months".to_owned(),
+            _ => interval("d"),
         }
     }
 

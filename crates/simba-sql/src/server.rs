@@ -100,6 +100,13 @@ pub(crate) fn examine_schema(
     Some(Examination::failed(text, advice))
 }
 
+/// The examination of a server on which the first session can create the tables.
+pub(crate) fn examine_unborn(at: &str) -> Examination {
+    let text = format!("{at} reachable; the tables of Simba are missing, and this user may create them");
+    let advice = "the first `simba run` creates them, as does `simba schema apply`; then run the doctor again for all checks";
+    Examination { findings: vec![Finding::new(Level::Note, text, advice)], tokens: None }
+}
+
 /// The first findings about a server that works.
 pub(crate) fn reachable(at: &str, median: Duration, version: u32) -> Vec<Finding> {
     let millis = median.as_secs_f64() * 1e3;

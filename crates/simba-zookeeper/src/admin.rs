@@ -18,6 +18,7 @@ use crate::{
     failure::{Fault, unreadable},
     keyed::delete_terms,
     layout::{server_id, session_id},
+    names::Sorted,
     records::{SessionRecord, read_era, token_of_held, token_of_lease, write_era},
 };
 
@@ -69,6 +70,17 @@ impl SharedConnection {
         Ok(names.iter().filter_map(|text| LeaseName::stored(text).ok()).collect())
     }
 
+    /// The names of all leases, sorted.
+    async fn all_names(&self, connection: &Connection, deadline: Deadline) -> Result<Sorted, Failure> {
+        let path = self.layout.leases();
+        let parent = self.stats(connection, std::iter::once(path.clone()), deadline).await?;
+        let Some(&Some(parent)) = parent.first() else { return Ok(Sorted::default()) };
+        match self.names.current(parent) {
+            Some(names) => Ok(names),
+            None => Ok(self.names.keep(Some(parent), self.children(connection, &path, deadline).await?)),
+        }
+    }
+
     async fn owners(
         &self,
         connection: &Connection,
@@ -115,22 +127,20 @@ pub(crate) async fn inspect(
     deadline: Deadline,
 ) -> Result<Inspection, Failure> {
     let connection = shared.get(deadline).await?;
-    let mut names = if query.prefix.starts_with(LeaseName::KEYED) {
-        let [families, keys] = shared.layout.keyed_folders();
-        let mut names = shared.children(&connection, &families, deadline).await?;
-        // The others are queues.
-        names.retain(|name| name.key().is_none());
-        [names, shared.children(&connection, &keys, deadline).await?].concat()
-    } else {
-        shared.children(&connection, &shared.layout.leases(), deadline).await?
+    let is_keyed = query.prefix.starts_with(LeaseName::KEYED);
+    let cache = if is_keyed { &shared.keyed_names } else { &shared.names };
+    let all = match cache.continued(query) {
+        Some(all) => all,
+        None if is_keyed => {
+            let [families, keys] = shared.layout.keyed_folders();
+            let mut names = shared.children(&connection, &families, deadline).await?;
+            // The others are queues.
+            names.retain(|name| name.key().is_none());
+            cache.keep(None, [names, shared.children(&connection, &keys, deadline).await?].concat())
+        }
+        None => shared.all_names(&connection, deadline).await?,
     };
-    names.retain(|name| {
-        name.as_str().starts_with(&query.prefix) && query.after.as_ref().is_none_or(|after| name > after)
-    });
-    names.sort_unstable();
-    let limit = usize::try_from(query.limit.max(1)).unwrap_or(usize::MAX);
-    let more = names.len() > limit;
-    names.truncate(limit);
+    let (names, more) = cache.page(&all, query);
     if names.is_empty() {
         return Ok(Inspection { leases: Vec::new(), more });
     }

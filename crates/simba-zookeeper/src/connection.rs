@@ -28,6 +28,7 @@ use crate::{
     config::ZooKeeperConfig,
     failure::{Fault, disconnected, timed_out, tls_failed},
     layout::Layout,
+    names::Names,
     permissions::{self, Permissions},
     relay::{LastRefusal, TlsRelay},
     responsive::responsive,
@@ -544,12 +545,20 @@ const SHARED_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct SharedConnection {
     pub(crate) config: Arc<ZooKeeperConfig>,
     pub(crate) layout: Layout,
+    pub(crate) names: Names,
+    pub(crate) keyed_names: Names,
     connection: Mutex<Option<Arc<Connection>>>,
 }
 
 impl SharedConnection {
     pub(crate) fn new(config: Arc<ZooKeeperConfig>) -> Self {
-        Self { layout: config.layout(), config, connection: Mutex::default() }
+        Self {
+            layout: config.layout(),
+            config,
+            names: Names::default(),
+            keyed_names: Names::default(),
+            connection: Mutex::default(),
+        }
     }
 
     pub(crate) async fn get(&self, deadline: Deadline) -> Result<Arc<Connection>, Failure> {

@@ -61,6 +61,7 @@ mod layout;
 mod lease;
 mod ledger;
 mod mutex;
+mod names;
 mod owners;
 mod permissions;
 mod places;

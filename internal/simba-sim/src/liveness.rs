@@ -55,7 +55,7 @@ impl World {
         // Drift allowed for at most a tenth; the broken regimes have slower clocks.
         // Sessions of several servers last some ticks longer, and a client may look for a server first.
         let servers = if options.servers > 0 { options.lease() + 8 * options.tick_ms * 1_000_000 } else { 0 };
-        let (once, deaf) = (once + servers, deaf + servers);
+        let (once, deaf) = (once + servers + self.last_stall(), deaf + servers);
         let slow = once + deaf + (once + deaf) * 6 / 10;
         slow + self.set_back + 2_000_000_000
     }

@@ -200,6 +200,18 @@ impl Oracle {
         }
     }
 
+    pub(crate) fn progress_timeout(&mut self, node: usize, name: usize, timeout: u64) {
+        if let Some(election) = self.nodes[node].as_mut().and_then(|w| w.ledger.elections[name].as_mut()) {
+            election.progress_timeout = Some(timeout);
+        }
+    }
+
+    pub(crate) fn progress(&mut self, node: usize, term: TermId, now: u64) {
+        if let Some(watch) = &mut self.nodes[node] {
+            watch.ledger.progress(term, now);
+        }
+    }
+
     pub(crate) fn stop(&mut self, node: usize, election: ElectionId, ticket: Ticket) {
         if let Some(watch) = &mut self.nodes[node] {
             watch.pairing.stopping(ticket, election);

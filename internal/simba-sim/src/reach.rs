@@ -103,6 +103,8 @@ reach! {
     ReplacedSessionSeen,
     /// A member did not look at the partitions, since all were in their place.
     GroupRested,
+    /// Work woke up after the progress timeout had ended its term.
+    HungWorkWoke,
     /// In the second act a node stayed dead, cut off, deaf, mute or asleep, and the others went on.
     WentOnWithoutOne,
 }

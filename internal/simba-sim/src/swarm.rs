@@ -128,6 +128,10 @@ options! {
     lock_us,
     /// Whether the store keeps a queue for each lease.
     queues,
+    /// The progress timeout of every election; 0 for none.
+    progress_ms,
+    /// Steps of a thousand after which work hangs for a while. At 1,000 it hangs on every node.
+    hangs,
 }
 
 /// What the store is made of.
@@ -236,7 +240,7 @@ impl Options {
                     1 => drawn.clone().on_etcd(&mut rng),
                     _ => {
                         let drawn = drawn.with_silences(&mut rng).with_locks(&mut rng);
-                        return Self { queues: rng.below(2), ..drawn };
+                        return Self { queues: rng.below(2), ..drawn }.with_progress(&mut rng);
                     }
                 };
                 return if other.is_sound() { other } else { drawn };
@@ -248,6 +252,15 @@ impl Options {
     fn with_silences(self, rng: &mut Rng) -> Self {
         let silence_ms = self.lease_ms * rng.pick(&[0, 0, 0, 0, 0, 1, 4, 20]);
         Self { silence_ms, ..self }
+    }
+
+    /// Leaders have a progress timeout, and their work hangs.
+    fn with_progress(self, rng: &mut Rng) -> Self {
+        if self.lock_us > 0 || !rng.chance(150) {
+            return self;
+        }
+        let progress_ms = self.lease_ms * rng.pick(&[1, 3, 9]) / 3;
+        Self { progress_ms, hangs: rng.pick(&[5, 50, 1_000]), ..self }
     }
 
     /// Many names, each locked for a moment, so that many calls wait for one another.

@@ -25,6 +25,7 @@ mod group;
 mod net;
 pub(crate) mod node;
 mod operator;
+mod progress;
 mod schedule;
 mod work;
 mod zookeeper;
@@ -166,6 +167,13 @@ pub(crate) enum Event {
         name: usize,
         term: Term,
         zombie: u32,
+    },
+    /// Work takes a step, unless it hangs.
+    Step {
+        node: usize,
+        boot: u32,
+        term: Term,
+        hung_until: u64,
     },
     Commit {
         node: usize,
@@ -430,6 +438,7 @@ impl World {
             Event::WorkExit { node, boot, term } => self.work_exit(node, boot, term),
             Event::Refuse { node, boot, term } => self.refuse(node, boot, term),
             Event::Write { node, boot, name, term, zombie } => self.write(node, boot, name, term, zombie),
+            Event::Step { node, boot, term, hung_until } => self.work_step(node, boot, term, hung_until),
             Event::Commit { node, boot, name, term } => {
                 let alive = (self.nodes[node].boot == boot).then_some(node);
                 self.oracle.write(alive, name, &term, self.at, &self.clocks);
@@ -469,6 +478,7 @@ impl World {
             | Event::WorkExit { node, .. }
             | Event::Refuse { node, .. }
             | Event::Write { node, .. }
+            | Event::Step { node, .. }
             | Event::Lock { node, .. }
             | Event::Application { node } => *node,
             Event::Schedule { node, happening, .. } if happening.is_at_the_node() => *node,

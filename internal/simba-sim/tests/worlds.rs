@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use simba_sim::{FOLDER, Kind, Level, Plan, Seeds, load, run, simulate};
+use simba_sim::{FOLDER, Kind, Level, Options, Plan, Seeds, load, run, simulate};
 
 const HOUR: u128 = 3_600_000_000_000;
 
@@ -23,6 +23,22 @@ fn worlds_of_several_servers_break_nothing() {
     for kind in [Kind::ZooKeeper, Kind::Etcd] {
         nothing_breaks(Some(kind), 2);
     }
+}
+
+/// Leaders with a progress timeout, whose work hangs on one node or on all, and wakes up.
+#[test]
+fn worlds_with_hung_work_break_nothing() {
+    let watched = (1..).map(Options::draw).filter(|options| options.progress_ms > 0);
+    let mut stalls = 0;
+    for options in watched.take(12) {
+        // Without commands of the application, only a stall makes a leader of a sound world step down.
+        let options = Options { horizon_s: options.lease_ms / 25, command_ms: 0, refused: 0, ..options };
+        let outcome = simulate(&Plan { trace: true, ..Plan::of(options.clone()) });
+        assert_eq!(outcome.violation, None, "{}", options.to_line());
+        let is_stall = |line: &&String| line.contains("Ended {") && line.contains("SteppedDown");
+        stalls += outcome.transcript.iter().filter(is_stall).count();
+    }
+    assert!(stalls >= 20, "{stalls} stalls");
 }
 
 /// A seed and a program decide everything.

@@ -14,12 +14,13 @@ type Examples = (&'static str, &'static str);
 const TASKS: &[(&str, &[Examples])] = &[
     ("Run commands", &[
         ("run", "simba run backup -- /usr/local/bin/backup\nsimba run migrate --wait 5m -- ./migrate up"),
-        ("lead", "simba lead mailer -- /usr/local/bin/mailer"),
+        ("lead", "simba lead mailer -- /usr/local/bin/mailer\nsimba lead relay --progress-timeout 30s -- ./relay.sh"),
         ("every", "simba every report --every 1h -- ./report\nsimba every payroll --cron '30 2 * * 1-5' --tz Europe/Berlin -- ./pay"),
         ("join", "simba join billing --partitions 16 -c './bill $SIMBA_PARTITION'"),
     ]),
     ("Inside a command that simba runs", &[
         ("check", "simba check --min 2s || exit"),
+        ("progress", "simba progress || exit"),
     ]),
     ("Manage schedules", &[
         ("jobs", "simba jobs\nsimba jobs report --json"),

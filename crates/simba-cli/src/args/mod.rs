@@ -84,6 +84,11 @@ pub(crate) enum Command {
     /// Exits with 0 if the term is valid, and with 79 if not. Call it before each step that only the current owner may start. It asks the
     /// process that runs the command, not the store.
     Check(CheckArgs),
+    /// Report that the command is not hung.
+    ///
+    /// Under --progress-timeout, call it after each step of the work. Exits with 0 if the term is valid, and with 79 if not. It does not
+    /// call the store.
+    Progress,
     /// List leases.
     Status(StatusArgs),
     /// List partition groups, or the partitions of one group.
@@ -195,6 +200,9 @@ pub(crate) struct CommandArgs {
     /// Terminate the command after this time, with exit code 124.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) max_run: Option<Duration>,
+    /// Terminate the command and step down if it does not call `simba progress` at least this often.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) progress_timeout: Option<Duration>,
     /// What to do with the command when the lease is lost.
     #[arg(long, value_enum, default_value_t, value_name = "WHAT")]
     pub(crate) on_loss: OnLoss,

@@ -52,7 +52,7 @@ impl Absences {
                 *self = Self::default();
                 false
             }
-            Outcome::Lost | Outcome::GuardDied | Outcome::NoGuard => false,
+            Outcome::Lost | Outcome::Stalled | Outcome::GuardDied | Outcome::NoGuard => false,
         };
         if !leaves {
             return None;

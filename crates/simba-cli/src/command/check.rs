@@ -1,6 +1,6 @@
-//! `simba check`: returns inside a command whether its term is valid for long enough.
+//! `simba check` and `simba progress`: what a command asks and tells the process that runs it.
 
-use std::{path::Path, process::ExitCode};
+use std::{env::var_os, ffi::OsString, path::Path, process::ExitCode, time::Duration};
 
 use crate::{
     args::CheckArgs,
@@ -10,16 +10,25 @@ use crate::{
 };
 
 pub(crate) fn check(args: &CheckArgs) -> Result<ExitCode, Exit> {
-    let Some(path) = std::env::var_os(term_socket::VARIABLE) else {
+    ask(var_os(term_socket::VARIABLE), args.min)
+}
+
+/// Without a progress timeout it only checks the term, so that a script works with and without one.
+pub(crate) fn progress() -> Result<ExitCode, Exit> {
+    ask(var_os(term_socket::PROGRESS_VARIABLE).or_else(|| var_os(term_socket::VARIABLE)), Duration::ZERO)
+}
+
+fn ask(socket: Option<OsString>, min: Duration) -> Result<ExitCode, Exit> {
+    let Some(path) = socket else {
         let text = format!("{} is not set; call this in a command that simba runs", term_socket::VARIABLE);
         return Err(Exit::new(USAGE, text));
     };
     let left = term_socket::ask(Path::new(&path)).map_err(|error| {
         Exit::new(LOST, format!("the term has ended, or its keeper does not answer ({error}); stop"))
     })?;
-    if left.is_zero() || left < args.min {
+    if left.is_zero() || left < min {
         let text =
-            format!("the term is valid for {}, less than the required {}; stop", show(left), show(args.min));
+            format!("the term is valid for {}, less than the required {}; stop", show(left), show(min));
         return Err(Exit::new(LOST, text));
     }
     if log::style().verbose {

@@ -1,8 +1,15 @@
 //! `simba doctor`: measures the store, and looks for weaknesses.
 
-use std::process::ExitCode;
+use std::{io::ErrorKind, path::Path, process::ExitCode};
 
-use simba::backend::{DynBackend, Examination, FailureKind, Finding, Level, Owner, Survives, TokenPromise};
+use rustix::fs::{Access, access};
+use simba::{
+    StoreOptions,
+    backend::{
+        DynBackend, Examination, FailureKind, Finding, Level, Owner, SchemaState, Survives, TokenPromise,
+    },
+    sqlite::SqliteConfig,
+};
 
 use crate::{
     args::DoctorArgs,
@@ -15,8 +22,12 @@ use crate::{
 };
 
 pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> Result<ExitCode, Exit> {
-    let store = store::open_unchecked(settings, Open::Existing)?;
+    let unborn = store::file_at(&settings.url).filter(|file| settings.store_id.is_none() && is_unborn(file));
     let (examined, found) = block_on(async {
+        if let Some(file) = unborn {
+            return Ok((rehearse(&file, settings).await, None));
+        }
+        let store = store::open_unchecked(settings, Open::Existing)?;
         let mut examined = store.examine(settings.connect_timeout).await;
         // Missing tables may be a sign of the wrong store.
         let found = match (examined.worst(), settings.store_id) {
@@ -29,7 +40,10 @@ pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> 
         examined
             .findings
             .extend(found.as_ref().map_or_else(unread, |found| identity::finding(found, settings.store_id)));
-        if examined.worst() != Level::Fail {
+        // A session would create missing tables.
+        if examined.worst() != Level::Fail
+            && !matches!(store.check_schema(settings.connect_timeout).await, Ok(SchemaState::Missing))
+        {
             let is_absent = found.as_ref().is_some_and(|found| found.state == simba::IdentityState::Absent);
             examined.findings.push(trial(&*store, settings, is_absent).await);
         }
@@ -63,6 +77,50 @@ pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> 
         Level::Warn if args.strict => ExitCode::from(NO),
         Level::Warn | Level::Note | Level::Ok => ExitCode::SUCCESS,
     })
+}
+
+/// Whether the first run would create this SQLite store: the file is missing, or empty and writable.
+fn is_unborn(file: &Path) -> bool {
+    match file.metadata() {
+        Ok(found) => found.is_file() && found.len() == 0 && access(file, Access::WRITE_OK).is_ok(),
+        Err(error) => error.kind() == ErrorKind::NotFound,
+    }
+}
+
+/// Examines a temporary SQLite store where the first run would create the real one.
+async fn rehearse(file: &Path, settings: &Settings) -> Examination {
+    // A run creates directories only for the default store.
+    let mut above = file.ancestors().skip(1);
+    let directory = above.find(|path| path.exists() || !settings.url_is_default).unwrap_or(file);
+    let examine = async {
+        let scratch = tempfile::Builder::new().prefix(".simba-doctor-").tempdir_in(directory);
+        let scratch =
+            scratch.map_err(|error| format!("cannot write in {}: {}", directory.display(), error.kind()))?;
+        let path = scratch.path().join("store");
+        let store = simba::open_store(&SqliteConfig::new(&path).url(), &StoreOptions::default());
+        let store = store.map_err(|error| error.to_string())?;
+        store.apply_schema(settings.connect_timeout).await.map_err(|failure| failure.message)?;
+        let mut examined = store.examine(settings.connect_timeout).await;
+        examined.findings.push(trial(&*store, settings, false).await);
+        for finding in &mut examined.findings {
+            finding.text = finding.text.replace(&*path.to_string_lossy(), &file.to_string_lossy());
+        }
+        Ok::<_, String>(examined)
+    };
+    match examine.await {
+        Ok(mut examined) => {
+            let text = format!(
+                "{} does not exist yet; checked a temporary store on its file system",
+                file.display()
+            );
+            examined.findings.insert(0, Finding::new(Level::Note, text, "the first `simba run` creates it"));
+            examined
+        }
+        Err(why) => Examination::failed(
+            format!("cannot create the store {}: {why}", file.display()),
+            "create the directory and let this user write there, or choose another store with --url",
+        ),
+    }
 }
 
 /// Opens and closes a session. A store may answer all reads and refuse this write, when it is full or has lost its replicas.

@@ -125,6 +125,9 @@ fn start(
     if let Some(delay) = args.initial_delay {
         schedule = schedule.initial_delay(delay);
     }
+    if let Some(timeout) = args.command.progress_timeout {
+        schedule = schedule.progress_timeout(timeout);
+    }
     schedule.run(to, hand_off)
 }
 

@@ -1,6 +1,6 @@
 //! `simba health`: whether the processes on this host work, for the probe of a container.
 
-use std::{io::ErrorKind, process::ExitCode};
+use std::{io::ErrorKind, process::ExitCode, time::Duration};
 
 use serde::Serialize;
 use simba::control::{self, Answer, Health, State};
@@ -48,9 +48,16 @@ pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> 
         let (health, error) = match reply {
             Ok(health) if !concerns(&health) => continue,
             Ok(health) => {
+                let drained = health.drained_ms.map(Duration::from_millis);
+                let drained =
+                    drained.map_or_else(String::new, |left| format!("; drained for {}", show(left)));
                 match &health.trouble {
                     Some(why) => trouble.push(format!("process {process} for {:?}: {why}", health.name)),
-                    None => log::info(format!("process {process} {} {:?}", words(health.state), health.name)),
+                    None => log::info(format!(
+                        "process {process} {} {:?}{drained}",
+                        words(health.state),
+                        health.name
+                    )),
                 }
                 (Some(health), None)
             }

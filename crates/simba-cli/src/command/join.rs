@@ -77,6 +77,9 @@ fn start(
     if let Some(moves) = args.moves {
         group = group.moves_at_once(moves.get());
     }
+    if let Some(timeout) = args.command.progress_timeout {
+        group = group.progress_timeout(timeout);
+    }
     group.run(to, keeper::hand_off)
 }
 

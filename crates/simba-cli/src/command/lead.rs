@@ -36,12 +36,12 @@ pub(crate) fn lead(settings: Settings, args: &LeadArgs) -> Result<ExitCode, Exit
 async fn stand_by(keeper: &Keeper, args: &LeadArgs, signals: &mut Signals) -> Result<ExitCode, Exit> {
     let name = args.name.as_str();
     let (to, mut queue) = mpsc::unbounded_channel::<Handoff<Term>>();
-    let election = keeper
-        .client
-        .election(name)?
-        // The work ends with the last process of the command, and the keeper ends that in time.
-        .interrupt(Interrupt::Cooperative)
-        .run_while_leader(to, keeper::hand_off)?;
+    // The work ends with the last process of the command, and the keeper ends that in time.
+    let mut election = keeper.client.election(name)?.interrupt(Interrupt::Cooperative);
+    if let Some(timeout) = args.command.progress_timeout {
+        election = election.progress_timeout(timeout);
+    }
+    let election = election.run_while_leader(to, keeper::hand_off)?;
     log::info(format!("standing by for {name:?}"));
     ready("standing by");
     let mut failure_streak = FailureStreak::new(keeper.client.timing().renew());

@@ -62,7 +62,7 @@ impl RunResult {
         let (outcome, exit) = match run.outcome {
             Outcome::Exited(code) | Outcome::NotStarted(code) => ("ran", Some(code)),
             Outcome::TooLong => ("too_long", None),
-            Outcome::Lost => ("lost", None),
+            Outcome::Lost | Outcome::Stalled => ("lost", None),
             Outcome::GuardDied => ("guard_died", None),
             Outcome::NoGuard => ("not_run", None),
         };

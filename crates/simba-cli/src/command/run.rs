@@ -11,7 +11,7 @@ use crate::{
     args::{RunArgs, Wait},
     client::Patience,
     duration::show,
-    exit::{BUSY, Exit, INTERNAL, LOST, TIMED_OUT},
+    exit::{BUSY, Exit, INTERNAL, LOST},
     keeper::{Keeper, Outcome, Plan, handle_signals, loss},
     log,
     runtime::block_on,
@@ -58,7 +58,11 @@ async fn decide_and_run(
     file: Option<&ResultFile>,
 ) -> Result<FinishedRun, Exit> {
     let events = keeper.client.events();
-    let election = args.key.election(&keeper.client, &args.name)?.ends_by_itself().start()?;
+    let mut election = args.key.election(&keeper.client, &args.name)?.ends_by_itself();
+    if let Some(timeout) = args.command.progress_timeout {
+        election = election.progress_timeout(timeout);
+    }
+    let election = election.start()?;
     let term = tokio::select! {
         biased;
         signal = signals.ending() => return Err(Exit::by_signal(signal)),
@@ -79,7 +83,8 @@ async fn decide_and_run(
         if let Some(least) = args.hold_at_least
             && !matches!(outcome, Outcome::NotStarted(_))
         {
-            hold(&term, least.saturating_sub(keeper.client.now().saturating_since(begun)), signals).await;
+            let left = least.saturating_sub(keeper.client.now().saturating_since(begun));
+            hold(&term, left, args.command.progress_timeout, signals).await;
         }
         outcome
     };
@@ -261,7 +266,7 @@ fn busy(name: &LeaseName, held: &Held) -> String {
 }
 
 /// Holds the lease after the command has ended. A signal ends this, also one that came earlier.
-async fn hold(term: &Term, left: Duration, signals: &mut Signals) {
+async fn hold(term: &Term, left: Duration, progress_timeout: Option<Duration>, signals: &mut Signals) {
     if left.is_zero() || !term.is_valid() || signals.was_asked_to_end() {
         return;
     }
@@ -269,9 +274,16 @@ async fn hold(term: &Term, left: Duration, signals: &mut Signals) {
         let name = term.name().as_str();
         log::warn(format!("the command has ended; holding {name:?} for {} more", show(left)));
     }
+    let report_progress = async {
+        loop {
+            term.progress();
+            tokio::time::sleep(progress_timeout.unwrap_or(FOREVER) / 4).await;
+        }
+    };
     tokio::select! {
         biased;
         _ = signals.ending() => {}
+        () = report_progress => {}
         _ = term.revoked() => {}
         () = tokio::time::sleep(left) => {}
     }
@@ -308,8 +320,8 @@ fn report(
     }
     match run.outcome {
         Outcome::Exited(code) | Outcome::NotStarted(code) => Ok(ExitCode::from(code)),
-        Outcome::TooLong => Err(Exit::new(
-            TIMED_OUT,
+        Outcome::TooLong | Outcome::Stalled => Err(Exit::new(
+            run.outcome.code(),
             format!("the command {}", run.outcome.result().err().unwrap_or_default()),
         )),
         Outcome::Lost => Err(Exit::new(LOST, loss(&args.name, run.lost))),

@@ -37,7 +37,7 @@ pub(crate) fn serve(settings: &Settings, args: &ServeArgs) -> Result<ExitCode, E
         ready("serving the page");
         tokio::select! {
             () = stop => Ok(ExitCode::SUCCESS),
-            ended = server.run(|| routes.clone()) => ended.map(|()| ExitCode::SUCCESS).map_err(Exit::from),
+            ended = server.run(routes) => ended.map(|()| ExitCode::SUCCESS).map_err(Exit::from),
         }
     })
 }

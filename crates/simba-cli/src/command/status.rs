@@ -1,8 +1,16 @@
 //! `simba status`: lists leases.
 
-use std::process::ExitCode;
+use std::{
+    io::{IsTerminal, stdout},
+    process::ExitCode,
+};
 
-use simba::{Identity, LeaseRecord, backend::Expiry, keyed::Family};
+use simba::{
+    Identity, LeaseRecord,
+    backend::Expiry,
+    group::{GroupRecord, groups, is_note},
+    keyed::Family,
+};
 use simba_axum::view::{self, Lease, is_idle};
 
 use super::leases::{owner, store_is_missing};
@@ -34,7 +42,12 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
         return Ok(ExitCode::SUCCESS);
     }
     if !shown.is_empty() {
-        let rows: Vec<[String; 5]> = shown.into_iter().map(row).collect();
+        let mut groups = if stdout().is_terminal() && !args.all { groups(&records) } else { Vec::new() };
+        // A prefix such as `billing.` asks for the leases of the group.
+        groups.retain(|group| group.name.starts_with(&args.prefix));
+        let single = shown.into_iter().filter(|record| !groups.iter().any(|group| is_part(record, group)));
+        let mut rows: Vec<[String; 5]> = single.map(row).chain(groups.iter().map(group_row)).collect();
+        rows.sort_by(|one, other| one[0].cmp(&other[0]));
         output::table(["LEASE", "OWNER", "TOKEN", "HELD FOR", "LEFT"], &rows, &[2]);
     }
     if !families.is_empty() {
@@ -81,6 +94,24 @@ fn family_row(family: &Family) -> [String; 4] {
 fn summary(held: usize, free: usize) -> String {
     let leases = if held == 1 { "lease" } else { "leases" };
     format!("{held} {leases} held, {free} free")
+}
+
+/// Whether a lease is a slot of the group, or a partition that a member owns.
+fn is_part(record: &LeaseRecord, group: &GroupRecord) -> bool {
+    let rest = record.name.as_str().strip_prefix(&group.name).and_then(|rest| rest.strip_prefix('.'));
+    rest.is_some_and(|rest| match rest.parse::<u32>() {
+        Ok(index) => group.owners.contains_key(&index),
+        Err(_) => rest.starts_with("m:") && is_note(&record.name),
+    })
+}
+
+fn group_row(group: &GroupRecord) -> [String; 5] {
+    let members = match group.members.len() {
+        1 => "1 member".to_owned(),
+        count => format!("{count} members"),
+    };
+    let owners = format!("{members}, {}/{} partitions", group.owners.len(), group.partitions);
+    [format!("{} (group)", group.name), owners, "-".to_owned(), "-".to_owned(), "-".to_owned()]
 }
 
 fn row(record: &LeaseRecord) -> [String; 5] {

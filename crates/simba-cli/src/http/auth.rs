@@ -1,30 +1,32 @@
 //! Authentication for the web UI and the JSON endpoints.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    net::IpAddr,
+    path::Path,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use axum::{
-    Router,
+    Extension, Router,
     extract::{Request, State},
-    http::{HeaderMap, StatusCode, header, uri::Authority},
+    http::{HeaderMap, Method, StatusCode, header, uri::Authority},
     middleware::{Next, from_fn_with_state},
     response::{IntoResponse, Response},
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
 use subtle::ConstantTimeEq;
-use tokio::sync::Mutex;
 
+use super::throttle::Throttle;
 use crate::{
     address::Address,
     args::LoginArgs,
+    clock::boot_nanos,
     exit::{DENIED, Exit, USAGE},
     settings::{PAGE_PASSWORD, Settings, read_text},
 };
 
 /// The shortest password: one of eight random characters is not found by trying, one a second.
 const SHORTEST: usize = 8;
-
-/// How long a wrong password takes. All wrong passwords wait in one queue.
-const PENALTY: Duration = Duration::from_secs(1);
 
 /// What a request must present.
 #[derive(Clone, Debug)]
@@ -38,7 +40,7 @@ pub(super) enum Auth {
 #[derive(Debug)]
 pub(super) struct Password {
     text: String,
-    queue: Mutex<()>,
+    throttle: Mutex<Throttle>,
 }
 
 impl Auth {
@@ -46,7 +48,10 @@ impl Auth {
     pub(super) fn new(address: Address, args: &LoginArgs, settings: &Settings) -> Result<Self, Exit> {
         let password = match &args.password_file {
             Some(path) => Some((read(path)?, format!("the first line of {}", path.display()))),
-            None => settings.page_password.clone().map(|text| (text, PAGE_PASSWORD.to_owned())),
+            // A Kubernetes secret that was made from a file ends in a newline.
+            None => {
+                settings.page_password.as_deref().map(|text| (first_line(text), PAGE_PASSWORD.to_owned()))
+            }
         };
         match password {
             Some((text, origin)) if text.chars().count() < SHORTEST => {
@@ -54,7 +59,7 @@ impl Auth {
                     format!("{origin} is too short for a password; use at least {SHORTEST} characters");
                 Err(Exit::new(USAGE, text))
             }
-            Some((text, _)) => Ok(Self::Password(Arc::new(Password { text, queue: Mutex::default() }))),
+            Some((text, _)) => Ok(Self::Password(Arc::new(Password { text, throttle: Mutex::default() }))),
             None if address.is_of_this_host() => Ok(Self::LocalHost),
             None => Err(Exit::new(
                 USAGE,
@@ -67,12 +72,13 @@ impl Auth {
         }
     }
 
-    /// Protects all endpoints except the health probes, which only answer yes or no.
+    /// Protects all endpoints except the health probes, which only answer yes or no. Each request needs its sender's address as an
+    /// extension.
     pub(super) fn protect(self, routes: Router) -> Router {
         routes.layer(from_fn_with_state(self, authenticate))
     }
 
-    async fn refuse(&self, headers: &HeaderMap) -> Option<Response> {
+    fn refuse(&self, from: IpAddr, headers: &HeaderMap) -> Option<Response> {
         match self {
             Self::LocalHost if is_local_host(headers) => None,
             Self::LocalHost => {
@@ -81,15 +87,19 @@ impl Auth {
                 Some((StatusCode::MISDIRECTED_REQUEST, text).into_response())
             }
             Self::Password(password) => {
-                let given = given(headers);
-                let is_right =
-                    given.as_ref().is_some_and(|given| given.ct_eq(password.text.as_bytes()).into());
-                if is_right {
-                    return None;
-                }
-                if given.is_some() {
-                    let _queue = password.queue.lock().await;
-                    tokio::time::sleep(PENALTY).await;
+                if let Some(given) = given(headers) {
+                    let mut throttle = password.throttle.lock().unwrap_or_else(PoisonError::into_inner);
+                    match throttle
+                        .attempt(from, boot_nanos(), || given.ct_eq(password.text.as_bytes()).into())
+                    {
+                        Some(true) => return None,
+                        Some(false) => {}
+                        None => {
+                            let text = "too many wrong passwords; retry in a second\n";
+                            let retry = [(header::RETRY_AFTER, "1")];
+                            return Some((StatusCode::TOO_MANY_REQUESTS, retry, text).into_response());
+                        }
+                    }
                 }
                 let ask = [(header::WWW_AUTHENTICATE, "Basic realm=\"simba\", charset=\"UTF-8\"")];
                 let text = "a password is needed; the user name does not matter\n";
@@ -99,10 +109,17 @@ impl Auth {
     }
 }
 
-async fn authenticate(State(auth): State<Auth>, request: Request, next: Next) -> Response {
+async fn authenticate(
+    State(auth): State<Auth>,
+    Extension(from): Extension<IpAddr>,
+    request: Request,
+    next: Next,
+) -> Response {
     let path = request.uri().path();
-    let is_probe = matches!(path, "/healthz" | "/readyz") || path.starts_with("/leader/");
-    if !is_probe && let Some(refused) = auth.refuse(request.headers()).await {
+    let is_probe = matches!(path, "/healthz" | "/readyz")
+        || path.starts_with("/leader/")
+        || path == "/" && request.method() == Method::OPTIONS;
+    if !is_probe && let Some(refused) = auth.refuse(from, request.headers()) {
         return refused;
     }
     next.run(request).await
@@ -114,7 +131,7 @@ fn is_local_host(headers: &HeaderMap) -> bool {
     let host = host.to_str().ok().and_then(|host| host.parse::<Authority>().ok());
     host.is_some_and(|host| {
         let name = host.host().trim_matches(['[', ']']);
-        name.eq_ignore_ascii_case("localhost") || name.parse::<std::net::IpAddr>().is_ok()
+        name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok()
     })
 }
 
@@ -130,5 +147,9 @@ fn read(path: &Path) -> Result<String, Exit> {
     let text = read_text(path).map_err(|error| {
         Exit::new(DENIED, format!("cannot read the password in {}: {error}", path.display()))
     })?;
-    Ok(text.lines().next().unwrap_or_default().trim().to_owned())
+    Ok(first_line(&text).trim().to_owned())
+}
+
+fn first_line(text: &str) -> String {
+    text.split(['\r', '\n']).next().unwrap_or_default().to_owned()
 }

@@ -5,10 +5,18 @@
 
 mod auth;
 mod server;
+mod throttle;
 
 use std::sync::OnceLock;
 
-use axum::{Router, http::StatusCode, routing::get};
+use axum::{
+    Router,
+    extract::Request,
+    http::StatusCode,
+    response::{IntoResponse, Response},
+};
+use hyper::service::Service;
+use hyper_util::service::TowerToHyperService;
 use simba::Simba;
 
 pub(crate) use server::Server;
@@ -31,7 +39,7 @@ pub(crate) fn begin(args: &ListenArgs, settings: &Settings) -> Result<(), Exit> 
     let server = Server::open(address, &args.login, settings)?;
     log::info(format!("health checks, metrics and a page are at {}", server.url()));
     let routes = ROUTES.get_or_init(OnceLock::new);
-    server.run_alone(|| routes.get().cloned().unwrap_or_else(starting))
+    server.run_alone(Router::new().fallback(move |request: Request| answer(routes, request)))
 }
 
 /// Serves the page of this client, if somebody listens.
@@ -41,8 +49,12 @@ pub(crate) fn follow(client: &Simba) {
     }
 }
 
-/// The answers while there is no client, as on a drained host. A restart would not help, so the process is healthy.
-fn starting() -> Router {
-    let not_yet = || async { (StatusCode::SERVICE_UNAVAILABLE, "starting\n") };
-    Router::new().route("/healthz", get(|| async { "starting\n" })).fallback(not_yet)
+/// Chooses the routes for each request, because a connection may be older than the client.
+async fn answer(routes: &OnceLock<Router>, request: Request) -> Response {
+    match routes.get() {
+        Some(routes) => TowerToHyperService::new(routes.clone()).call(request).await.into_response(),
+        // During the jitter a restart would not help, so the process is healthy.
+        None if request.uri().path() == "/healthz" => "starting\n".into_response(),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response(),
+    }
 }

@@ -8,8 +8,16 @@ use std::{
     time::Duration,
 };
 
-use axum::Router;
-use hyper::server::conn::http1;
+use axum::{
+    Router,
+    http::{Request, StatusCode, header},
+    response::IntoResponse,
+};
+use hyper::{
+    body::Incoming,
+    server::conn::http1,
+    service::{Service, service_fn},
+};
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
@@ -27,8 +35,14 @@ use crate::{
 /// The most connections at a time. This process needs descriptors for its command and its store too.
 const MOST: usize = 256;
 
+/// The last connections are for one short request each. So event streams and idle clients leave room for probes and scrapes.
+const RESERVED: usize = 64;
+
 /// How long a connection may stay without a request.
 const IDLE: Duration = Duration::from_secs(10);
+
+/// The same for a reserved connection.
+const IDLE_RESERVED: Duration = Duration::from_secs(2);
 
 /// The pause after a connection that the operating system refused.
 const REFUSED: Duration = Duration::from_millis(100);
@@ -66,7 +80,7 @@ impl Server {
     }
 
     /// Answers on a thread of its own, until the process ends.
-    pub(crate) fn run_alone(self, routes: impl Fn() -> Router + Send + 'static) -> Result<(), Exit> {
+    pub(crate) fn run_alone(self, routes: Router) -> Result<(), Exit> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let run = move || {
             // Only an address that cannot be used any more ends it.
@@ -76,20 +90,35 @@ impl Server {
         thread.map(drop).map_err(|error| Exit::no_thread(&error))
     }
 
-    /// Answers as long as the future is polled. Each connection gets the routes of its time.
-    pub(crate) async fn run(self, routes: impl Fn() -> Router) -> io::Result<()> {
+    /// Answers as long as the future is polled.
+    pub(crate) async fn run(self, routes: Router) -> io::Result<()> {
         let listener = tokio::net::TcpListener::from_std(self.listener)?;
+        let routes = TowerToHyperService::new(self.auth.protect(routes));
         let free = Arc::new(Semaphore::new(MOST));
         loop {
             let Ok(place) = Arc::clone(&free).acquire_owned().await else { return Ok(()) };
-            let Ok((stream, _)) = listener.accept().await else {
+            let Ok((stream, peer)) = listener.accept().await else {
                 sleep(REFUSED).await;
                 continue;
             };
-            let service = TowerToHyperService::new(self.auth.clone().protect(routes()));
+            let (routes, is_reserved) = (routes.clone(), free.available_permits() < RESERVED);
+            let service = service_fn(move |mut request: Request<Incoming>| {
+                request.extensions_mut().insert(peer.ip());
+                let is_refused = is_reserved && request.uri().path() == "/api/v1/events";
+                let answer = (!is_refused).then(|| routes.call(request));
+                async move {
+                    let text = "too many open connections for an event stream; retry later\n";
+                    let busy = (StatusCode::SERVICE_UNAVAILABLE, [(header::RETRY_AFTER, "15")], text);
+                    match answer {
+                        Some(answer) => answer.await,
+                        None => Ok(busy.into_response()),
+                    }
+                }
+            });
             tokio::spawn(async move {
                 let mut server = http1::Builder::new();
-                let server = server.timer(TokioTimer::new()).header_read_timeout(IDLE);
+                let idle = if is_reserved { IDLE_RESERVED } else { IDLE };
+                server.timer(TokioTimer::new()).header_read_timeout(idle).keep_alive(!is_reserved);
                 // A reader that leaves is no fault.
                 server.serve_connection(TokioIo::new(stream), service).await.ok();
                 drop(place);

@@ -54,7 +54,7 @@ impl FailureStreak {
                 (self.unstarted, self.failed, self.patience) = (0, 0, FEW);
                 None
             }
-            Outcome::Lost | Outcome::GuardDied | Outcome::NoGuard => None,
+            Outcome::Lost | Outcome::Stalled | Outcome::GuardDied | Outcome::NoGuard => None,
         }
     }
 }

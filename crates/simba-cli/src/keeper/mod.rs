@@ -18,14 +18,13 @@ pub(crate) use supervise::{Outcome, loss};
 
 use std::{ops::ControlFlow, process::ExitCode, time::Duration};
 
-use simba::{Election, Simba, Term, control::drained};
+use simba::{Election, Simba, Term};
 use tokio::sync::mpsc;
 
 use self::{lockout::Lockout, stderr_tail::StderrTail};
 use crate::{
     client::{self, Drainable, Patience},
     clock::boot_nanos,
-    duration::show,
     exit::{Exit, INTERNAL},
     guard::{self, KillTiming},
     log, sd_notify,
@@ -45,16 +44,15 @@ pub(crate) struct Keeper {
 }
 
 impl Keeper {
-    /// Starts a service: waits for the end of a drain, and for the store as long as it takes.
+    /// Starts a service: waits for the store as long as it takes. On a drained host it connects too, and stands by.
     pub(crate) async fn start_service(settings: Settings, plan: Plan) -> Result<(Self, Signals), Exit> {
         let mut signals = handle_signals(&plan)?;
         watchdog::begin();
         sd_notify::status("starting");
-        // A drain or the jitter may last longer than a service manager waits for a service to be ready.
-        if drained().is_some() || plan.jitter.is_some() {
+        // The jitter may last longer than a service manager waits for a service to be ready.
+        if plan.jitter.is_some() {
             sd_notify::ready("waiting");
         }
-        while_drained(&mut signals).await?;
         let keeper = Self::connect(settings, plan, Patience::Endless, &mut signals).await?;
         tokio::spawn(presence::hold(keeper.client.clone()));
         Ok((keeper, signals))
@@ -144,22 +142,6 @@ impl Keeper {
 pub(crate) fn handle_signals(plan: &Plan) -> Result<Signals, Exit> {
     tokio::spawn(guard::reap_orphans());
     Ok(Signals::new(!plan.foreground)?)
-}
-
-async fn while_drained(signals: &mut Signals) -> Result<(), Exit> {
-    let mut reported = false;
-    while let Some(left) = drained() {
-        if !std::mem::replace(&mut reported, true) {
-            log::info(format!("this host is drained for {}; waiting", show(left)));
-        }
-        tokio::select! {
-            biased;
-            signal = signals.ending() => return Err(Exit::by_signal(signal)),
-            // Another request may change the end of the drain.
-            () = tokio::time::sleep(left.min(Duration::from_secs(1))) => {}
-        }
-    }
-    Ok(())
 }
 
 fn random_part(most: Duration) -> Result<Duration, Exit> {

@@ -19,6 +19,8 @@ use crate::{
     watchdog,
 };
 
+const SHORTEST_PROGRESS: Duration = Duration::from_millis(100);
+
 /// Variables of the command's environment, to set or to remove.
 pub(crate) type Variables = Vec<(&'static str, Option<String>)>;
 
@@ -31,6 +33,7 @@ pub(crate) struct Plan {
     requested_kill_after: Option<Duration>,
     shortened: Once,
     pub(super) max_run: Option<Duration>,
+    pub(super) has_progress_timeout: bool,
     stop_signal_name: String,
     pub(super) stop_signal: Signal,
     /// Signal a loss to the command instead of ending it.
@@ -56,6 +59,14 @@ impl Plan {
             let text = "--max-run 0s would end every command at once; give it a time, or leave it out";
             return Err(Exit::new(USAGE, text));
         }
+        if let Some(timeout) = args.progress_timeout.filter(|timeout| *timeout < SHORTEST_PROGRESS) {
+            let text = format!(
+                "--progress-timeout {} is too short for a command to start and call `simba progress`; use at least {}",
+                Exactly(timeout),
+                Exactly(SHORTEST_PROGRESS)
+            );
+            return Err(Exit::new(USAGE, text));
+        }
         let stop_signal = signal_from_name(&args.stop_signal).map_err(|text| Exit::new(USAGE, text))?;
         let timing = &settings.timing;
         let kill_after = match args.kill_after {
@@ -70,6 +81,7 @@ impl Plan {
             requested_kill_after: args.kill_after,
             shortened: Once::new(),
             max_run: args.max_run,
+            has_progress_timeout: args.progress_timeout.is_some(),
             stop_signal_name: args.stop_signal.clone(),
             stop_signal,
             notify: args.on_loss == OnLoss::Notify,

@@ -13,7 +13,7 @@ use crate::{
     log,
     settings::Settings,
     signals::{Caught, Signals},
-    term_socket::{self, TermSocket},
+    term_socket::TermSocket,
 };
 
 /// A guard that has not obeyed a kill order for this long is frozen. The keeper kills it with all its descendants.
@@ -33,6 +33,8 @@ pub(crate) enum Outcome {
     TooLong,
     /// The lease was lost, and simba ended it.
     Lost,
+    /// It reported no progress within `--progress-timeout`, and simba terminated it.
+    Stalled,
     /// The guard died or hung, and simba ended it.
     GuardDied,
     /// The guard could not start, so the command did not run.
@@ -45,7 +47,7 @@ impl Outcome {
         match self {
             Self::Exited(code) | Self::NotStarted(code) => code,
             Self::TooLong => TIMED_OUT,
-            Self::Lost | Self::GuardDied => LOST,
+            Self::Lost | Self::Stalled | Self::GuardDied => LOST,
             Self::NoGuard => INTERNAL,
         }
     }
@@ -53,7 +55,7 @@ impl Outcome {
     /// Whether simba cut the run off, or could not guard it, so that its work is not done.
     pub(crate) const fn is_cut_off(self) -> bool {
         match self {
-            Self::Lost | Self::GuardDied | Self::NoGuard => true,
+            Self::Lost | Self::Stalled | Self::GuardDied | Self::NoGuard => true,
             Self::Exited(_) | Self::NotStarted(_) | Self::TooLong => false,
         }
     }
@@ -70,6 +72,10 @@ impl Outcome {
             }
             Self::Lost => {
                 Err("lost its lease, and simba ended it; a longer --lease gives more time".to_owned())
+            }
+            Self::Stalled => {
+                Err("did not call `simba progress` within --progress-timeout, and simba terminated it"
+                    .to_owned())
             }
             Self::GuardDied => Err("lost its guard, which was killed or hung, and simba ended it".to_owned()),
             Self::NoGuard => Err("did not run, because its guard could not start".to_owned()),
@@ -105,7 +111,7 @@ pub(super) async fn supervise(
 ) -> Outcome {
     let mut events = client.events();
     let Some(deadline) = term.deadline() else { return Outcome::Lost };
-    let socket = match TermSocket::open() {
+    let socket = match TermSocket::open(plan.has_progress_timeout) {
         Ok(socket) => socket,
         Err(error) => {
             // `simba check` would tell the command that its term is over.
@@ -113,7 +119,7 @@ pub(super) async fn supervise(
             return Outcome::NoGuard;
         }
     };
-    variables.push((term_socket::VARIABLE, Some(socket.path().display().to_string())));
+    variables.extend(socket.variables());
     let (deadline, timing) = (deadline.as_nanos(), plan.kill_timing(client));
     let guard =
         match GuardHandle::spawn(&plan.spec(settings, client, term, variables, (deadline, timing)), stderr) {
@@ -135,7 +141,10 @@ pub(super) async fn supervise(
             report = run.guard.next() => match report {
                 Some(Report::Started(_)) => {}
                 Some(Report::Asked) => run.asked = true,
-                Some(Report::Ended(ended)) => return run.ended(ended).await,
+                Some(Report::Ended(ended)) => {
+                    let outcome = run.ended(ended).await;
+                    return if term.is_stalled() { Outcome::Stalled } else { outcome };
+                }
                 None => return Outcome::GuardDied,
             },
             reason = &mut revoked, if run.term == TermState::Valid => run.over(reason),

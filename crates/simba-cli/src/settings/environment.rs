@@ -16,6 +16,7 @@ const SET: &[&str] = &[
     "SIMBA_TOKEN",
     "SIMBA_SESSION",
     "SIMBA_TERM_SOCK",
+    "SIMBA_PROGRESS_SOCK",
     "SIMBA_RUN_ID",
     "SIMBA_SCHEDULED_AT",
     "SIMBA_MISSED",

@@ -109,7 +109,13 @@ pub(super) fn read(global: &Global, faults: &mut Faults) -> Sources {
                 sources.push(file(&path, &text, is_shared, faults));
             }
             Err(error) if error.kind() == std::io::ErrorKind::NotFound && !must_exist => {}
-            Err(error) => faults.add(USAGE, format!("cannot read {}: {error}", path.display())),
+            // The home directory is hidden from this process, as by ProtectHome=yes of systemd.
+            Err(_) if !must_exist && Some(&path) == of_this_user().as_ref() && is_hidden(&path) => {}
+            Err(error) => {
+                let advice =
+                    if must_exist { "" } else { "; to read only another file, use --config or SIMBA_CONFIG" };
+                faults.add(USAGE, format!("cannot read {}: {error}{advice}", path.display()));
+            }
         }
     }
     if must_exist && global.config.is_none() && faults.count() > faults_before {
@@ -183,13 +189,24 @@ fn files(global: &Global) -> (Vec<PathBuf>, bool) {
     if let Some(path) = global.config.clone().or_else(by_variable) {
         return (vec![path], true);
     }
-    let user = env::var_os("XDG_CONFIG_HOME")
-        .map(PathBuf::from)
-        .or_else(|| env::var_os("HOME").map(|home| Path::new(&home).join(".config")));
     let mut files = vec![PathBuf::from("simba.toml")];
-    files.extend(user.map(|folder| folder.join("simba/config.toml")));
+    files.extend(of_this_user());
     files.push(PathBuf::from(FOR_ALL_USERS));
     (files, false)
+}
+
+fn of_this_user() -> Option<PathBuf> {
+    let home = || env::var_os("HOME").map(|home| Path::new(&home).join(".config"));
+    Some(env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).or_else(home)?.join("simba/config.toml"))
+}
+
+/// Whether this process may not enter the home directory that holds this file. A file that only has the wrong owner is an error.
+fn is_hidden(path: &Path) -> bool {
+    let home = env::var_os("HOME").map(PathBuf::from).filter(|home| path.starts_with(home));
+    let entered = home.map(|home| home.join(".").metadata());
+    entered.is_some_and(|entered| {
+        entered.is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied)
+    })
 }
 
 fn file(path: &Path, text: &str, is_shared: bool, faults: &mut Faults) -> Source {

@@ -22,6 +22,7 @@ mod keyed;
 mod login;
 mod native_clients;
 mod page;
+mod progress;
 mod remedies;
 mod results;
 mod servers;

@@ -4,9 +4,10 @@ use std::{
     fs,
     io::{Read, Write},
     net::TcpStream,
+    sync::atomic::{AtomicU64, Ordering},
 };
 
-use crate::stage::{Running, Stage, until};
+use crate::stage::{Running, Stage, now_ns, side_by_side, until};
 
 /// Where a process says that its page is.
 fn address(process: &Running) -> String {
@@ -67,7 +68,7 @@ fn other_hosts_need_a_password() {
 
     let mut command =
         stage.simba(&["lead", "job", "--listen", "0", "-c", "env > env; touch there; exec sleep 60"]);
-    let leader = Running::of(command.env("SIMBA_LISTEN__PASSWORD", "open sesame"));
+    let leader = Running::of(command.env("SIMBA_LISTEN__PASSWORD", "open sesame\n"));
     let address = address(&leader);
     stage.until_there("there");
     assert!(!stage.read("env").contains("sesame"), "the command does not get the password");
@@ -87,4 +88,84 @@ fn other_hosts_need_a_password() {
         assert_eq!(answer.contains("simba_leader{name=\"job\"} 1"), code == 200, "{answer}");
     }
     leader.end();
+}
+
+#[test]
+fn parallel_guesses_share_one_rate_limit() {
+    let stage = Stage::new();
+    fs::write(stage.path("password"), "open sesame\n").expect("a file");
+    let leader =
+        stage.spawn(&["lead", "job", "--listen", "0", "--password-file", "password", "--", "sleep", "60"]);
+    let (address, compared, begun) = (address(&leader), AtomicU64::new(0), now_ns());
+    side_by_side(0..60, |_| {
+        let answer = get(&address, "/metrics", "Authorization: Basic c2ltYmE6b3BlbiBzYXlzIG1l\r\n");
+        assert!(answer.starts_with("HTTP/1.1 401") || answer.starts_with("HTTP/1.1 429"), "{answer}");
+        compared.fetch_add(answer.starts_with("HTTP/1.1 401").into(), Ordering::Relaxed);
+    });
+    let allowed = 5 + (now_ns() - begun) / 1_000_000_000;
+    assert!((5..=allowed).contains(&compared.into_inner()), "five, and then one a second");
+    let right = || get(&address, "/metrics", "Authorization: Basic c2ltYmE6b3BlbiBzZXNhbWU=\r\n");
+    until("the right password to work", || right().starts_with("HTTP/1.1 200").then_some(()));
+    leader.end();
+}
+
+/// Sends a request, and reads the status line. The connection stays open.
+fn status(stream: &mut TcpStream, request: &str) -> String {
+    write!(stream, "{request}\r\n\r\n").expect("it reads");
+    let mut line = [0; 12];
+    stream.read_exact(&mut line).expect("it answers");
+    String::from_utf8_lossy(&line[9..]).into_owned()
+}
+
+#[test]
+fn event_streams_leave_connections_for_the_probes() {
+    let stage = Stage::new();
+    let leader = stage.spawn(&["lead", "job", "--listen", "0", "--", "sleep", "60"]);
+    let address = address(&leader);
+    leader.until_it_says("leading");
+    let connect = || TcpStream::connect(&address).expect("it listens");
+    let mut streams = Vec::new();
+    until("a refused stream", || {
+        let mut stream = connect();
+        let is_refused = status(&mut stream, "GET /api/v1/events HTTP/1.1") == "503";
+        streams.push(stream);
+        is_refused.then_some(())
+    });
+    assert!(streams.len() > 100, "{} streams", streams.len());
+    // HAProxy sends OPTIONS.
+    for probe in ["GET /healthz", "OPTIONS /", "OPTIONS /readyz", "OPTIONS /leader/job", "GET /metrics"] {
+        assert_eq!(status(&mut connect(), &format!("{probe} HTTP/1.0")), "200", "{probe}");
+    }
+    leader.end();
+}
+
+#[test]
+fn a_service_that_starts_on_a_drained_host_is_healthy_and_says_so() {
+    let stage = Stage::new();
+    assert_eq!(stage.run(&["drain", "--for", "1h"]).code, Some(0));
+    let service = stage.spawn(&["lead", "job", "--listen", "0", "--", "sleep", "60"]);
+    let address = address(&service);
+    service.until_it_says("standing by");
+    for (path, code) in [("/metrics", 200), ("/readyz", 200), ("/leader/job", 503)] {
+        until(path, || get(&address, path, "").starts_with(&format!("HTTP/1.1 {code}")).then_some(()));
+    }
+    let health = stage.run(&["health", "job", "--json"]);
+    assert!(health.code == Some(0) && health.err.contains("drained for"), "{health:?}");
+    assert!(health.json()["processes"][0]["drained_ms"].is_u64(), "{health:?}");
+    assert_eq!(stage.run(&["who", "job"]).code, Some(1), "it does not lead");
+    stage.run(&["drain", "--end"]);
+    stage.until_held("job");
+    service.end();
+}
+
+/// The server accepts connections, and answers nothing.
+#[test]
+fn a_server_is_not_ready_before_its_store_has_answered() {
+    let (stage, silent) = (Stage::new(), std::net::TcpListener::bind("127.0.0.1:0").expect("a port"));
+    let url = format!("redis://{}", silent.local_addr().expect("an address"));
+    let server = stage.spawn(&["serve", "--listen", "0", "--url", &url, "--connect-timeout", "2s"]);
+    server.until_it_says("http://");
+    let answer = get(&address(&server), "/readyz", "");
+    assert!(answer.starts_with("HTTP/1.1 503"), "{answer}");
+    server.end();
 }

@@ -19,6 +19,23 @@ fn run_on(stage: &Stage, url: &str, args: &[&str]) -> Ran {
 const RUN: [&str; 5] = ["run", "job", "--wait", "--", "true"];
 
 #[test]
+fn the_doctor_succeeds_on_a_missing_file_if_a_run_would_and_creates_nothing() {
+    let stage = Stage::new();
+    let first = Running::of(&mut stage.simba_without_url(&["doctor"])).wait();
+    assert!(first.code == Some(0) && first.out.contains("does not exist yet"), "{first:?}");
+    assert!(
+        first.out.contains("a session opens and closes") && !first.out.contains(".simba-doctor"),
+        "{first:?}"
+    );
+    assert_eq!(stage.run(&["doctor"]).code, Some(0));
+    assert_eq!(fs::read_dir(stage.folder()).unwrap().count(), 0);
+    let nowhere = format!("sqlite:{}", stage.path("missing/simba.db").display());
+    for args in [&RUN[..], &["doctor"]] {
+        assert_eq!(run_on(&stage, &nowhere, args).code, Some(69), "{args:?}");
+    }
+}
+
+#[test]
 fn the_doctor_compares_the_clock_of_redis() {
     let server = Redis::start();
     let doctor = run_on(&Stage::new(), &server.url(), &["doctor"]);

@@ -180,6 +180,7 @@ fn the_tables<S: Server>(server: &S, number: u32) {
     let mut console = Console::new(server, number);
     if S::TABLES {
         console.expect(&["schema", "print"], 0, "simba_lease");
+        console.expect(&["doctor"], 0, "this user may create them");
         console.expect(&["schema", "check"], 1, "simba schema apply");
         console.expect(&["status"], 69, "simba schema apply");
         console.expect(&["schema", "apply"], 64, "--yes");

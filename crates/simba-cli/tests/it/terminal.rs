@@ -115,3 +115,33 @@ fn the_whole_store_is_shown_in_a_terminal_that_is_given_back() {
 fn is_top(pid: u32) -> bool {
     fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.ends_with(b"\0top\0"))
 }
+
+#[test]
+fn help_fits_the_terminal() {
+    let (stage, simba) = (Stage::new(), env!("CARGO_BIN_EXE_simba"));
+    let line = format!(
+        "stty cols 80 rows 24; export NO_COLOR=1; {simba} --help; {simba} every --help; {simba} join -h"
+    );
+    let (help, _keyboard) = at_a_terminal(&stage, &line);
+    let shown = help.wait().out;
+    assert!(shown.contains("Run commands:") && shown.matches("Examples:").count() == 3, "{shown}");
+    assert_eq!(shown.lines().find(|line| line.chars().count() > 80), None);
+}
+
+#[test]
+fn status_shows_a_group_as_one_line_only_in_a_terminal() {
+    let stage = Stage::new();
+    let member = stage.spawn(&["join", "billing", "--partitions", "3", "--", "sleep", "60"]);
+    let other = stage.spawn(&["lead", "billing.web", "--", "sleep", "60"]);
+    ["billing.0", "billing.1", "billing.2", "billing.web"].iter().for_each(|lease| stage.until_held(lease));
+    let rows = |text: String| text.lines().filter(|line| line.starts_with("billing")).count();
+    let shown = |prefix| {
+        let (status, _keyboard) =
+            at_a_terminal(&stage, &format!("{} status {prefix}", env!("CARGO_BIN_EXE_simba")));
+        status.wait().out
+    };
+    assert!(shown("").contains("1 member, 3/3 partitions"), "{}", shown(""));
+    assert_eq!([shown(""), shown("billing."), stage.run(&["status"]).out].map(rows), [2, 5, 5]);
+    member.end();
+    other.end();
+}

@@ -1,6 +1,10 @@
 //! The templates of services for systemd, which the Debian package installs.
 
-use std::{fs, os::unix::net::UnixDatagram, time::Duration};
+use std::{
+    fs,
+    os::unix::{fs::PermissionsExt, net::UnixDatagram, process::CommandExt},
+    time::Duration,
+};
 
 use crate::stage::{Running, Stage, like, side_by_side, until};
 
@@ -21,6 +25,7 @@ fn starts_and_ends(verb: &str, options: &str) {
         "`simba drain` finds the service there"
     );
     assert_eq!((setting(&unit, "Type"), setting(&unit, "WatchdogSec")), ("notify", "30s"));
+    assert_eq!(setting(&unit, "OOMPolicy"), "continue");
     assert_eq!(setting(&unit, "EnvironmentFile"), format!("/etc/default/simba-{verb}-nightly"));
 
     let socket = UnixDatagram::bind(stage.path("notify")).expect("a socket");
@@ -53,4 +58,23 @@ fn starts_and_ends(verb: &str, options: &str) {
 fn each_template_of_a_service_starts_its_command_and_ends_cleanly() {
     let services = [("lead", ""), ("every", "--every '1s'"), ("join", "--partitions 1")];
     side_by_side(services, |(verb, options)| starts_and_ends(verb, options));
+}
+
+#[test]
+fn as_root_a_hidden_home_directory_is_no_error_but_an_unreadable_file_is() {
+    let stage = Stage::new();
+    let mode =
+        |path: &str, mode| fs::set_permissions(stage.path(path), fs::Permissions::from_mode(mode)).unwrap();
+    fs::create_dir_all(stage.path("home/app/.config/simba")).unwrap();
+    fs::write(stage.path("home/app/.config/simba/config.toml"), "").unwrap();
+    mode("home/app/.config/simba/config.toml", 0o600);
+    mode("", 0o777);
+    let simba = stage.copy_of_simba();
+    for (home, code) in [(0o000, 0), (0o755, 64)] {
+        mode("home", home);
+        let mut check = like(&stage.simba(&[]), &simba);
+        check.args(["config", "check"]).env("HOME", stage.path("home/app")).uid(65_534).gid(65_534);
+        let ran = Running::of(&mut check).wait();
+        assert_eq!((ran.code, ran.err.contains("SIMBA_CONFIG")), (Some(code), code != 0), "{ran:?}");
+    }
 }

@@ -9,6 +9,7 @@ mod flow;
 mod groups;
 mod handover;
 mod history;
+mod progress;
 mod queues;
 mod rig;
 mod sessions;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simba_backend::{Examination, Failure, Finding, Level, Survives, TokenPromise};
+use simba_backend::{Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
 use simba_store::{CertificateCheck, Deadline, Endpoint, Need, clock_findings, round_trip};
 
 use super::{
@@ -13,13 +13,17 @@ use super::{
 };
 use crate::{
     blockers,
-    server::{Facts, examine_schema, reachable, unread_settings},
+    server::{Facts, examine_schema, examine_unborn, reachable, unread_settings},
 };
 
 pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examination {
     let shown = slot.connector().config.shown();
     let deadline = Deadline::after(limit);
     let found = find_schema(slot, deadline.left()).await;
+    if found == Ok(SchemaState::Missing) && slot.connector().config.create && may_create(slot, deadline).await
+    {
+        return examine_unborn(&shown);
+    }
     if let Some(failed) = examine_schema(&shown, found, schema::VERSION, "run `simba schema apply`") {
         return failed;
     }
@@ -46,6 +50,16 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
     findings.extend(blockers::examine(slot, deadline).await);
     findings.extend(split(slot.connector(), Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
+}
+
+/// Whether a session could create the tables and procedures. Preparing a statement checks its privileges, and changes nothing.
+async fn may_create(slot: &ConnectionSlot, deadline: Deadline) -> bool {
+    let ask = "prepare simba_probe from 'create table simba_probe (a int)'; deallocate prepare simba_probe; \
+               select if(@@global.read_only in ('0', 'OFF'), 'writable', ''); show grants";
+    let results = run(slot, ask.to_owned(), Access::Server, deadline.left()).await.unwrap_or_default();
+    let said: Vec<String> = results.iter().flatten().filter_map(|row| row.get(0)).collect();
+    let says = |words: &str| said.iter().any(|line| line.contains(words));
+    says("writable") && (says("ALL PRIVILEGES") || says("CREATE ROUTINE"))
 }
 
 /// Selects settings, the cipher of this connection, and the clock. MariaDB and MySQL each lack some of the settings.

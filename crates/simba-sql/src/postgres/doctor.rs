@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simba_backend::{Effect, Examination, Failure, Finding, Level, Survives, TokenPromise};
+use simba_backend::{Effect, Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
 use simba_store::{CertificateCheck, Deadline, Need, clock_findings, no_answer, round_trip};
 
 use super::{
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     blockers,
-    server::{Facts, examine_schema, reachable, unread_settings},
+    server::{Facts, examine_schema, examine_unborn, reachable, unread_settings},
 };
 
 /// How long the doctor waits for its own notification.
@@ -29,6 +29,9 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
     let config = slot.connector().config();
     let deadline = Deadline::after(limit);
     let found = find_schema(&slot.connector().logins, deadline.left()).await;
+    if found == Ok(SchemaState::Missing) && config.create && may_create(slot, deadline).await == Some(true) {
+        return examine_unborn(&config.shown());
+    }
     let advice = "run `simba schema apply`, or check the user's search_path";
     if let Some(failed) = examine_schema(&config.shown(), found, schema::VERSION, advice) {
         return failed;
@@ -50,6 +53,16 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
     findings.extend(blockers::examine(slot, deadline).await);
     findings.extend(split(&slot.connector().logins, Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
+}
+
+/// Whether a session could create the tables, and work with them.
+async fn may_create(slot: &ConnectionSlot, deadline: Deadline) -> Option<bool> {
+    let ask = "select has_schema_privilege(current_schema(), 'create') and current_setting('transaction_read_only') = 'off' \
+               and current_setting('transaction_isolation') = 'read committed' \
+               and current_setting('server_version_num')::int >= 140000";
+    let open = slot.connector().logins.until(deadline).await.ok()?;
+    let rows = tokio::time::timeout(deadline.left(), open.client.query_typed(ask, &[])).await.ok()?.ok()?;
+    rows.first()?.try_get(0).ok()
 }
 
 /// Selects settings, counts and rights. The rights are those that the calls need.

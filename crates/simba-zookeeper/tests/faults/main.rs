@@ -3,6 +3,7 @@
 mod ensembles;
 mod grants;
 mod hands;
+mod listing;
 mod promises;
 mod queues;
 mod rig;

@@ -171,6 +171,9 @@ impl Log {
             Event::TermLost { name, token, loss } => {
                 warn!(node, lease = %name, %token, reason = %loss.reason, "lost the lease: {loss}");
             }
+            Event::Stalled { name, token, idle } => {
+                warn!(node, lease = %name, %token, ?idle, "the work reported no progress within its timeout; stepping down");
+            }
             Event::Refused { name, held } => {
                 let holder = held.holder.as_ref().map(tracing::field::display);
                 debug!(node, lease = %name, holder, remaining = ?held.remaining, "another session holds the lease");

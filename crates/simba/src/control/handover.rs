@@ -12,7 +12,7 @@ use tokio::{
 use super::{
     location::Location,
     mark::drained,
-    wire::{Health, Patience, Reply, Request, State},
+    wire::{Health, Patience, Reply, Request, State, millis},
 };
 use crate::{
     driver::{AdminCall, AtWork, Event, Events, Input, Pause, Registration, Shared},
@@ -334,7 +334,9 @@ impl Asked {
         let store = self.location.as_ref().map_or_else(String::new, Location::hash);
         let name = list(registrations.iter().map(|(name, _)| name));
         let leases = registrations.iter().take(MOST_LEASES).map(|(name, _)| name.to_string()).collect();
-        Health::new(leases, name, store, state, trouble)
+        let mut health = Health::new(leases, name, store, state, trouble);
+        health.drained_ms = self.client.drained().map(millis);
+        health
     }
 }
 

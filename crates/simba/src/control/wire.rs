@@ -118,6 +118,9 @@ pub struct Health {
     pub state: State,
     /// Why it cannot work.
     pub trouble: Option<String>,
+    /// How long its host stays drained, in milliseconds.
+    #[serde(default)]
+    pub drained_ms: Option<u64>,
 }
 
 impl Health {
@@ -128,7 +131,7 @@ impl Health {
         state: State,
         trouble: Option<String>,
     ) -> Self {
-        Self { name, leases, store, state, trouble }
+        Self { name, leases, store, state, trouble, drained_ms: None }
     }
 
     /// Whether the client uses the store at this URL. A client whose program names no URL may use any.

@@ -40,6 +40,7 @@ impl Event {
             Self::Elected { .. } => "elected",
             Self::Revoked { .. } => "revoked",
             Self::TermLost { .. } => "term_lost",
+            Self::Stalled { .. } => "stalled",
             Self::Refused { .. } => "refused",
             Self::AttemptFailed { .. } => "attempt_failed",
             Self::ReleaseFailed { .. } => "release_failed",

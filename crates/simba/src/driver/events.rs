@@ -141,6 +141,16 @@ pub enum Event {
         /// What happened, and what to change.
         loss: Arc<Loss>,
     },
+    /// The work reported no progress within its [timeout](crate::ElectionBuilder::progress_timeout), so this node steps down. Follows
+    /// the [`Revoked`](Self::Revoked) of the term.
+    Stalled {
+        /// The lease.
+        name: LeaseName,
+        /// The token of the term.
+        token: FencingToken,
+        /// The time since the last progress.
+        idle: Duration,
+    },
     /// The store refused an attempt, because another session holds the lease.
     Refused {
         /// The lease.

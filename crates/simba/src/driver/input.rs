@@ -32,6 +32,7 @@ pub(crate) enum Input {
         done: DropGuard,
     },
     Resume(LateId),
+    ProgressTimeout(LateId, Duration),
     Close,
     Reply {
         id: CallId,

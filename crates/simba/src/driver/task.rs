@@ -302,6 +302,11 @@ impl Driver {
                     self.engine(|engine, now| engine.resume(now, id));
                 }
             }
+            Input::ProgressTimeout(id, timeout) => {
+                if let Some(&id) = id.get() {
+                    self.engine(|engine, _| engine.set_progress_timeout(id, timeout));
+                }
+            }
             Input::Close => {
                 let ticket = self.engine(|engine, now| engine.close(now));
                 self.tickets.insert(ticket, Waiting::Close);

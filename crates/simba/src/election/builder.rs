@@ -1,9 +1,10 @@
 //! Starting an election.
 
 use simba_backend::LeaseName;
-use std::{fmt, future::Future, sync::Arc};
+use std::{fmt, future::Future, sync::Arc, time::Duration};
 
 use super::{
+    contender::Contender,
     finish::{Finishes, Runs},
     handle::{Election, LeadershipWatch, Terms},
     listener::{Listener, dispatch},
@@ -17,6 +18,7 @@ use super::{
 use crate::{
     blocking::block_on,
     client::Simba,
+    driver::Input,
     error::{Error, LeadError},
     executor::Task,
     runtime,
@@ -30,6 +32,7 @@ pub struct ElectionBuilder {
     name: LeaseName,
     policy: Policy,
     finishes: Finishes,
+    pub(crate) progress_timeout: Option<Duration>,
 }
 
 impl Simba {
@@ -45,7 +48,7 @@ impl Simba {
 
 impl ElectionBuilder {
     pub(crate) fn new(client: Simba, name: LeaseName) -> Self {
-        Self { client, name, policy: Policy::default(), finishes: Finishes::Nothing }
+        Self { client, name, policy: Policy::default(), finishes: Finishes::Nothing, progress_timeout: None }
     }
 
     /// Sets what happens to async work when its term ends. The default is [`Interrupt::Drop`].
@@ -62,6 +65,17 @@ impl ElectionBuilder {
     /// Sets what happens when work fails or panics. The default is [`OnError::StepDown`].
     pub const fn on_error(mut self, on_error: OnError) -> Self {
         self.policy.on_error = on_error;
+        self
+    }
+
+    /// Makes this node step down if the work does not call [`Term::progress`] at least this often, counted from the start of the term.
+    /// By default a leader keeps its lease as long as its process lives, even if its work hangs.
+    ///
+    /// The handover is the usual one: the term ends, and the lease is released when the work has returned, but not later than the
+    /// deadline. [`Event::Stalled`](crate::Event::Stalled) reports it. The node competes again two renew intervals after that deadline,
+    /// and not before the work has returned. Simba cannot kill a thread: if blocking work may hang for ever, exit the process on that event.
+    pub const fn progress_timeout(mut self, timeout: Duration) -> Self {
+        self.progress_timeout = Some(timeout);
         self
     }
 
@@ -84,6 +98,7 @@ impl ElectionBuilder {
     /// [`Error::AlreadyStarted`], [`Error::Closed`], [`Error::Forked`].
     pub fn start(self) -> Result<Election, Error> {
         let contender = Reporter::start(self.client.shared(), self.name, None, self.finishes)?;
+        watch_progress(&contender, self.progress_timeout);
         Ok(Election::new(contender, self.client, true))
     }
 
@@ -156,6 +171,7 @@ impl ElectionBuilder {
         E: fmt::Display,
     {
         let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
+        watch_progress(mailbox.contender(), self.progress_timeout);
         let client = self.client.shared().id;
         let work = CallersWork(|term, guard| begin_in_caller(client, term, guard, &mut work));
         Runner::new(mailbox, work, self.policy).run().await.into_result()
@@ -217,8 +233,15 @@ impl ElectionBuilder {
         run: impl FnOnce(Mailbox, u64) -> Result<(), Error>,
     ) -> Result<Election, Error> {
         let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
+        watch_progress(mailbox.contender(), self.progress_timeout);
         let contender = Arc::clone(mailbox.contender());
         run(mailbox, self.client.shared().id)?;
         Ok(Election::new(contender, self.client, false))
+    }
+}
+
+fn watch_progress(contender: &Contender, timeout: Option<Duration>) {
+    if let Some(timeout) = timeout {
+        contender.shared.send(Input::ProgressTimeout(Arc::clone(&contender.id), timeout));
     }
 }

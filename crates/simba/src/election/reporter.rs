@@ -95,6 +95,9 @@ impl ElectionObserver for Reporter {
             self.contender.ended();
             self.publish(Event::Revoked { name: term.name().clone(), token: term.token(), reason });
             self.contender.shared.account_for(term.name(), term.token(), &self.contender.used_as(), reason);
+            if let Some(idle) = term.stalled_for() {
+                self.publish(Event::Stalled { name: term.name().clone(), token: term.token(), idle });
+            }
         }
     }
 

@@ -133,6 +133,24 @@ impl Term {
         self.ensure_valid(Duration::ZERO)
     }
 
+    /// Reports that the work is not hung; see [`ElectionBuilder::progress_timeout`](crate::ElectionBuilder::progress_timeout). It costs
+    /// one clock read and one atomic write. Without a timeout, or after the end of the term, it has no effect.
+    #[inline]
+    pub fn progress(&self) {
+        self.core.progress(self.shared.clock.now());
+    }
+
+    /// Whether the progress timeout has ended this term. Its [reason](Self::end_reason) is [`RevokeReason::SteppedDown`].
+    #[must_use]
+    pub fn is_stalled(&self) -> bool {
+        self.core.stalled_since().is_some()
+    }
+
+    /// The time since the last progress, if the term has stalled.
+    pub(crate) fn stalled_for(&self) -> Option<Duration> {
+        Some(self.shared.clock.now().saturating_since(self.core.stalled_since()?))
+    }
+
     /// Blocks the thread for this time, but not beyond the end of the term.
     ///
     /// It is for [blocking work](crate::ElectionBuilder::run_while_leader_blocking), which Simba cannot interrupt. With

@@ -12,6 +12,7 @@ use super::{
     member::{Member, Start},
     membership::Membership,
     record,
+    stalls::Stalls,
 };
 use crate::{
     client::Simba,
@@ -34,6 +35,7 @@ pub struct Group {
     moves: usize,
     interrupt: Interrupt,
     on_error: OnError,
+    progress_timeout: Option<Duration>,
 }
 
 impl Simba {
@@ -58,6 +60,7 @@ impl Simba {
             moves: usize::try_from(partitions / 16).unwrap_or(usize::MAX).max(4),
             interrupt: Interrupt::default(),
             on_error: OnError::default(),
+            progress_timeout: None,
         })
     }
 }
@@ -97,6 +100,16 @@ impl Group {
         self
     }
 
+    /// Ends the term of a partition whose work does not call [`Term::progress`] at least this often, and restarts it after a cooldown;
+    /// see [`ElectionBuilder::progress_timeout`](crate::ElectionBuilder::progress_timeout).
+    ///
+    /// The member leaves the group for four lease durations if a partition stalls twice in a row, if all its partitions have stalled, or
+    /// if stalled work does not return. It stays out until that work has returned. The last member never leaves.
+    pub const fn progress_timeout(mut self, timeout: Duration) -> Self {
+        self.progress_timeout = Some(timeout);
+        self
+    }
+
     /// Joins the group. It runs `work` on the caller's runtime or the client's [executor](crate::Builder::executor), for each
     /// partition that this member owns, with a clone of `state`. Work that returns runs again after a renew interval.
     ///
@@ -124,22 +137,30 @@ impl Group {
             left: CancellationToken::new(),
         });
         shared.register(&self.name, Arc::<Membership>::clone(&membership))?;
-        let Self { client, name, partitions, grace, moves, interrupt, on_error } = self;
+        let Self { client, name, partitions, grace, moves, interrupt, on_error, progress_timeout } = self;
         let renew = client.timing().renew();
         let on_error = match on_error {
             OnError::Stop => OnError::StepDown,
             other => other,
         };
         let (work, admission) = (Arc::new(work), Admission::default());
+        let stalls = progress_timeout.map(Stalls::new);
         let start: Start = {
             let (client, admission, state) = (client.clone(), admission.clone(), Arc::new(state));
-            let group = name.clone();
+            let (group, stalls) = (name.clone(), stalls.clone());
             Box::new(move |index| {
-                let state = (Arc::clone(&state), Arc::clone(&work), admission.clone());
-                let run = move |term: Term, (state, work, admission): (Arc<S>, Arc<F>, Admission)| async move {
+                let state = (Arc::clone(&state), Arc::clone(&work), admission.clone(), stalls.clone());
+                let run = move |term: Term,
+                                (state, work, admission, stalls): (
+                    Arc<S>,
+                    Arc<F>,
+                    Admission,
+                    Option<Stalls>,
+                )| async move {
                     if !admission.reaches(&term).await {
                         return Ok(Flow::StepDown(renew));
                     }
+                    let _run = stalls.map(|stalls| stalls.begin(index, &term));
                     // Cloned here, where a panic is one of this partition's work.
                     let state = S::clone(&state);
                     match work(Partition { index, of: partitions, term }, state).await.into_flow() {
@@ -147,7 +168,8 @@ impl Group {
                         other => other,
                     }
                 };
-                let election = client.election(&partition_name(group.as_str(), index))?;
+                let mut election = client.election(&partition_name(group.as_str(), index))?;
+                election.progress_timeout = progress_timeout;
                 election.interrupt(interrupt).on_error(on_error).run_while_leader(state, run)
             })
         };
@@ -158,7 +180,7 @@ impl Group {
             name.clone(),
             partitions,
             (grace, moves),
-            (start, admission),
+            (start, admission, stalls),
             (assignment, membership),
         );
         let joined = Joined { shared, name, _left: left.clone().drop_guard() };

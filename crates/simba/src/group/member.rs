@@ -18,7 +18,9 @@ use std::{
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{admission::Admission, assignment::Assignment, membership::Membership, record, view::View};
+use super::{
+    admission::Admission, assignment::Assignment, membership::Membership, record, stalls::Stalls, view::View,
+};
 use crate::{
     client::{Inspector, Simba},
     driver::Event,
@@ -39,6 +41,8 @@ pub(super) struct Member {
     moves: usize,
     start: Start,
     admission: Admission,
+    /// Only with a progress timeout.
+    stalls: Option<Stalls>,
     assignment: watch::Sender<Assignment>,
     roster: Roster<Identity>,
     slot: Option<LockTerm>,
@@ -76,7 +80,7 @@ impl Member {
         group: LeaseName,
         partitions: u32,
         (grace, moves): (Duration, usize),
-        (start, admission): (Start, Admission),
+        (start, admission, stalls): (Start, Admission, Option<Stalls>),
         (assignment, membership): (watch::Sender<Assignment>, Arc<Membership>),
     ) -> Self {
         let inspector = client.inspect_unchecked();
@@ -89,6 +93,7 @@ impl Member {
             moves,
             start,
             admission,
+            stalls,
             assignment,
             roster,
             slot: None,
@@ -131,7 +136,7 @@ impl Member {
                 biased;
                 () = stopped.cancelled() => break,
                 _ = drain.changed() => continue,
-                moved = self.round() => moved,
+                moved = async { self.make_way().await || self.round().await } => moved,
             };
             self.forget_lost();
             let pause = if moved { pause / 8 } else { pause };
@@ -157,6 +162,33 @@ impl Member {
             // One that was lost before has nothing to give back.
             drop(slot.release().await);
         }
+    }
+
+    /// Leaves the group for a while if its partitions stall here and there is another member. Returns whether it has left.
+    async fn make_way(&mut self) -> bool {
+        let Some(stalls) = self.stalls.clone() else { return false };
+        let (client, lease) = (self.client.clone(), self.client.timing().lease());
+        let mine: Vec<u32> = self.elections.keys().copied().collect();
+        let verdict = stalls.verdict(&mine, lease);
+        let Some(why) = verdict.filter(|_| self.assignment.borrow().members > 1) else { return false };
+        self.report(format!("{why}; this member leaves the group to the others for a while"));
+        self.end_all();
+        // Work that blocks its task completes no stop. Its lease is released after one lease duration all the same.
+        let begun = client.now();
+        let passed = || client.now().saturating_since(begun);
+        while passed() < lease && !self.ending.values().all(Completion::is_complete) {
+            client.shared().rest(lease / 100).await;
+        }
+        self.assign(Assignment::default());
+        self.slot = None;
+        while (stalls.any_hung() || passed() < lease * 4) && client.shared().check().is_ok() {
+            client.shared().rest(client.timing().renew()).await;
+            let view = self.look(&record_name(self.group.as_str())).await;
+            if view.is_some_and(|view| view.ids(self.partitions).is_empty()) {
+                break;
+            }
+        }
+        true
     }
 
     /// Others may route by the assignment. So it loses a partition as soon as this member does, even while the store is unreachable.

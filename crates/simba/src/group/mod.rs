@@ -61,6 +61,7 @@ mod builder;
 mod member;
 mod membership;
 mod record;
+mod stalls;
 mod view;
 
 pub use assignment::{Assignment, GroupTask, Partition};

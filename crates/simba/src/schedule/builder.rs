@@ -14,6 +14,7 @@ use std::{
 use super::{
     failure_streak::FailureStreak,
     journal::Journal,
+    progress::Progress,
     request::Requests,
     runner::{AsyncRuns, BlockingRuns, Check, Plan},
     tick::Tick,
@@ -39,6 +40,7 @@ pub struct Schedule {
     max_restarts: Option<u32>,
     timeout: Option<Duration>,
     check: Check,
+    progress: Progress,
 }
 
 impl Simba {
@@ -62,6 +64,7 @@ impl Simba {
             max_restarts: None,
             timeout: None,
             check: Check::default(),
+            progress: Progress::default(),
         })
     }
 }
@@ -134,6 +137,13 @@ impl Schedule {
         self
     }
 
+    /// Makes this node step down if a run does not call [`Term::progress`](crate::Term::progress) at least this often, counted from its
+    /// start. The run then counts as interrupted. See [`ElectionBuilder::progress_timeout`].
+    pub const fn progress_timeout(mut self, timeout: Duration) -> Self {
+        self.progress.timeout = Some(timeout);
+        self
+    }
+
     /// Sets what happens to an async run when its term ends. The default is [`Interrupt::Drop`].
     pub const fn interrupt(mut self, interrupt: Interrupt) -> Self {
         self.interrupt = interrupt;
@@ -194,13 +204,25 @@ impl Schedule {
     }
 
     fn election(&self, in_turn: &Arc<Runs>) -> ElectionBuilder {
-        let election = ElectionBuilder::new(self.client.clone(), self.name.clone());
+        let mut election = ElectionBuilder::new(self.client.clone(), self.name.clone());
+        election.progress_timeout = self.progress.timeout;
         election.on_error(OnError::Restart).runs(Arc::clone(in_turn))
     }
 
     fn plan<R>(self, in_turn: Arc<Runs>, runs: R) -> Arc<Plan<R>> {
-        let Self { client, name, when, manner, jitter, initial_delay, max_restarts, timeout, check, .. } =
-            self;
+        let Self {
+            client,
+            name,
+            when,
+            manner,
+            jitter,
+            initial_delay,
+            max_restarts,
+            timeout,
+            check,
+            progress,
+            ..
+        } = self;
         let failure_streak = Mutex::new(FailureStreak::default());
         let requests = Arc::new(Requests::new(&client, &name));
         let journal = Journal::new(client.shared(), &name);
@@ -213,6 +235,7 @@ impl Schedule {
             timeout,
             journal,
             check,
+            progress,
             failure_streak,
             in_turn,
             requests,

@@ -51,6 +51,7 @@ mod failure_streak;
 mod journal;
 mod overdue;
 mod patterns;
+mod progress;
 mod records;
 mod request;
 mod runner;

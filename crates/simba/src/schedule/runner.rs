@@ -35,6 +35,7 @@ use super::{
     failure_streak::{self, FailureStreak},
     journal::{Change, Journal, OpenRun},
     overdue,
+    progress::Progress,
     request::Requests,
     stored,
     tick::Tick,
@@ -63,6 +64,7 @@ pub(super) struct Plan<R> {
     pub(super) timeout: Option<Duration>,
     pub(super) journal: Arc<Journal>,
     pub(super) check: Check,
+    pub(super) progress: Progress,
     pub(super) failure_streak: Mutex<FailureStreak>,
     /// Shared with a handover, which waits for the run at work.
     pub(super) in_turn: Arc<election::Runs>,
@@ -187,8 +189,8 @@ impl<R: Runs> Plan<R> {
         lock(&self.failure_streak).leads(term.token());
         let lead = Lead { plan: &self, shared: term.shared(), term: &term };
         let ended = match self.when.delay() {
-            Some(delay) => lead.with_delay(delay).await,
-            None => lead.on_plan().await,
+            Some(delay) => self.progress.between_runs(&term, lead.with_delay(delay)).await,
+            None => self.progress.between_runs(&term, lead.on_plan()).await,
         };
         match ended {
             Err(Over(flow)) => flow,
@@ -536,7 +538,7 @@ impl<R: Runs> Lead<'_, R> {
         let tick = Tick::new(self.term.clone(), planned, missed, by_hand);
         let counters = &self.plan.in_turn.counters;
         let timer = Timer::begin(&counters.times, &self.shared.clock, self.shared.clock.now());
-        let outcome = self.plan.runs.begin(tick.clone()).await;
+        let outcome = self.plan.progress.run(self.term, self.plan.runs.begin(tick.clone())).await;
         let is_over = outcome.is_ok() || self.term.is_valid();
         tick.describe(&mut entry.run, &outcome, is_over);
         drop(entry);

@@ -27,6 +27,7 @@ mod metrics;
 mod nights;
 mod observed;
 mod plain;
+mod progress;
 mod registry;
 mod rules;
 mod schedules;

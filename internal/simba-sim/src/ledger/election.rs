@@ -26,6 +26,9 @@ pub(crate) struct Election {
     called: Option<u64>,
     /// How many attempts have timed out since the last refusal, term or step-down.
     timeouts: u32,
+    pub(crate) progress_timeout: Option<u64>,
+    /// The start of the present term, or its last progress.
+    progressed: u64,
 }
 
 /// A term that is held.
@@ -87,7 +90,8 @@ impl Election {
             State::Idle { try_by } => try_by.filter(|_| has_room),
             State::Cool { until } => Some(*until),
             State::Handover(handover) => handover.working_until,
-            State::Attempt(_) | State::Won(_) | State::Held(_) | State::Drain { .. } => None,
+            State::Held(_) => self.progress_timeout.map(|timeout| self.progressed + timeout),
+            State::Attempt(_) | State::Won(_) | State::Drain { .. } => None,
         }
     }
 }
@@ -106,6 +110,8 @@ impl Ledger {
             early: [None; 2],
             called: None,
             timeouts: 0,
+            progress_timeout: None,
+            progressed: 0,
         });
     }
 
@@ -180,6 +186,14 @@ impl Ledger {
         self.release_due(session, name, token);
         if !silent {
             self.due.revoked.push((term, reason));
+        }
+    }
+
+    pub(crate) fn progress(&mut self, term: TermId, now: u64) {
+        for election in self.elections.iter_mut().flatten() {
+            if matches!(election.state, State::Held(held) if held.term == term) {
+                election.progressed = election.progressed.max(now);
+            }
         }
     }
 
@@ -409,6 +423,7 @@ impl Ledger {
         election.state = State::Held(Holding { term: term.id(), token: term.token(), adoption });
         self.highest[name] = Some(term.token());
         election.running = election.work;
+        election.progressed = self.now;
         election.silent = false;
         election.timeouts = 0;
         Ok(())
@@ -499,6 +514,10 @@ impl Ledger {
         for name in 0..self.names.len() {
             let Some(election) = &mut self.elections[name] else { continue };
             match &election.state {
+                State::Held(_) if election.wake_by(false).is_some_and(|by| by <= now) => {
+                    let (id, deadline) = (election.id, self.session.as_ref().map_or(now, |s| s.deadline));
+                    self.step_down(id, deadline + 2 * nanos(self.timing.renew()), None);
+                }
                 State::Cool { until } if *until <= now => {
                     election.state = State::Idle { try_by: session.map(|_| now) };
                 }

@@ -123,6 +123,10 @@ impl World {
             Command::Start { name, work } => {
                 let started = engine.start(now, self.names[name].clone(), StartOptions { work }).ok();
                 self.oracle.start(node, name, work, started);
+                if let Some(election) = started.filter(|_| self.options.progress_ms > 0) {
+                    engine.set_progress_timeout(election, Duration::from_millis(self.options.progress_ms));
+                    self.oracle.progress_timeout(node, name, self.options.progress_ms * 1_000_000);
+                }
                 if let Some(slot) = self.nodes[node].elections.get_mut(name).filter(|_| started.is_some()) {
                     *slot = started;
                 }

@@ -30,6 +30,7 @@ impl World {
             let after = self.rng.below(4 * self.options.lease());
             self.plan(after, Event::WorkExit { node, boot, term: id });
         }
+        self.plan_step(node, term.clone(), 0);
         if self.options.writes > 0 {
             let after = self.rng.below(self.options.lease());
             self.plan(after, Event::Write { node, boot, name, term, zombie: 0 });
