@@ -78,6 +78,9 @@ pub(crate) fn note(event: &Event) -> Option<Note> {
             let text = format!("the work reported no progress for {}", Roughly(*idle));
             Some(Note::new(event.name(), Error, text).of(name).with(token))
         }
+        Event::NotAdvertised { name, why } => {
+            Some(Note::new(event.name(), Warning, format!("cannot publish its address: {why}")).of(name))
+        }
         Event::ReleaseFailed { failure } => {
             note(Warning, format!("the store did not confirm the release of a lease; retrying: {failure}"))
         }

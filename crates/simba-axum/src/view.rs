@@ -16,7 +16,7 @@ pub(crate) use simba::group::is_note as is_slot;
 
 /// Each service that runs `simba lead`, `every` or `join` holds one of the leases `simba.node:1`, `simba.node:2` and so on, so that it
 /// is seen while it stands by.
-pub const PLACES: &str = "simba.node:";
+pub const PLACES: &str = simba::presence::PREFIX;
 
 /// Whether nobody works under this lease: it is a note of a schedule, or a [place](PLACES) in the list of nodes.
 #[must_use]
@@ -102,6 +102,9 @@ pub struct Lease {
     /// The transactions of former owners that block the lease or a fenced write. Only `simba who` looks for them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub blockers: Vec<String>,
+    /// The address that the owner advertises. Only `simba who` and the endpoint of one lease read it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
 }
 
 impl Lease {
@@ -119,6 +122,7 @@ impl Lease {
             renewed_ms_ago: held.map(|held| millis(held.renewed_ago)),
             remaining_ms: held.map(|held| millis(held.remaining)),
             blockers: Vec::new(),
+            address: None,
         }
     }
 }
@@ -166,13 +170,34 @@ pub struct Node {
     pub renewed_ms_ago: u64,
     /// The time until its leases are free if it dies now.
     pub remaining_ms: u64,
+    /// When the drain of its host ends, as ISO 8601 in UTC.
+    pub drained_until: Option<String>,
+}
+
+impl Node {
+    /// Returns the node of a session, with its drain if it is among the `drained` ones.
+    #[must_use]
+    pub fn new(session: &Session, drained: &[simba::presence::DrainedNode]) -> Self {
+        let drain = drained.iter().find(|node| node.session == session.held.session);
+        Self { drained_until: drain.map(|node| instant(node.until)), ..session.into() }
+    }
 }
 
 impl From<&Session> for Node {
     fn from(Session { held, leases }: &Session) -> Self {
         let Owner { node, host, pid, session, version } = held.into();
         let (renewed_ms_ago, remaining_ms) = (millis(held.renewed_ago), millis(held.remaining));
-        Self { node, host, pid, version, session, leases: *leases, renewed_ms_ago, remaining_ms }
+        Self {
+            node,
+            host,
+            pid,
+            version,
+            session,
+            leases: *leases,
+            renewed_ms_ago,
+            remaining_ms,
+            drained_until: None,
+        }
     }
 }
 

@@ -41,6 +41,16 @@ pub(crate) async fn connect(
     patience: Patience,
     drainable: Drainable,
 ) -> Result<Simba, Exit> {
+    connect_as(settings, patience, drainable, None).await
+}
+
+/// Like [`connect`], for a node that may advertise an address.
+pub(crate) async fn connect_as(
+    settings: &Settings,
+    patience: Patience,
+    drainable: Drainable,
+    address: Option<&str>,
+) -> Result<Simba, Exit> {
     if settings.url_is_default {
         log::info(format!("using {} (this user on this host only; choose a store with --url)", settings.url));
     }
@@ -52,6 +62,9 @@ pub(crate) async fn connect(
     let mut builder = store::client(settings)?.node(settings.node.as_str()).timing(settings.timing);
     if let Some(id) = settings.store_id {
         builder = builder.store_id(id);
+    }
+    if let Some(address) = address {
+        builder = builder.advertise(address);
     }
     builder = builder.drainable(drainable == Drainable::Yes);
     // A short run on a host without a folder for sockets is no reason for a mail by cron.
@@ -114,7 +127,7 @@ fn report_outage(outage: &mut Outage, event: &Event) {
     }
 }
 
-/// Reports what went wrong with schedules and releases. `held_up` is the last reason why a schedule could not run.
+/// Reports what went wrong with schedules and releases. `held_up` is the last reason that was reported.
 fn report_incident(held_up: &mut String, event: &Event) {
     match event {
         Event::ScheduleHeldUp { name, why } if *held_up != **why => {
@@ -143,6 +156,10 @@ fn report_incident(held_up: &mut String, event: &Event) {
         )),
         Event::HistoryNotSaved { name, why } => {
             log::warn(format!("cannot write the history of {:?}; its runs continue: {why}", name.as_str()));
+        }
+        Event::NotAdvertised { why, .. } if *held_up != **why => {
+            (**why).clone_into(held_up);
+            log::warn(format!("cannot publish the address of --advertise; retrying: {why}"));
         }
         Event::Stalled { name, idle, .. } => log::warn(format!(
             "no `simba progress` for {:?} in {}; terminating the command and stepping down",

@@ -99,6 +99,7 @@ impl From<simba::Error> for Exit {
             }
             simba::Error::Name(_)
             | simba::Error::Url(_)
+            | simba::Error::Address(_)
             | simba::Error::Partitions { .. }
             | simba::Error::GroupName(_) => Self::new(USAGE, error.to_string()),
             simba::Error::NoSchedule(_) => Self::new(USAGE, error.to_string()),

@@ -72,6 +72,11 @@ pub enum Error {
     /// The URL is not that of a store that this program supports.
     #[error("{0}")]
     Url(Box<str>),
+    /// The text cannot be an [advertised address](crate::Builder::advertise).
+    #[error(
+        "cannot advertise this address: {0}; use 1 to 512 ASCII characters without whitespace, such as http://10.0.0.7:8080"
+    )]
+    Address(Box<str>),
     /// The client could not open a session within the limit.
     #[error(
         "no session with the store within {}: {}; the client keeps retrying",

@@ -182,6 +182,7 @@ mod register;
 
 pub mod group;
 pub mod keyed;
+pub mod presence;
 pub mod schedule;
 
 #[cfg(feature = "jobs")]

@@ -218,6 +218,9 @@ pub(crate) struct CommandArgs {
     /// Pass no standard input to the command, even if it is a terminal.
     #[arg(long)]
     pub(crate) no_stdin: bool,
+    /// Publish this address while this node leads, for `simba who NAME --field address`.
+    #[arg(long, value_name = "URL")]
+    pub(crate) advertise: Option<String>,
     /// Wait a random time, up to this long, before the first attempt.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) jitter: Option<Duration>,

@@ -165,6 +165,8 @@ pub(crate) enum Field {
     Node,
     /// The milliseconds until the lease is free if its owner dies now.
     Remaining,
+    /// The address that the owner publishes with --advertise. Exit code 1 if it has none.
+    Address,
 }
 
 #[derive(Debug, Args)]

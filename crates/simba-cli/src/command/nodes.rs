@@ -2,25 +2,36 @@
 
 use std::process::ExitCode;
 
+use simba::presence::drained;
 use simba_axum::view::{Node, Session, sessions};
 
-use super::leases::{owner, read};
+use super::leases::{owner, store_is_missing};
 use crate::{
     duration::show,
     exit::Exit,
     output::{self, Format},
+    runtime::block_on,
     settings::Settings,
+    store,
 };
 
 pub(crate) fn nodes(settings: &Settings, format: Format) -> Result<ExitCode, Exit> {
-    let sessions = sessions(&read(settings, "")?);
+    let (sessions, drained) = if store_is_missing(settings) {
+        (Vec::new(), Vec::new())
+    } else {
+        let inspector = store::inspector(settings)?;
+        block_on(async {
+            let leases = inspector.leases("").await?;
+            Ok((sessions(&leases), drained(&inspector, &leases).await?))
+        })?
+    };
+    let nodes: Vec<Node> = sessions.iter().map(|session| Node::new(session, &drained)).collect();
     match format {
         Format::Json => {
-            let nodes: Vec<_> = sessions.iter().map(Node::from).collect();
             output::json(&serde_json::json!({ "v": 1, "nodes": nodes }));
         }
         Format::Text => {
-            let row = |Session { held, leases, .. }: &Session| {
+            let row = |(Session { held, leases, .. }, node): (&Session, Node)| {
                 [
                     owner(held),
                     held.owner.host.to_string(),
@@ -29,10 +40,15 @@ pub(crate) fn nodes(settings: &Settings, format: Format) -> Result<ExitCode, Exi
                     show(held.remaining),
                     held.owner.version.clone(),
                     held.session.to_string(),
+                    node.drained_until.map_or_else(String::new, |until| format!("drained until {until}")),
                 ]
             };
-            let rows: Vec<_> = sessions.iter().map(row).collect();
-            output::table(["NODE", "HOST", "LEASES", "RENEWED", "LEFT", "VERSION", "SESSION"], &rows, &[2]);
+            let rows: Vec<_> = sessions.iter().zip(nodes).map(row).collect();
+            output::table(
+                ["NODE", "HOST", "LEASES", "RENEWED", "LEFT", "VERSION", "SESSION", ""],
+                &rows,
+                &[2],
+            );
         }
     }
     Ok(ExitCode::SUCCESS)

@@ -1,8 +1,8 @@
 //! `simba who NAME`: shows one lease.
 
-use std::process::ExitCode;
+use std::{process::ExitCode, sync::Arc, time::Duration};
 
-use simba::{HeldRecord, LeaseRecord, backend::Level};
+use simba::{HeldRecord, Inspector, LeaseRecord, backend::Level};
 use simba_axum::view::Lease;
 
 use super::leases::{describe, owner, store_is_missing};
@@ -16,13 +16,17 @@ use crate::{
     store,
 };
 
+/// `--field address` waits this long for a new leader to publish its address.
+const PUBLISHED_WITHIN: Duration = Duration::from_secs(2);
+const PAUSE: Duration = Duration::from_millis(50);
+
 pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result<ExitCode, Exit> {
-    let (record, blockers) = if store_is_missing(settings) {
-        (None, Vec::new())
+    let (record, address, blockers) = if store_is_missing(settings) {
+        (None, None, Vec::new())
     } else {
         let inspector = store::inspector(settings)?;
         block_on(async {
-            let record = inspector.who(args.name.as_str()).await?;
+            let (record, address) = read(&inspector, args).await?;
             let blockers = match record.as_ref().filter(|_| args.field.is_none()) {
                 // The owner of a held lease may be waiting for a fenced row. The answer stands if the search fails.
                 Some(found) => inspector
@@ -31,7 +35,7 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
                     .unwrap_or_default(),
                 None => Vec::new(),
             };
-            Ok((record, blockers))
+            Ok((record, address, blockers))
         })?
     };
     // A finding of the level `Ok` says only that the free lease is unconfirmed.
@@ -40,11 +44,15 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
     let held = record.as_ref().and_then(|r| r.held.as_ref());
     if let Some(field) = args.field {
         if let (Some(record), Some(held)) = (&record, held) {
-            output::line(show_field(field, record, held));
+            let missing =
+                || format!("the owner of {:?} has published no address; see --advertise", args.name.as_str());
+            let text = show_field(field, record, held, address).ok_or_else(|| Exit::new(NO, missing()))?;
+            output::line(text);
         }
     } else if format == Format::Json {
         let mut lease = Lease::new(&args.name, record.as_ref());
         lease.blockers = blockers.collect();
+        lease.address = address.as_deref().map(str::to_owned);
         output::json(&lease);
     } else {
         output::line(if held.is_none() && is_blocked {
@@ -52,6 +60,9 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         } else {
             describe(args.name.as_str(), record.as_ref())
         });
+        if let Some(address) = address {
+            output::line(format!("  address {address}"));
+        }
         for blocker in blockers {
             output::line(format!("  {blocker}"));
         }
@@ -59,11 +70,42 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
     Ok(if held.is_some() { ExitCode::SUCCESS } else { ExitCode::from(NO) })
 }
 
-fn show_field(field: Field, record: &LeaseRecord, held: &HeldRecord) -> String {
-    match field {
+/// The lease, and the address of the same term if it is to be shown.
+async fn read(
+    inspector: &Inspector,
+    args: &WhoArgs,
+) -> Result<(Option<LeaseRecord>, Option<Arc<str>>), Exit> {
+    let mut pauses = 0..PUBLISHED_WITHIN.as_millis() / PAUSE.as_millis();
+    loop {
+        let record = inspector.who(args.name.as_str()).await?;
+        let address = match (&record, args.field) {
+            (Some(lease), Some(Field::Address)) => inspector.address(lease).await?,
+            // The answer stands if this fails.
+            (Some(lease), None) => inspector.address(lease).await.unwrap_or_default(),
+            _ => None,
+        };
+        let is_new = record
+            .as_ref()
+            .and_then(|r| r.held.as_ref())
+            .is_some_and(|held| held.held_for < PUBLISHED_WITHIN);
+        if args.field != Some(Field::Address) || address.is_some() || !is_new || pauses.next().is_none() {
+            return Ok((record, address));
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+fn show_field(
+    field: Field,
+    record: &LeaseRecord,
+    held: &HeldRecord,
+    address: Option<Arc<str>>,
+) -> Option<String> {
+    Some(match field {
         Field::Owner => owner(held),
         Field::Token => record.token.to_string(),
         Field::Node => held.owner.node.to_string(),
         Field::Remaining => millis(held.remaining).to_string(),
-    }
+        Field::Address => address?.to_string(),
+    })
 }

@@ -4,7 +4,6 @@ mod failure_streak;
 mod handoff;
 mod lockout;
 mod plan;
-mod presence;
 mod program;
 mod stderr_tail;
 mod supervise;
@@ -54,7 +53,7 @@ impl Keeper {
             sd_notify::ready("waiting");
         }
         let keeper = Self::connect(settings, plan, Patience::Endless, &mut signals).await?;
-        tokio::spawn(presence::hold(keeper.client.clone()));
+        tokio::spawn(simba::presence::hold(keeper.client.clone()));
         Ok((keeper, signals))
     }
 
@@ -70,7 +69,8 @@ impl Keeper {
                 tokio::time::sleep(random_part(most)?).await;
             }
             let begun = boot_nanos();
-            let client = client::connect(&settings, patience, Drainable::Yes).await?;
+            let client =
+                client::connect_as(&settings, patience, Drainable::Yes, plan.advertise.as_deref()).await?;
             Ok::<_, Exit>((client, Duration::from_nanos(boot_nanos().saturating_sub(begun))))
         };
         let (client, connected_in) = tokio::select! {

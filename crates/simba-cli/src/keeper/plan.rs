@@ -34,6 +34,7 @@ pub(crate) struct Plan {
     shortened: Once,
     pub(super) max_run: Option<Duration>,
     pub(super) has_progress_timeout: bool,
+    pub(super) advertise: Option<String>,
     stop_signal_name: String,
     pub(super) stop_signal: Signal,
     /// Signal a loss to the command instead of ending it.
@@ -81,6 +82,7 @@ impl Plan {
             requested_kill_after: args.kill_after,
             shortened: Once::new(),
             max_run: args.max_run,
+            advertise: args.advertise.clone(),
             has_progress_timeout: args.progress_timeout.is_some(),
             stop_signal_name: args.stop_signal.clone(),
             stop_signal,

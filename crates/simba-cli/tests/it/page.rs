@@ -153,8 +153,12 @@ fn a_service_that_starts_on_a_drained_host_is_healthy_and_says_so() {
     assert!(health.code == Some(0) && health.err.contains("drained for"), "{health:?}");
     assert!(health.json()["processes"][0]["drained_ms"].is_u64(), "{health:?}");
     assert_eq!(stage.run(&["who", "job"]).code, Some(1), "it does not lead");
+    let is_drained = || stage.run(&["nodes", "--json"]).json()["nodes"][0]["drained_until"].is_string();
+    until("the drain in the store", || is_drained().then_some(()));
+    assert!(stage.run(&["nodes"]).out.contains("drained until"));
     stage.run(&["drain", "--end"]);
     stage.until_held("job");
+    until("the end of the drain in the store", || (!is_drained()).then_some(()));
     service.end();
 }
 
@@ -168,4 +172,29 @@ fn a_server_is_not_ready_before_its_store_has_answered() {
     let answer = get(&address(&server), "/readyz", "");
     assert!(answer.starts_with("HTTP/1.1 503"), "{answer}");
     server.end();
+}
+
+#[test]
+fn the_leaders_address_follows_the_lease() {
+    let stage = Stage::new();
+    let lead =
+        |address| stage.spawn(&["lead", "api", "--advertise", address, "--listen", "0", "--", "sleep", "60"]);
+    let advertised = || stage.run(&["who", "api", "--field", "address"]);
+    let first = lead("http://a:80");
+    until("the first address", || (advertised().out == "http://a:80\n").then_some(()));
+    let second = lead("http://b:80");
+    first.end();
+    until("the second address", || (advertised().out == "http://b:80\n").then_some(()));
+    let lease = stage.run(&["who", "api", "--json"]).json();
+    assert_eq!((&lease["token"], &lease["address"]), (&"2".into(), &"http://b:80".into()));
+    let served = get(&address(&second), "/api/v1/leases/api", "");
+    assert!(served.contains("\"address\":\"http://b:80\""), "{served}");
+    second.end();
+
+    let silent = stage.spawn(&["lead", "api", "--", "sleep", "60"]);
+    stage.until_held("api");
+    let none = advertised();
+    assert_eq!((none.code, &*none.out, none.err.contains("--advertise")), (Some(1), "", true), "{none:?}");
+    silent.end();
+    assert_eq!(lead("two words").wait().code, Some(64));
 }

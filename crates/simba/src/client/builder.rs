@@ -11,6 +11,7 @@ use std::{
 };
 
 use super::{
+    address,
     handle::Simba,
     log::{Hook, Observer},
     store::open_store,
@@ -46,6 +47,7 @@ use crate::{
 pub struct Builder {
     store: Arc<dyn DynBackend>,
     node: Option<String>,
+    address: Option<String>,
     timing: Timing,
     seed: Option<u64>,
     clock: ClientClock,
@@ -69,6 +71,7 @@ impl Simba {
         Builder {
             store,
             node: None,
+            address: None,
             timing: Timing::default(),
             seed: None,
             clock: ClientClock::Boot,
@@ -155,6 +158,17 @@ impl Builder {
     /// each its own label.
     pub fn node(mut self, label: impl Into<String>) -> Self {
         self.node = Some(label.into());
+        self
+    }
+
+    /// Sets the address at which other nodes reach this one, such as `http://10.0.0.7:8080`. They read it from
+    /// [`Election::leader`](crate::Election::leader) or [`Inspector::address`](crate::Inspector::address). Everybody who can read the store
+    /// sees it, so put no password into it.
+    ///
+    /// The client publishes it at the start of each term of an election, schedule or partition, but not of a lock. The work does not wait
+    /// for that. [`Event::NotAdvertised`] reports a failure.
+    pub fn advertise(mut self, address: impl Into<String>) -> Self {
+        self.address = Some(address.into());
         self
     }
 
@@ -257,7 +271,8 @@ impl Builder {
     /// Starts the client. It connects in the background.
     ///
     /// # Errors
-    /// [`Error::Name`] if the node's label is invalid. [`Error::System`] if the system refuses a thread or a random seed.
+    /// [`Error::Name`] if the node's label is invalid, [`Error::Address`] if its address is.
+    /// [`Error::System`] if the system refuses a thread or a random seed.
     /// [`Error::NoRuntime`] if [`ambient_runtime`](Self::ambient_runtime) is set and the caller has no runtime.
     pub fn build(self) -> Result<Simba, Error> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
@@ -265,6 +280,7 @@ impl Builder {
             Some(label) => NodeLabel::new(&label)?,
             None => host_name(),
         };
+        let address = self.address.as_deref().map(address::parse).transpose()?;
         let seed = match self.seed {
             Some(seed) => seed,
             None => random_seed()?,
@@ -306,7 +322,7 @@ impl Builder {
                 own.shutdown_background();
             })?;
         }
-        Ok(Simba::new(shared, self.executor))
+        Ok(Simba::new(shared, self.executor, address))
     }
 }
 

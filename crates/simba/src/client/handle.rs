@@ -31,6 +31,7 @@ pub struct Simba(Arc<OpenClient>);
 struct OpenClient {
     shared: Arc<Shared>,
     executor: ChosenExecutor,
+    address: Option<Arc<str>>,
 }
 
 impl Drop for OpenClient {
@@ -66,8 +67,12 @@ impl Snapshot {
 }
 
 impl Simba {
-    pub(crate) fn new(shared: Arc<Shared>, executor: ChosenExecutor) -> Self {
-        Self(Arc::new(OpenClient { shared, executor }))
+    pub(crate) fn new(shared: Arc<Shared>, executor: ChosenExecutor, address: Option<Arc<str>>) -> Self {
+        Self(Arc::new(OpenClient { shared, executor, address }))
+    }
+
+    pub(crate) fn address(&self) -> Option<Arc<str>> {
+        self.0.address.clone()
     }
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {

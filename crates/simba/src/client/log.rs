@@ -174,6 +174,9 @@ impl Log {
             Event::Stalled { name, token, idle } => {
                 warn!(node, lease = %name, %token, ?idle, "the work reported no progress within its timeout; stepping down");
             }
+            Event::NotAdvertised { name, why } => {
+                warn!(node, lease = %name, %why, "cannot publish this node's address; retrying");
+            }
             Event::Refused { name, held } => {
                 let holder = held.holder.as_ref().map(tracing::field::display);
                 debug!(node, lease = %name, holder, remaining = ?held.remaining, "another session holds the lease");

@@ -3,6 +3,7 @@
 #[macro_use]
 mod store_options;
 
+mod address;
 mod builder;
 mod handle;
 mod inspect;
@@ -17,6 +18,7 @@ mod store;
 mod store_url;
 mod usual_url;
 
+pub(crate) use address::or_none;
 pub use builder::Builder;
 pub(crate) use builder::{READS_PAUSES, process};
 pub use handle::{Simba, Snapshot};

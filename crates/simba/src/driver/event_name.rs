@@ -41,6 +41,7 @@ impl Event {
             Self::Revoked { .. } => "revoked",
             Self::TermLost { .. } => "term_lost",
             Self::Stalled { .. } => "stalled",
+            Self::NotAdvertised { .. } => "not_advertised",
             Self::Refused { .. } => "refused",
             Self::AttemptFailed { .. } => "attempt_failed",
             Self::ReleaseFailed { .. } => "release_failed",

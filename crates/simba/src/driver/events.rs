@@ -151,6 +151,14 @@ pub enum Event {
         /// The time since the last progress.
         idle: Duration,
     },
+    /// The client could not publish its [address](crate::Builder::advertise) for a term. It retries while the term lasts. Reported once
+    /// for each election, until it succeeds.
+    NotAdvertised {
+        /// The lease.
+        name: LeaseName,
+        /// The reason.
+        why: Arc<str>,
+    },
     /// The store refused an attempt, because another session holds the lease.
     Refused {
         /// The lease.

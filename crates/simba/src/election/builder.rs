@@ -7,6 +7,7 @@ use super::{
     contender::Contender,
     finish::{Finishes, Runs},
     handle::{Election, LeadershipWatch, Terms},
+    leader::advertise,
     listener::{Listener, dispatch},
     mailbox::Mailbox,
     reporter::Reporter,
@@ -98,7 +99,7 @@ impl ElectionBuilder {
     /// [`Error::AlreadyStarted`], [`Error::Closed`], [`Error::Forked`].
     pub fn start(self) -> Result<Election, Error> {
         let contender = Reporter::start(self.client.shared(), self.name, None, self.finishes)?;
-        watch_progress(&contender, self.progress_timeout);
+        accompany(&self.client, &contender, self.progress_timeout);
         Ok(Election::new(contender, self.client, true))
     }
 
@@ -171,7 +172,7 @@ impl ElectionBuilder {
         E: fmt::Display,
     {
         let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
-        watch_progress(mailbox.contender(), self.progress_timeout);
+        accompany(&self.client, mailbox.contender(), self.progress_timeout);
         let client = self.client.shared().id;
         let work = CallersWork(|term, guard| begin_in_caller(client, term, guard, &mut work));
         Runner::new(mailbox, work, self.policy).run().await.into_result()
@@ -233,15 +234,22 @@ impl ElectionBuilder {
         run: impl FnOnce(Mailbox, u64) -> Result<(), Error>,
     ) -> Result<Election, Error> {
         let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
-        watch_progress(mailbox.contender(), self.progress_timeout);
+        accompany(&self.client, mailbox.contender(), self.progress_timeout);
         let contender = Arc::clone(mailbox.contender());
         run(mailbox, self.client.shared().id)?;
         Ok(Election::new(contender, self.client, false))
     }
 }
 
-fn watch_progress(contender: &Contender, timeout: Option<Duration>) {
-    if let Some(timeout) = timeout {
-        contender.shared.send(Input::ProgressTimeout(Arc::clone(&contender.id), timeout));
+/// Sets the progress timeout of a started election, and publishes the client's address for its terms.
+fn accompany(client: &Simba, contender: &Arc<Contender>, progress_timeout: Option<Duration>) {
+    if let Some(timeout) = progress_timeout {
+        client.shared().send(Input::ProgressTimeout(Arc::clone(&contender.id), timeout));
+    }
+    // Records are never deleted, and a keyed lock must leave nothing behind.
+    if let Some(address) = client.address().filter(|_| contender.name.key().is_none()) {
+        let task = advertise(client.clone(), Arc::clone(contender), address);
+        let task = contender.over.clone().run_until_cancelled_owned(task);
+        client.shared().send(Input::Accompany(Box::pin(async { task.await.unwrap_or_default() })));
     }
 }

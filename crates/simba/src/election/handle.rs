@@ -71,8 +71,8 @@ impl Election {
 
     /// Returns who leads now, on whichever node: this client or another one. `None` if nobody leads at the moment.
     ///
-    /// While this client leads, the reply needs no call to the store. On a standby it may be a second old, so that many callers cost
-    /// one call a second. Use it to redirect or to report. Only [`Term::is_valid`] says whether *this* node may act.
+    /// While this client leads, the reply needs no call to the store. On a standby it may be a second old, so that many callers share
+    /// one lookup a second. Use it to redirect or to report. Only [`Term::is_valid`] says whether *this* node may act.
     ///
     /// ```
     /// use simba::testing::Cluster;

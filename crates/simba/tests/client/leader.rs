@@ -62,3 +62,47 @@ async fn a_term_that_has_ended_leads_no_more() {
     soon("closed", simba.close()).await;
     assert_eq!(soon("a reply", election.leader()).await, Err(Error::Closed));
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_address_is_that_of_the_term_with_the_same_token() {
+    let lab = Lab::new();
+    let start = |simba: simba::Simba| simba.election("job").unwrap().start().unwrap();
+    let advertising =
+        |label: &str| start(lab.builder(label).advertise(format!("http://{label}:80")).build().unwrap());
+    let follower = start(lab.node("follower"));
+    follower.step_down(HOUR).await;
+    let seen = async || {
+        lab.run_for(secs(1)).await;
+        leader(&follower).await.map(|leader| (leader.token, leader.address.map(|text| text.to_string())))
+    };
+    let first = advertising("a");
+    let token = led(&first).await.token();
+    assert_eq!(leader(&first).await.unwrap().address.as_deref(), Some("http://a:80"));
+    assert_eq!(seen().await, Some((token, Some("http://a:80".to_owned()))));
+    soon("stopped", first.stop()).await;
+    assert_eq!(seen().await, None);
+
+    let silent = start(lab.node("b"));
+    let token = led(&silent).await.token();
+    assert_eq!(seen().await, Some((token, None)), "not the address of the term before");
+    let inspector = follower.client().inspect();
+    let earlier = inspector.who("job").await.unwrap().unwrap();
+    soon("stopped", silent.stop()).await;
+
+    let last = advertising("c");
+    for _ in 0..2 {
+        let token = lab.run("c leads", last.elected()).await.unwrap().token();
+        assert_eq!(seen().await, Some((token, Some("http://c:80".to_owned()))), "in each of its terms");
+        assert_eq!(inspector.address(&earlier).await, Ok(None), "nor that of a later term");
+        last.step_down(secs(1)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_address_is_one_word() {
+    for bad in
+        ["", "http://a b", "http://a\r\nSet-Cookie: x", "\u{1b}[2J", "http://\u{202e}", &"x".repeat(513)]
+    {
+        assert!(matches!(Lab::new().builder("a").advertise(bad).build(), Err(Error::Address(_))), "{bad:?}");
+    }
+}

@@ -1,0 +1,78 @@
+//! The addresses that leaders advertise: a record beside the lease, written under the token of the term.
+//!
+//! A reader takes an address only if the record has the token of the lease. So it never gets that of an earlier or a later term, and
+//! nobody has to clear one.
+
+use simba_backend::{FencingToken, LeaseName, LeaseRecord, Record, RecordKind};
+use std::{collections::BTreeMap, sync::Arc};
+
+use super::inspect::Inspector;
+use crate::error::Error;
+
+const KIND: RecordKind = RecordKind::new("address");
+
+/// The longest address, in bytes.
+const LONGEST: usize = 512;
+
+/// Checks an address, which ends up in HTTP headers, shells and terminals. The error does not quote it: it may contain a password.
+pub(super) fn parse(text: &str) -> Result<Arc<str>, Error> {
+    let why = match text.char_indices().find(|(_, c)| !c.is_ascii_graphic()) {
+        Some((at, found)) => format!("it has {found:?} at position {at}"),
+        None if text.is_empty() || text.len() > LONGEST => format!("it has {} characters", text.len()),
+        None => return Ok(text.into()),
+    };
+    Err(Error::Address(why.into()))
+}
+
+fn of_term(record: &Record, lease: &LeaseRecord) -> Option<Arc<str>> {
+    (lease.held.is_some() && record.token == Some(lease.token)).then(|| parse(&record.text).ok())?
+}
+
+/// A store without records has none of any kind.
+pub(crate) fn or_none<T: Default>(read: Result<T, Error>) -> Result<T, Error> {
+    match read {
+        Err(Error::NoRecords(_)) => Ok(T::default()),
+        read => read,
+    }
+}
+
+impl Inspector {
+    /// Returns the address that the owner of a lease [advertises](crate::Builder::advertise) for the term with the token in `lease`.
+    /// `None` if the lease is free, or that term has published none, or a later term has replaced it.
+    ///
+    /// # Errors
+    /// As for [`page`](Self::page).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn address(&self, lease: &LeaseRecord) -> Result<Option<Arc<str>>, Error> {
+        if lease.held.is_none() {
+            return Ok(None);
+        }
+        Ok(or_none(self.record(KIND, &lease.name).await)?.and_then(|record| of_term(&record, lease)))
+    }
+
+    /// Like [`address`](Self::address), for a list of leases.
+    ///
+    /// # Errors
+    /// As for [`page`](Self::page).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn addresses(&self, leases: &[LeaseRecord]) -> Result<BTreeMap<LeaseName, Arc<str>>, Error> {
+        let records = or_none(self.records(KIND, "").await)?;
+        let records: BTreeMap<_, _> = records.iter().map(|record| (&record.name, record)).collect();
+        let address =
+            |lease: &LeaseRecord| Some((lease.name.clone(), of_term(records.get(&lease.name)?, lease)?));
+        Ok(leases.iter().filter_map(address).collect())
+    }
+
+    pub(crate) async fn advertise(
+        &self,
+        name: &LeaseName,
+        token: FencingToken,
+        address: &str,
+    ) -> Result<(), Error> {
+        self.update_record(KIND, name, Some(token), |_| Some(address.to_owned())).await.map(drop)
+    }
+}
