@@ -14,7 +14,7 @@ type Examples = (&'static str, &'static str);
 const TASKS: &[(&str, &[Examples])] = &[
     ("Run commands", &[
         ("run", "simba run backup -- /usr/local/bin/backup\nsimba run migrate --wait 5m -- ./migrate up"),
-        ("lead", "simba lead mailer -- /usr/local/bin/mailer\nsimba lead api --advertise http://10.0.0.7:8080 -- ./api\nsimba lead relay --progress-timeout 30s -- ./relay.sh"),
+        ("lead", "simba lead mailer -- ./mailer\nsimba lead api --advertise http://web-1:8080 -- ./api\nsimba lead relay --progress-timeout 30s -- ./relay.sh"),
         ("every", "simba every report --every 1h -- ./report\nsimba every payroll --cron '30 2 * * 1-5' --tz Europe/Berlin -- ./pay"),
         ("join", "simba join billing --partitions 16 -c './bill $SIMBA_PARTITION'"),
     ]),

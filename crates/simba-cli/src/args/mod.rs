@@ -51,7 +51,8 @@ pub(crate) enum Command {
     Jobs(JobsArgs),
     /// Run a schedule's command now, on the host that leads it.
     ///
-    /// The run never overlaps a scheduled one. Exits with 75 if the leader does not start it in time; then nothing runs. With --wait it exits with the command's own code, or
+    /// The run never overlaps a scheduled one. Exits with 75 if the leader does not start it in time; then nothing runs. With --wait
+    /// it exits with the command's own code, or
     /// with 79 if the run was interrupted.
     Trigger(TriggerArgs),
     /// List the last 20 runs of a schedule, newest first.
@@ -155,7 +156,8 @@ pub(crate) enum Command {
     Doctor(DoctorArgs),
     /// Test that a resource rejects stale fencing tokens.
     ///
-    /// Exits with 1 if the resource breaks a rule. ADAPTER is a program of yours that uses the resource. "ADAPTER write TOKEN VALUE" exits with 0 if the resource accepted the
+    /// Exits with 1 if the resource breaks a rule. ADAPTER is a program of yours that uses the resource. "ADAPTER write TOKEN VALUE"
+    /// exits with 0 if the resource accepted the
     /// write, and with 10 if it refused it. "ADAPTER read" prints the current value. SIMBA_FENCE_RESOURCE names the resource, another
     /// one for each rule.
     ///

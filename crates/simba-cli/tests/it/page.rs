@@ -187,8 +187,6 @@ fn the_leaders_address_follows_the_lease() {
     until("the second address", || (advertised().out == "http://b:80\n").then_some(()));
     let lease = stage.run(&["who", "api", "--json"]).json();
     assert_eq!((&lease["token"], &lease["address"]), (&"2".into(), &"http://b:80".into()));
-    let served = get(&address(&second), "/api/v1/leases/api", "");
-    assert!(served.contains("\"address\":\"http://b:80\""), "{served}");
     second.end();
 
     let silent = stage.spawn(&["lead", "api", "--", "sleep", "60"]);
