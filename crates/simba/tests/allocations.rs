@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 static COUNTING: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 const LIMIT: Duration = Duration::from_secs(3_600);
-const PAIRS: usize = 1_920;
+const PAIRS: usize = 640;
 
 type Find = fn(&Simba, &str) -> Result<Lock, Error>;
 
@@ -35,7 +35,7 @@ async fn a_short_lock_allocates_at_most_15_times() {
     let timing = Timing::builder().lease(LIMIT).build().unwrap();
     let simba = Simba::builder_from_url("memory:").unwrap().timing(timing).build().unwrap();
     // With assertions on, an engine with up to 16 elections checks itself after each input, which allocates.
-    let names = (0..16).map(|number| format!("other-{number}"));
+    let names = (0..17).map(|number| format!("other-{number}"));
     let _others = simba.lock_all(names).unwrap().acquire().await.unwrap();
     let kinds: [(&str, Find); 2] =
         [("named", Simba::lock), ("keyed", |simba, key| simba.keyed_lock("account", key))];

@@ -4,7 +4,7 @@ use simba_backend::{
     Claimed, DynBackend, Effect, Failure, FailureKind, LeaseName, Owner, Roughly, SessionId,
 };
 use simba_core::{CallId, Reply, Request, batch::Call};
-use std::{sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 
 use super::{
@@ -52,7 +52,9 @@ pub(super) fn make(
     let (shared, backend, owner) = (Arc::clone(shared), Arc::clone(backend), Arc::clone(owner));
     let limit = if matches!(request, Request::Open { .. }) { patience * CONNECTING } else { patience };
     tokio::spawn(async move {
-        report.send(bounded(limit, call_store(&shared, &*backend, &owner, (request, &once), patience)).await);
+        // Pinned here, because each layer around it would hold another copy.
+        let call = pin!(call_store(&shared, &*backend, &owner, (request, &once), patience));
+        report.send(bounded(limit, call).await);
     });
 }
 
@@ -70,7 +72,8 @@ async fn call_store(
     Ok(match request {
         Request::Open { lease } => {
             let begun = shared.clock.now();
-            if let Some(event) = shared.store.check(backend, limit * (CONNECTING - 1)).await? {
+            // In a box, because every call would carry its size.
+            if let Some(event) = Box::pin(shared.store.check(backend, limit * (CONNECTING - 1))).await? {
                 shared.events.publish(event);
             }
             if shared.clock.now().saturating_since(begun) >= limit {

@@ -43,6 +43,9 @@ use crate::{clock::ClientClock, counters::Counters, user_code::caught_sync, wait
 /// The most inputs that are taken before the outputs are looked at.
 const MOST_INPUTS: usize = 1_024;
 
+/// The most outputs that are taken while the engine is locked once.
+const MOST_OUTPUTS: usize = 256;
+
 /// What a driver is made of.
 pub(crate) struct Parts {
     pub(crate) id: u64,
@@ -65,8 +68,9 @@ pub(crate) struct Driver {
     backend: Arc<dyn DynBackend>,
     owner: Arc<Owner>,
     batches: Batches,
-    /// Replies on their way to the engine. Kept for its memory.
+    /// Replies on their way to the engine, and outputs on their way out. Both are kept for their memory.
     answers: Vec<Answer>,
+    outputs: Vec<Output>,
     /// The elections that are not those of locks.
     elections: HashMap<ElectionId, Box<dyn ElectionObserver>>,
     held: HashMap<TermId, ElectionId>,
@@ -140,6 +144,7 @@ impl Driver {
             owner: Arc::new(owner),
             batches: Batches::new(&profile),
             answers: Vec::new(),
+            outputs: Vec::new(),
             elections: HashMap::default(),
             held: HashMap::default(),
             tickets: HashMap::default(),
@@ -172,16 +177,20 @@ impl Driver {
         self.shared.with_engine(act)
     }
 
-    fn next_output(&self) -> Option<Output> {
-        // The caller of a lock has panicked within a command.
-        assert!(!self.shared.engine.is_poisoned(), "the engine has failed");
-        lock(&self.shared.engine).poll_output()
-    }
-
     fn carry_out_all(&mut self) {
-        while let Some(output) = self.next_output() {
-            self.carry_out(output);
+        let mut outputs: Vec<Output> = std::mem::take(&mut self.outputs);
+        loop {
+            // The caller of a lock has panicked within a command.
+            assert!(!self.shared.engine.is_poisoned(), "the engine has failed");
+            let mut engine = lock(&self.shared.engine);
+            outputs.extend(std::iter::from_fn(|| engine.poll_output()).take(MOST_OUTPUTS));
+            drop(engine);
+            if outputs.is_empty() {
+                break;
+            }
+            outputs.drain(..).for_each(|output| self.carry_out(output));
         }
+        self.outputs = outputs;
     }
 
     fn is_over(&self) -> bool {
