@@ -69,11 +69,16 @@ pub(crate) struct KnownPause {
 }
 
 impl KnownPause {
-    pub(crate) fn read(&mut self, version: RecordVersion, pause: Option<&Pause>, asked_at: PlannedInstant) {
+    pub(crate) fn read(
+        &mut self,
+        version: RecordVersion,
+        pause: Option<&Pause>,
+        (asked_at, now): (PlannedInstant, PlannedInstant),
+    ) {
         self.version = version;
         self.is_active = pause.is_some_and(|pause| pause.is_active(asked_at));
         let end = if self.is_active { Some(asked_at) } else { pause.and_then(Pause::end) };
         // An operator's clock that is ahead must not prolong the pause.
-        self.skips_until = self.skips_until.max(end.map(|end| end.min(asked_at)));
+        self.skips_until = self.skips_until.max(end.map(|end| end.min(now)));
     }
 }

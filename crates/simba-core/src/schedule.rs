@@ -282,10 +282,16 @@ impl<C: Calendar> Agenda<C> {
         }
     }
 
-    /// Takes the schedule's pause, as a read that was sent at `asked_at` has returned it. Read it when the store refuses a claim for the
+    /// Takes the schedule's pause, as a read that was sent at `asked_at` has returned it `now`. Read it when the store refuses a claim for the
     /// [version](Self::pause_version), and before each step while the schedule [is paused](Self::is_paused).
-    pub fn read_pause(&mut self, version: RecordVersion, pause: Option<&Pause>, asked_at: PlannedInstant) {
-        self.pause.read(version, pause, asked_at);
+    pub fn read_pause(
+        &mut self,
+        version: RecordVersion,
+        pause: Option<&Pause>,
+        asked_at: PlannedInstant,
+        now: PlannedInstant,
+    ) {
+        self.pause.read(version, pause, (asked_at, now));
         self.passed = self.passed.filter(|passed| Some(passed.last) > self.pause.skips_until);
     }
 

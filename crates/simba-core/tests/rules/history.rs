@@ -41,21 +41,29 @@ fn pause(since: u64, resumed: Option<u64>) -> Pause {
 fn a_pause_uses_up_its_times_and_no_later_one() {
     for missed in [Missed::Once, Missed::Skip] {
         let mut agenda = agenda(missed, true);
-        agenda.read_pause(RecordVersion(1), Some(&pause(70, None)), at(600));
+        agenda.read_pause(RecordVersion(1), Some(&pause(70, None)), at(600), at(600));
         assert_eq!(agenda.step(at(600)), Step::Wait(at(660)));
         // The leader learns of the resume only when the next time has come.
-        agenda.read_pause(RecordVersion(2), Some(&pause(70, Some(659))), at(661));
+        agenda.read_pause(RecordVersion(2), Some(&pause(70, Some(659))), at(661), at(661));
         assert_eq!(agenda.step(at(661)), Step::Claim { planned: at(660), missed: 0 });
     }
+}
+
+/// The simulator found this one.
+#[test]
+fn a_time_that_passes_during_a_slow_read_is_not_made_up() {
+    let mut agenda = agenda(Missed::Once, true);
+    agenda.read_pause(RecordVersion(2), Some(&pause(70, Some(601))), at(599), at(602));
+    assert_eq!(agenda.step(at(602)), Step::Wait(at(660)));
 }
 
 #[test]
 fn an_operators_clock_neither_prolongs_a_pause_nor_has_its_times_made_up() {
     for resumed in [5, 900_000] {
         let mut agenda = agenda(Missed::Once, true);
-        agenda.read_pause(RecordVersion(1), Some(&pause(resumed, None)), at(600));
+        agenda.read_pause(RecordVersion(1), Some(&pause(resumed, None)), at(600), at(600));
         assert!(agenda.is_paused());
-        agenda.read_pause(RecordVersion(2), Some(&pause(resumed, Some(resumed))), at(610));
+        agenda.read_pause(RecordVersion(2), Some(&pause(resumed, Some(resumed))), at(610), at(610));
         assert_eq!(agenda.step(at(610)), Step::Wait(at(660)));
     }
 }
@@ -63,9 +71,9 @@ fn an_operators_clock_neither_prolongs_a_pause_nor_has_its_times_made_up() {
 #[test]
 fn an_interrupted_run_restarts_after_the_pause() {
     let mut agenda = agenda(Missed::Once, false);
-    agenda.read_pause(RecordVersion(1), Some(&pause(70, None)), at(600));
+    agenda.read_pause(RecordVersion(1), Some(&pause(70, None)), at(600), at(600));
     assert_eq!((agenda.step(at(600)), agenda.by_hand(at(600))), (Step::Wait(at(660)), None));
-    agenda.read_pause(RecordVersion(2), Some(&pause(70, Some(605))), at(610));
+    agenda.read_pause(RecordVersion(2), Some(&pause(70, Some(605))), at(610), at(610));
     assert_eq!(agenda.step(at(610)), Step::Claim { planned: at(60), missed: 0 });
     assert!(agenda.is_still_due(at(60)) && !agenda.is_still_due(at(600)));
     agenda.claimed(at(60), Claimed::Granted, true);

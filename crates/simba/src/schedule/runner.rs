@@ -442,7 +442,7 @@ impl<R: Runs> Lead<'_, R> {
     async fn learn_pause(&self, agenda: &mut Agenda<When>) -> Result<(), Over> {
         let asked_at = self.now();
         let (version, pause) = self.read_pause().await?;
-        agenda.read_pause(version, pause.as_ref(), asked_at);
+        agenda.read_pause(version, pause.as_ref(), asked_at, self.now());
         Ok(())
     }
 

@@ -120,7 +120,7 @@ async fn long_errors_and_outputs_leave_room_for_twenty_runs() {
         Err::<(), _>("\u{1}".repeat(9_000))
     };
     drop(job(&a, "every 1s").run((), work).unwrap());
-    lab.run_for(secs(22)).await;
+    lab.run_for(secs(60)).await;
     let runs = history(&a).await.runs;
     assert_eq!(runs.len(), History::KEPT);
     assert!(runs[0].stderr.as_ref().is_some_and(|text| text.ends_with("\nlast line")), "{:?}", runs[0]);

@@ -313,7 +313,7 @@ impl World {
     fn told(&mut self, node: usize, entry: LedgerCall, told: LedgerReply) {
         let (manner, period) = (self.manner(), self.options.schedule_ms);
         let Some(term) = self.nodes[node].runner.as_ref().map(|runner| runner.term.clone()) else { return };
-        let valid = self.read(node, &term);
+        let (valid, now) = (self.read(node, &term), self.wall_clock(node));
         let Some(runner) = &mut self.nodes[node].runner else { return };
         match (entry, told, &mut runner.agenda) {
             (LedgerCall::Last, LedgerReply::Last(last), place @ None) => {
@@ -321,7 +321,7 @@ impl World {
                 self.read_pause(node);
             }
             (LedgerCall::Pause(asked_at), LedgerReply::Pause(version, pause), Some(agenda)) => {
-                agenda.read_pause(version, pause.as_ref(), asked_at);
+                agenda.read_pause(version, pause.as_ref(), asked_at, now);
                 self.step(node);
             }
             (LedgerCall::Claim { .. }, LedgerReply::PauseChanged, Some(_)) => {
