@@ -112,14 +112,13 @@ tests:
   - name: a job that has not succeeded
     interval: 1m
     input_series:
-      # It is due after half an hour, and its leader changes.
+      # It is due after half an hour, its leader changes, and it is paused at the end.
       - {series: 'simba_run_overdue_seconds{job="shop", instance="a", name="nightly"}', values: '0x30 60+60x25 0x100'}
-      - {series: 'simba_run_overdue_seconds{job="shop", instance="b", name="nightly"}', values: '0x58 60+60x99'}
-      # Each run takes longer than the time to the next one.
-      - {series: 'simba_run_overdue_seconds{job="shop", instance="a", name="sync"}', values: '0 60+60x20 0 60+60x20 0 60+60x20 0 60+60x20 0 60+60x20'}
-      - {series: 'simba_run_duration_seconds_count{job="shop", instance="a", name="sync", outcome="succeeded"}', values: '0x20 1x20 2x20 3x20 4x40'}
-      # One has only just been started, and its first run takes a while.
-      - {series: 'simba_run_overdue_seconds{job="shop", instance="a", name="new"}', values: '_x80 60+60x20'}
+      - {series: 'simba_run_overdue_seconds{job="shop", instance="b", name="nightly"}', values: '0x58 1740+60x40 0x50'}
+      - {series: 'simba_job_state{job="shop", instance="b", name="nightly", state="paused"}', values: '0x99 1x50'}
+      # This one takes two hours, as it always does.
+      - {series: 'simba_store_job_overdue_seconds{job="shop", instance="serve", name="backup"}', values: '0+60x120'}
+      - {series: 'simba_store_job_state{job="shop", instance="serve", name="backup", state="running"}', values: '1x120'}
     alert_rule_test:
       - {eval_time: 80m, alertname: SimbaRunOverdue}
       - eval_time: 95m
@@ -128,13 +127,19 @@ tests:
           - exp_labels: {severity: critical, job: shop, name: nightly}
             exp_annotations:
               summary: "nightly has been due for an hour, and has not succeeded"
-              description: "Its runs fail, hang or were missed. Run `simba jobs`, and look at the log of the leader."
+              description: "Its runs fail, hang or were missed. Run `simba history nightly`."
+      - {eval_time: 100m, alertname: SimbaRunOverdue}
 
   - name: a job that fails
     interval: 1m
     input_series:
-      - {series: 'simba_run_duration_seconds_count{job="shop", instance="a", name="nightly", outcome="succeeded"}', values: '0x30 1x200'}
+      # A node of an older version.
+      - {series: 'simba_leader{job="shop", instance="a", name="nightly"}', values: '1x300'}
       - {series: 'simba_run_duration_seconds_count{job="shop", instance="a", name="nightly", outcome="failed"}', values: '0x90 1x200'}
+      # The process that was interrupted is gone.
+      - {series: 'simba_job_last_failure_timestamp_seconds{job="shop", instance="b", name="report"}', values: '0x90 5400x200'}
+      - {series: 'simba_store_job_last_failure_timestamp_seconds{job="shop", instance="serve", name="sync"}', values: '0x90 5400x200'}
+      - {series: 'simba_store_job_state{job="shop", instance="serve", name="sync", state="paused"}', values: '0x95 1x200'}
     alert_rule_test:
       - {eval_time: 80m, alertname: SimbaRunsFail}
       - eval_time: 100m
@@ -143,8 +148,42 @@ tests:
           - exp_labels: {severity: warning, job: shop, name: nightly}
             exp_annotations:
               summary: "Runs of nightly fail"
-              description: "In the last hour some runs failed or were interrupted. The log of the leader has their errors."
+              description: "In the last hour a run failed, timed out or was interrupted. Run `simba history nightly`."
+          - exp_labels: {severity: warning, job: shop, name: report}
+            exp_annotations:
+              summary: "Runs of report fail"
+              description: "In the last hour a run failed, timed out or was interrupted. Run `simba history report`."
       - {eval_time: 160m, alertname: SimbaRunsFail}
+
+  - name: a job loses its last host, and is retired
+    interval: 1m
+    input_series:
+      - {series: 'simba_leader{job="shop", instance="a", name="nightly"}', values: '1x10 stale'}
+      - {series: 'simba_store_job_state{job="shop", instance="serve", name="nightly", state="no_leader"}', values: '0x10 1x20 stale'}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: SimbaJobWithoutHost}
+      - eval_time: 20m
+        alertname: SimbaJobWithoutHost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop, name: nightly}
+            exp_annotations:
+              summary: "No host runs nightly"
+              description: "Start its service. If the job is obsolete, run `simba retire nightly`."
+      - {eval_time: 35m, alertname: SimbaJobWithoutHost}
+      - {eval_time: 35m, alertname: SimbaNoCandidate}
+
+  - name: simba serve loses the store, then exits
+    interval: 1m
+    input_series:
+      - {series: 'simba_store_up{job="shop", instance="serve"}', values: '1x10 0x10 1x10 stale'}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: SimbaStoreNotWatched, exp_alerts: &unwatched [{
+          exp_labels: {severity: critical, job: shop},
+          exp_annotations: {
+            summary: "`simba serve` is down, or cannot read the store",
+            description: "Until it can, the alerts for jobs and groups are out of date. Run `simba doctor` on its host."}}]}
+      - {eval_time: 25m, alertname: SimbaStoreNotWatched}
+      - {eval_time: 40m, alertname: SimbaStoreNotWatched, exp_alerts: *unwatched}
 
   - name: partitions without an owner
     interval: 1m
@@ -153,6 +192,9 @@ tests:
       - {series: 'simba_partitions{job="shop", instance="b", name="billing"}', values: '64x30'}
       - {series: 'simba_partitions_owned{job="shop", instance="a", name="billing"}', values: '32x30'}
       - {series: 'simba_partitions_owned{job="shop", instance="b", name="billing"}', values: '32x10 31x20'}
+      # The last member of this one has died.
+      - {series: 'simba_store_group_partitions{job="shop", instance="serve", name="mail"}', values: '4x30'}
+      - {series: 'simba_store_group_partitions_owned{job="shop", instance="serve", name="mail"}', values: '4x10 0x20'}
     alert_rule_test:
       - {eval_time: 10m, alertname: SimbaPartitionsWithoutOwner}
       - eval_time: 20m
@@ -162,3 +204,7 @@ tests:
             exp_annotations:
               summary: "Nobody works on some partitions of billing"
               description: "Run `simba groups billing`, and look for `the group member cannot continue` in the logs."
+          - exp_labels: {severity: critical, job: shop, name: mail}
+            exp_annotations:
+              summary: "Nobody works on some partitions of mail"
+              description: "Run `simba groups mail`, and look for `the group member cannot continue` in the logs."

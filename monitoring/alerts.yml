@@ -1,13 +1,15 @@
 # Alert rules for Prometheus; docs/monitoring.md explains them. Load this file with `rule_files`.
 #
-# The rules take all processes of one Prometheus job for nodes on one store. If several environments share a job, add their label to
-# each `by (job, ..)`.
+# Scrape the nodes of one store, and its `simba serve`, as one Prometheus job. If several environments share a job, add their label to
+# each `by (job, ..)` and `on (job, ..)`.
 
 groups:
   - name: simba
     rules:
       - alert: SimbaNoLeader
-        expr: max by (job, name) (simba_leader) == 0
+        expr: |
+          max by (job, name) (simba_leader) == 0
+          unless on (job, name) {__name__=~"simba_(store_)?job_state", state="paused"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -15,9 +17,12 @@ groups:
           description: "The processes run, and none of them leads. Run `simba who {{ $labels.name }}`, and `simba doctor` if no session is live."
 
       - alert: SimbaNoCandidate
+        # Jobs and groups that `simba serve` knows have alerts of their own, which `simba pause` and `simba retire` resolve.
         expr: |
           group by (job, name) (last_over_time({__name__=~"simba_leader|simba_partitions"}[1h]))
           unless on (job, name) group by (job, name) ({__name__=~"simba_leader|simba_partitions"})
+          unless on (job, name) last_over_time({__name__=~"simba_store_job_state|simba_store_group_partitions"}[1h])
+          unless on (job, name) last_over_time(simba_job_state{state="paused"}[1h]) == 1
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -62,28 +67,52 @@ groups:
           description: "One renewal in ten takes {{ $value | humanizeDuration }} or longer. Run `simba doctor` on its host."
 
       - alert: SimbaRunOverdue
-        # A run was due in 54 of the last 60 minutes, and none has succeeded in them. For a schedule whose runs take longer than that,
-        # copy this rule with longer times.
+        # The range bridges a failover. A run that takes no longer than usual has the state `running`.
         expr: |
-          sum_over_time((max by (job, name) (simba_run_overdue_seconds) > bool 0)[1h:1m]) >= 54
-          unless on (job, name) sum by (job, name) (increase(simba_run_duration_seconds_count{outcome="succeeded"}[1h])) > 0
+          max by (job, name) (max_over_time(simba_run_overdue_seconds[1m]) or simba_store_job_overdue_seconds) > 3600
+          unless on (job, name) {__name__=~"simba_(store_)?job_state", state=~"paused|running"} == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.name }} has been due for an hour, and has not succeeded"
-          description: "Its runs fail, hang or were missed. Run `simba jobs`, and look at the log of the leader."
+          description: "Its runs fail, hang or were missed. Run `simba history {{ $labels.name }}`."
 
       - alert: SimbaRunsFail
+        # The second line is for nodes of older versions.
         expr: |
-          sum by (job, name) (increase(simba_run_duration_seconds_count{outcome!="succeeded"}[1h])) > 0
+          (
+            time() - max by (job, name) ({__name__=~"simba_(store_)?job_last_failure_timestamp_seconds"}) < 3600
+            or sum by (job, name) (increase(simba_run_duration_seconds_count{outcome!="succeeded"}[1h])) > 0 and on (job, name) simba_leader
+          )
+          unless on (job, name) {__name__=~"simba_(store_)?job_state", state="paused"} == 1
         labels: {severity: warning}
         annotations:
           summary: "Runs of {{ $labels.name }} fail"
-          description: "In the last hour some runs failed or were interrupted. The log of the leader has their errors."
+          description: "In the last hour a run failed, timed out or was interrupted. Run `simba history {{ $labels.name }}`."
+
+      - alert: SimbaJobWithoutHost
+        expr: max by (job, name) (simba_store_job_state{state="no_leader"}) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "No host runs {{ $labels.name }}"
+          description: "Start its service. If the job is obsolete, run `simba retire {{ $labels.name }}`."
 
       - alert: SimbaPartitionsWithoutOwner
-        expr: max by (job, name) (simba_partitions) > sum by (job, name) (simba_partitions_owned)
+        expr: |
+          max by (job, name) (simba_store_group_partitions) > max by (job, name) (simba_store_group_partitions_owned)
+          or max by (job, name) (simba_partitions) > sum by (job, name) (simba_partitions_owned)
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "Nobody works on some partitions of {{ $labels.name }}"
           description: "Run `simba groups {{ $labels.name }}`, and look for `the group member cannot continue` in the logs."
+
+      - alert: SimbaStoreNotWatched
+        expr: |
+          max by (job) (simba_store_up) == 0
+          or group by (job) (last_over_time(simba_store_up[1h])) unless group by (job) (simba_store_up)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "`simba serve` is down, or cannot read the store"
+          description: "Until it can, the alerts for jobs and groups are out of date. Run `simba doctor` on its host."

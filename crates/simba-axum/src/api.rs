@@ -32,14 +32,14 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 /// How long a stream of events lasts. A server that stops in order waits for its end.
 const STREAM: Duration = Duration::from_secs(15);
 
-fn answer(status: StatusCode, value: &impl Serialize) -> Response {
+pub(crate) fn answer(status: StatusCode, value: &impl Serialize) -> Response {
     match serde_json::to_string(value) {
         Ok(text) => (status, [(header::CONTENT_TYPE, "application/json")], text + "\n").into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
 
-fn fault(status: StatusCode, error: &str) -> Response {
+pub(crate) fn fault(status: StatusCode, error: &str) -> Response {
     answer(status, &json!({ "v": 1, "error": error }))
 }
 
@@ -73,12 +73,17 @@ pub(crate) async fn lease(State(app): State<App>, Path(name): Path<String>) -> R
         Ok(name) => name,
         Err(error) => return fault(StatusCode::BAD_REQUEST, &error.to_string()),
     };
-    let lease = |scan: &Scan| json!(Lease::new(&name, scan.leases.iter().find(|record| record.name == name)));
+    let lease = |scan: &Scan| {
+        let address = scan.addresses.get(&name).map(ToString::to_string);
+        json!(Lease { address, ..Lease::new(&name, scan.lease(name.as_str())) })
+    };
     from_store(&app, lease).await
 }
 
 pub(crate) async fn nodes(State(app): State<App>) -> Response {
-    let nodes = |scan: &Scan| sessions(&scan.leases).iter().map(Node::from).collect::<Vec<_>>();
+    let nodes = |scan: &Scan| {
+        sessions(&scan.leases).iter().map(|session| Node::new(session, &scan.drained)).collect::<Vec<_>>()
+    };
     from_store(&app, |scan| json!({ "nodes": nodes(scan) })).await
 }
 

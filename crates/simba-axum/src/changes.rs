@@ -52,11 +52,11 @@ fn is_own(held: &HeldRecord, own: Option<&NodeLabel>) -> bool {
 /// Why this term has ended, as far as the store shows it.
 fn end(held: &HeldRecord, is_alive: bool, gap: Duration) -> (Level, &'static str) {
     if is_alive {
-        (Level::Info, "gave it back, or lost it to a forced release; the process runs on")
+        (Level::Info, "released it, or lost it to a forced release; the process still runs")
     } else if gap < held.remaining {
-        (Level::Info, "closed its session in order, or was evicted")
+        (Level::Info, "closed its session, or was evicted")
     } else if held.remaining < held.renewed_ago {
-        (Level::Error, "did not renew in time: the process died, stood still, or lost the store")
+        (Level::Error, "did not renew in time: the process died, stalled, or lost the store")
     } else {
         (Level::Warning, "its session has ended")
     }
@@ -67,7 +67,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use simba::{FencingToken, Instant, Owner, PlannedInstant};
+    use simba::{FencingToken, Instant, Owner};
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -87,14 +87,7 @@ mod tests {
 
     fn scan(second: u64, leases: Vec<LeaseRecord>) -> Scan {
         let at = Instant::from_nanos(second * 1_000_000_000);
-        Scan {
-            at,
-            now: PlannedInstant::MAX,
-            leases,
-            groups: Vec::new(),
-            jobs: Vec::new(),
-            families: Vec::new(),
-        }
+        Scan::of(at, leases)
     }
 
     #[test]
@@ -107,7 +100,7 @@ mod tests {
         assert_eq!(ends(1, 2, vec![lease("report", 4, 1, 3)]), [""; 0], "the same term");
         assert!(ends(1, 2, vec![])[0].contains("closed its session"), "it had 14 s left");
         assert!(ends(14, 2, vec![])[0].contains("did not renew in time"), "it had one second left");
-        assert!(ends(1, 2, vec![lease("other", 1, 1, 1)])[0].contains("gave it back"), "the session goes on");
+        assert!(ends(1, 2, vec![lease("other", 1, 1, 1)])[0].contains("released it"), "the session goes on");
         assert!(ends(1, 2, vec![lease("report", 5, 2, 0)])[0].contains("closed"), "another node leads");
     }
 

@@ -16,12 +16,13 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! **The routes have no login.** They change nothing, but show names, hosts and error messages. If others can reach your service, put your
+//! **The routes have no login.** They change nothing unless you add an [`Operator`], but show names, hosts and error messages. If others can reach your service, put your
 //! own login before them, as a layer of this router.
 //!
 //! | route | answer |
 //! |---|---|
 //! | `/` | a live page: who leads what, nodes, groups, jobs, and why terms ended |
+//! | `/?job=NAME`, `/?lease=NAME` | the runs of one job, and the terms of one lease |
 //! | `/metrics` | [metrics of this node](simba::Simba::metrics) for Prometheus |
 //! | `/healthz` | 200 while the client works, also while the store is down; 503 if it is closed or hangs |
 //! | `/readyz` | 200 while the store has confirmed this node's last renewal, also on a standby; 503 otherwise |
@@ -29,6 +30,7 @@
 //! | `/api/v1/snapshot` | this node: its session, and what each election does |
 //! | `/api/v1/leases`, `/api/v1/leases/NAME` | the leases of the whole store |
 //! | `/api/v1/nodes`, `groups`, `jobs` | processes, partition groups and schedules of the whole store |
+//! | `POST /api/v1/jobs/NAME/run`, `pause`, `resume` | actions; 403 without an [`Operator`] |
 //! | `/api/v1/events` | the events as a stream ([server-sent events](https://html.spec.whatwg.org/multipage/server-sent-events.html)) |
 //!
 //! The three probes also answer OPTIONS, and `OPTIONS /` is `/readyz`: that is the default check of HAProxy.
@@ -39,6 +41,7 @@
 //! All links are relative. So the routes work under any path, also behind a proxy that adds a prefix. Nested at `/simba`, the page is at
 //! `/simba`, without a slash behind it.
 
+mod actions;
 mod api;
 mod changes;
 mod event_text;
@@ -59,10 +62,11 @@ use axum::{
     http::{HeaderValue, header},
     middleware::map_response,
     response::Response,
-    routing::get,
+    routing::{get, post},
 };
 use simba::{Events, Inspector, Simba, blocking::wait};
 
+pub use crate::actions::Operator;
 use crate::{
     journal::{Journal, Level, Note},
     store::Store,
@@ -113,6 +117,7 @@ fn routes<S: Clone + Send + Sync + 'static>(app: App) -> Router<S> {
         .route("/api/v1/nodes", get(api::nodes))
         .route("/api/v1/groups", get(api::groups))
         .route("/api/v1/jobs", get(api::jobs))
+        .route("/api/v1/jobs/{name}/{action}", post(actions::act))
         .route("/api/v1/events", get(api::events))
         .layer(map_response(as_it_is_now))
         .with_state(app)

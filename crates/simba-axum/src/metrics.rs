@@ -7,23 +7,31 @@ use axum::{
     http::header,
     response::{IntoResponse, Response},
 };
-use simba::schedule::RunEnd;
+use simba::{
+    PlannedInstant,
+    schedule::{State as JobState, Status},
+};
 
-use crate::{App, api::PATIENCE, scan::Scan, view::sessions};
+use crate::{
+    App,
+    api::PATIENCE,
+    scan::Scan,
+    view::{last_run, sessions},
+};
 
 pub(crate) async fn metrics(State(app): State<App>) -> Response {
     let text = match &app.node {
         Some(simba) => simba.metrics(),
         None => {
             let seen = app.store.seen(PATIENCE).await;
-            of_store(seen.scan.as_deref().filter(|_| seen.failure.is_none()))
+            of_store(seen.scan.as_deref(), seen.failure.is_none())
         }
     };
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response()
 }
 
 /// The names in it need no escape: they have no quotes and no backslashes.
-fn of_store(scan: Option<&Scan>) -> String {
+fn of_store(scan: Option<&Scan>, is_up: bool) -> String {
     let mut text = String::new();
     let mut gauge = |name: &str, help: &str, values: Vec<(String, f64)>| {
         // A string takes everything.
@@ -34,9 +42,53 @@ fn of_store(scan: Option<&Scan>) -> String {
     };
     let name = |name: &dyn Display| format!("{{name=\"{name}\"}}");
     let one = |value: usize| vec![(String::new(), value as f64)];
-    gauge("simba_store_up", "Whether the store answers.", one(scan.is_some().into()));
-    // An absent value is no value. An old one would look like a new one.
+    gauge("simba_store_up", "Whether the store answers.", one((is_up && scan.is_some()).into()));
+    // The series of groups and jobs keep their last values while the store is down, so that their alerts do not resolve.
     let Some(scan) = scan else { return text };
+    let partitions = scan.groups.iter().map(|group| (name(&group.name), f64::from(group.partitions)));
+    gauge("simba_store_group_partitions", "Partitions of the group.", partitions.collect());
+    let owned = scan.groups.iter().map(|group| (name(&group.name), group.owners.len() as f64));
+    gauge("simba_store_group_partitions_owned", "Partitions that have an owner.", owned.collect());
+    let jobs: Vec<_> = scan.jobs.iter().map(|job| (job, job.status(scan.now))).collect();
+    let states = jobs.iter().flat_map(|(job, status)| {
+        let labels = |state: JobState| format!("{{name=\"{}\",state=\"{}\"}}", job.name, state.as_str());
+        JobState::ALL.iter().map(move |state| (labels(*state), f64::from(*state == status.state)))
+    });
+    gauge("simba_store_job_state", "The state of the job: 1 for the current one.", states.collect());
+    let each = |value: fn(&Status) -> f64| {
+        jobs.iter().map(|(job, status)| (name(&job.name), value(status))).collect()
+    };
+    gauge(
+        "simba_store_job_last_run_failed",
+        "Whether the last finished run failed, timed out or was interrupted.",
+        each(|status| f64::from(status.failures > 0)),
+    );
+    gauge(
+        "simba_store_job_overdue_seconds",
+        "How long ago a run was due that has not succeeded yet.",
+        each(|status| status.overdue.as_secs_f64()),
+    );
+    gauge(
+        "simba_store_job_last_success_timestamp_seconds",
+        "When the last successful run ended; 0 if none is known.",
+        each(|status| seconds(status.last_success)),
+    );
+    gauge(
+        "simba_store_job_last_failure_timestamp_seconds",
+        "When the last failure among the recent runs ended; 0 if there is none.",
+        each(|status| seconds(status.last_failure)),
+    );
+    let last =
+        scan.jobs.iter().filter_map(|job| Some((name(&job.name), seconds(Some(last_run(job)?.scheduled)))));
+    gauge(
+        "simba_store_job_last_run_timestamp_seconds",
+        "The scheduled time of the last run.",
+        last.collect(),
+    );
+    // An old value would report an expired lease as held.
+    if !is_up {
+        return text;
+    }
     gauge(
         "simba_store_sessions",
         "Processes that hold leases or stand by.",
@@ -49,19 +101,9 @@ fn of_store(scan: Option<&Scan>) -> String {
     let held =
         held.into_iter().map(|record| (name(&record.name), f64::from(u8::from(record.held.is_some()))));
     gauge("simba_store_lease_held", "Whether somebody holds the lease.", held.collect());
-    let partitions = scan.groups.iter().map(|group| (name(&group.name), f64::from(group.partitions)));
-    gauge("simba_store_group_partitions", "Partitions of the group.", partitions.collect());
-    let owned = scan.groups.iter().map(|group| (name(&group.name), group.owners.len() as f64));
-    gauge("simba_store_group_partitions_owned", "Partitions that have an owner.", owned.collect());
-    let last = || scan.jobs.iter().filter_map(|job| Some((job, job.last.as_ref()?)));
-    let planned = last().map(|(job, last)| (name(&job.name), last.at.as_millis() as f64 / 1_000.0));
-    gauge(
-        "simba_store_job_last_run_timestamp_seconds",
-        "The planned instant of the last run.",
-        planned.collect(),
-    );
-    let failed = last().filter_map(|(job, last)| Some((job, last.end?)));
-    let failed = failed.map(|(job, end)| (name(&job.name), f64::from(u8::from(end != RunEnd::Succeeded))));
-    gauge("simba_store_job_last_run_failed", "Whether the last run has failed.", failed.collect());
     text
+}
+
+fn seconds(time: Option<PlannedInstant>) -> f64 {
+    time.map_or(0.0, |time| time.as_millis() as f64 / 1_000.0)
 }

@@ -1,14 +1,24 @@
-//! The result of one scan: a read of all leases, groups and schedules in the store.
+//! One scan: a read of all leases, groups and schedules in the store.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use simba::{
-    Instant, LeaseRecord, PlannedInstant,
+    Inspector, Instant, LeaseName, LeaseRecord, PlannedInstant,
     clock::{BootClock, Clock},
     group::GroupRecord,
     keyed::Family,
+    presence::{DrainedNode, drained},
     schedule::ScheduleRecord,
 };
+
+use crate::view::{PLACES, is_idle, is_slot};
+
+/// A lease that is held this long counts as an election.
+const LONG_TERM: Duration = Duration::from_secs(60);
 
 /// What the store held at one time.
 #[derive(Debug)]
@@ -16,14 +26,76 @@ pub(crate) struct Scan {
     /// When the scan began. So the data are no older than they seem.
     pub(crate) at: Instant,
     pub(crate) now: PlannedInstant,
+    /// Sorted by name.
     pub(crate) leases: Vec<LeaseRecord>,
     pub(crate) groups: Vec<GroupRecord>,
     pub(crate) jobs: Vec<ScheduleRecord>,
     pub(crate) families: Vec<Family>,
+    pub(crate) addresses: BTreeMap<LeaseName, Arc<str>>,
+    pub(crate) drained: Vec<DrainedNode>,
 }
 
 impl Scan {
+    /// A scan that has found only these leases.
+    pub(crate) fn of(at: Instant, mut leases: Vec<LeaseRecord>) -> Self {
+        leases.sort_by(|one, other| one.name.cmp(&other.name));
+        let now = PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or(PlannedInstant::MAX);
+        let (groups, jobs, families, addresses, drained) = Default::default();
+        Self { at, now, leases, groups, jobs, families, addresses, drained }
+    }
+
+    pub(crate) async fn read(store: &Inspector, at: Instant) -> Result<Self, simba::Error> {
+        let mut scan = Self::of(at, store.leases("").await?);
+        scan.jobs = store.schedules("").await?;
+        scan.groups = store.groups(&scan.leases).await?;
+        scan.families = store.families().await?;
+        scan.addresses = store.addresses(&scan.leases).await?;
+        scan.drained = drained(store, &scan.leases).await?;
+        Ok(scan)
+    }
+
     pub(crate) fn age(&self) -> Duration {
         BootClock.now().saturating_since(self.at)
+    }
+
+    pub(crate) fn lease(&self, name: &str) -> Option<&LeaseRecord> {
+        self.leases.binary_search_by(|lease| lease.name.as_str().cmp(name)).ok().map(|at| &self.leases[at])
+    }
+
+    pub(crate) fn drained_until(&self, node: &str) -> Option<PlannedInstant> {
+        self.drained
+            .iter()
+            .filter(|drained| drained.owner.node.as_str() == node)
+            .map(|drained| drained.until)
+            .max()
+    }
+
+    /// Whether a lease stands for itself: it is not internal, not a partition and not a permit.
+    pub(crate) fn is_plain(&self, name: &LeaseName) -> bool {
+        let is_partition = name.as_str().rsplit_once('.').is_some_and(|(group, text)| {
+            let index = text.parse::<u32>().ok().filter(|index| index.to_string() == text);
+            index.is_some_and(|index| {
+                self.groups.iter().any(|known| known.name == group && index < known.partitions)
+            })
+        });
+        !(is_idle(name) || is_slot(name) || is_partition)
+    }
+
+    pub(crate) fn plain_leases(&self) -> Vec<&LeaseRecord> {
+        self.leases.iter().filter(|lease| self.is_plain(&lease.name)).collect()
+    }
+
+    /// Tells elections from locks, which look alike in the store. A service such as `simba lead` holds the lease, or its owner advertises
+    /// an address, or it is held for long.
+    pub(crate) fn is_election(&self) -> impl Fn(&LeaseRecord) -> bool {
+        let places = self.leases.iter().filter(|lease| lease.name.as_str().starts_with(PLACES));
+        let services: BTreeSet<_> = places.filter_map(|lease| Some(lease.held.as_ref()?.session)).collect();
+        move |lease| {
+            lease.held.as_ref().is_some_and(|held| {
+                services.contains(&held.session)
+                    || held.held_for >= LONG_TERM
+                    || self.addresses.contains_key(&lease.name)
+            })
+        }
     }
 }

@@ -6,9 +6,8 @@
 use std::{sync::Arc, time::Duration};
 
 use simba::{
-    Inspector, Instant, NodeLabel, PlannedInstant,
+    Inspector, Instant, NodeLabel,
     clock::{BootClock, Clock},
-    group::groups,
 };
 use tokio::{
     sync::{Mutex, watch},
@@ -67,6 +66,10 @@ impl Store {
         Arc::new(Self { inspector, journal, own, seen, turn: Arc::default() })
     }
 
+    pub(crate) const fn inspector(&self) -> &Inspector {
+        &self.inspector
+    }
+
     /// Scans the store as long as anybody has it, also while nobody asks, so that its changes are known afterwards.
     pub(crate) fn keep_looking(self: &Arc<Self>) {
         let store = Arc::downgrade(self);
@@ -107,7 +110,7 @@ impl Store {
     async fn scan(&self) -> Seen {
         let before = self.seen.borrow().clone();
         let at = BootClock.now();
-        let read = self.read(at).await;
+        let read = Scan::read(&self.inspector, at).await;
         let took = BootClock.now().saturating_since(at);
         let next = Some(BootClock.now().saturating_add((took * 4).clamp(REST, LONGEST_REST)));
         match read {
@@ -122,6 +125,8 @@ impl Store {
                         .into_iter()
                         .for_each(|note| self.journal.add(note));
                 }
+                let leases = scan.plain_leases();
+                self.journal.terms(|terms| terms.observe(&leases, scan.now.as_millis(), scan.is_election()));
                 Seen { scan: Some(Arc::new(scan)), failure: None, next, took }
             }
             Err(error) => {
@@ -133,13 +138,5 @@ impl Store {
                 Seen { scan: before.scan, failure: Some(failure), next, took }
             }
         }
-    }
-
-    async fn read(&self, at: Instant) -> Result<Scan, simba::Error> {
-        let now = PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or(PlannedInstant::MAX);
-        let leases = self.inspector.leases("").await?;
-        let jobs = self.inspector.schedules("").await?;
-        let families = self.inspector.families().await?;
-        Ok(Scan { at, now, groups: groups(&leases), leases, jobs, families })
     }
 }

@@ -9,7 +9,7 @@ use serde::Serialize;
 use simba::{
     HeldRecord, LeaseName, LeaseRecord, PlannedInstant,
     group::GroupRecord,
-    schedule::{LastRun, OtherPattern, RunEnd, ScheduleRecord, When, is_note},
+    schedule::{self, LastRun, OtherPattern, Pause, RunEnd, RunOutcome, ScheduleRecord, When, is_note},
 };
 
 pub(crate) use simba::group::is_note as is_slot;
@@ -279,33 +279,46 @@ impl RunResult {
     }
 }
 
-fn exit_code(last: &LastRun) -> Option<u8> {
-    match last.end? {
-        RunEnd::Succeeded => Some(0),
-        RunEnd::Failed { code, .. } => code,
-        _ => None,
+impl From<RunOutcome> for RunResult {
+    fn from(outcome: RunOutcome) -> Self {
+        match outcome {
+            RunOutcome::Running => Self::Running,
+            RunOutcome::Succeeded => Self::Succeeded,
+            RunOutcome::Failed | RunOutcome::TimedOut => Self::Failed,
+            RunOutcome::Interrupted | RunOutcome::Abandoned => Self::Interrupted,
+            _ => Self::Unknown,
+        }
     }
+}
+
+/// The newest run in the history of a schedule.
+#[must_use]
+pub fn last_run(job: &ScheduleRecord) -> Option<&schedule::Run> {
+    job.history.runs.iter().find(|run| run.outcome != RunOutcome::Missed)
+}
+
+/// How a run ended, in words.
+pub(crate) fn outcome_in_words(run: &schedule::Run) -> String {
+    let words = match (run.outcome, run.exit_code) {
+        (RunOutcome::Succeeded, _) => "ok".to_owned(),
+        (RunOutcome::Failed, Some(code)) => format!("failed, code {code}"),
+        (RunOutcome::Missed, _) if run.missed > 1 => format!("missed {} times", run.missed),
+        (RunOutcome::Abandoned, _) => "restart limit reached".to_owned(),
+        (outcome, _) => outcome.as_str().replace('_', " "),
+    };
+    words + if run.manual { ", by hand" } else { "" }
 }
 
 /// How the last run of a schedule ended, in words. `None` if there was none.
 #[must_use]
 pub fn result_in_words(job: &ScheduleRecord) -> Option<String> {
-    let last = job.last.as_ref()?;
-    let words = match (RunResult::of(job, last), exit_code(last)) {
-        (RunResult::Running, _) => "running".to_owned(),
-        (RunResult::Succeeded, _) => "ok".to_owned(),
-        (RunResult::Failed, Some(code)) => format!("failed, code {code}"),
-        (RunResult::Failed, None) => "failed".to_owned(),
-        (RunResult::Interrupted, _) => "interrupted".to_owned(),
-        (RunResult::Unknown, _) => "ended".to_owned(),
-    };
-    Some(words + if last.by_hand { ", by hand" } else { "" })
+    last_run(job).map(outcome_in_words)
 }
 
-/// Returns the next planned instant of a schedule. `None` while nobody leads it.
+/// Returns the scheduled time of the [next run](schedule::Status::next).
 #[must_use]
 pub fn next_run(job: &ScheduleRecord, now: PlannedInstant) -> Option<PlannedInstant> {
-    job.next(now).filter(|_| job.leader.is_some())
+    job.status(now).next
 }
 
 /// A schedule.
@@ -326,6 +339,16 @@ pub struct Job {
     pub leader: Option<Owner>,
     /// Processes that stand by with another pattern.
     pub other_patterns: Vec<OtherOwner>,
+    /// Its [state](schedule::State::as_str).
+    pub state: &'static str,
+    /// How long it has been [overdue](schedule::Status::overdue).
+    pub overdue_ms: u64,
+    /// How many runs in a row have failed.
+    pub failures: u32,
+    /// The end of its last success, in milliseconds since 1970.
+    pub last_success_ms: Option<u64>,
+    /// The pause, while it lasts.
+    pub pause: Option<Pause>,
 }
 
 /// The last run of a schedule.
@@ -358,13 +381,14 @@ impl Job {
     /// Returns a schedule from its record.
     #[must_use]
     pub fn new(job: &ScheduleRecord, now: PlannedInstant) -> Self {
-        let next = next_run(job, now);
-        let last = job.last.as_ref().map(|last| Run {
-            planned: instant(last.at),
-            planned_ms: last.at.as_millis(),
-            by_hand: last.by_hand,
-            result: RunResult::of(job, last),
-            exit_code: exit_code(last),
+        let status = job.status(now);
+        let next = status.next;
+        let last = last_run(job).map(|last| Run {
+            planned: instant(last.scheduled),
+            planned_ms: last.scheduled.as_millis(),
+            by_hand: last.manual,
+            result: last.outcome.into(),
+            exit_code: last.exit_code.or((last.outcome == RunOutcome::Succeeded).then_some(0)),
         });
         let other = |other: &OtherPattern| OtherOwner {
             pattern: pattern(&other.pattern),
@@ -378,6 +402,11 @@ impl Job {
             next_ms: next.map(PlannedInstant::as_millis),
             leader: job.leader.as_ref().map(Owner::from),
             other_patterns: job.others.iter().map(other).collect(),
+            state: status.state.as_str(),
+            overdue_ms: millis(status.overdue),
+            failures: status.failures,
+            last_success_ms: status.last_success.map(PlannedInstant::as_millis),
+            pause: job.pause.clone().filter(|pause| pause.is_active(now)),
         }
     }
 }

@@ -3,13 +3,14 @@
 use std::{collections::BTreeSet, error::Error, future::poll_fn, pin::Pin, time::Duration};
 
 use axum::{
-    Router,
+    Extension, Router,
     body::{Body, to_bytes},
     http::{Request, StatusCode, header},
 };
 use futures_core::Stream;
 use serde_json::Value;
 use simba::{Flow, SessionStatus, Simba, group::Partition, schedule::When, testing::Cluster};
+use simba_axum::Operator;
 use tower::ServiceExt;
 
 type Tested = Result<(), Box<dyn Error>>;
@@ -253,6 +254,70 @@ async fn a_node_is_not_ready_after_a_failed_renewal() -> Tested {
     cluster.heal("a");
     until(&cluster, "a renewal succeeds", || a.status() == SessionStatus::Live).await;
     assert_eq!(get(&app, "/ops/simba/readyz").await.status, StatusCode::OK);
+    a.close().await;
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_action_needs_an_operator_on_the_same_site() -> Tested {
+    let cluster = Cluster::new();
+    let a = node(&cluster, "a")?;
+    let every = When::every(Duration::from_secs(3_600))?;
+    let _job = a.schedule("nightly", every)?.run((), |_, ()| async {})?;
+    until(&cluster, "the job has a leader", || cluster.holder("nightly").is_some()).await;
+    let (anybody, operator) = (nested(&a), nested(&a).layer(Extension(Operator::new("ada"))));
+    let post = async |app: &Router, path: &str, body: &'static str, header: (&str, &str)| {
+        let mut request =
+            Request::post(format!("/ops/simba/api/v1/jobs/{path}")).header("host", "ops.example");
+        if header.0 != "content-type" {
+            request = request.header("content-type", "application/json");
+        }
+        let request = request.header(header.0, header.1).body(Body::from(body)).expect("a request");
+        app.clone().oneshot(request).await.expect("an answer").status().as_u16()
+    };
+    let pause = async || a.inspect().schedule("nightly").await.expect("a store").expect("a job").pause;
+    let own = ("origin", "http://ops.example");
+
+    assert_eq!(post(&anybody, "nightly/pause", "{}", own).await, 403);
+    assert!(!get(&anybody, "/ops/simba").await.text.contains("data-action=\""));
+    for foreign in [
+        ("origin", "http://other.example"),
+        ("origin", "http://ops.example:8080"),
+        ("origin", "null"),
+        ("sec-fetch-site", "cross-site"),
+        ("sec-fetch-site", "same-site"),
+        ("content-type", "text/plain"),
+    ] {
+        assert_eq!(post(&operator, "nightly/pause", "{}", foreign).await, 403, "{foreign:?}");
+    }
+    assert_eq!(post(&operator, "nightly/pause", r#"{"for":"soon"}"#, own).await, 400);
+    assert_eq!(post(&operator, "nightly/pause", r#"{"until":"2h"}"#, own).await, 400);
+    assert_eq!(post(&operator, "other/pause", "", own).await, 404);
+    assert_eq!(post(&operator, "other/run", "", own).await, 404);
+    assert_eq!(pause().await, None);
+
+    assert_eq!(post(&operator, "nightly/pause", r#"{"for":"2h","reason":"<i>"}"#, own).await, 200);
+    let paused = pause().await.expect("a pause");
+    assert_eq!((paused.by.as_deref(), paused.until.is_some()), (Some("ada"), true));
+    let page = get(&operator, "/ops/simba?job=nightly").await.text;
+    assert!(page.contains("data-action=\"resume\"") && page.contains("&lt;i&gt;, by ada"), "{page}");
+    assert_eq!(post(&operator, "nightly/resume", "", ("sec-fetch-site", "same-origin")).await, 200);
+    assert!(pause().await.is_some_and(|pause| pause.resumed.is_some()));
+    a.close().await;
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_that_only_resembles_a_partition_is_shown() -> Tested {
+    let cluster = Cluster::new();
+    let a = node(&cluster, "a")?;
+    let group = a.group("billing", 2)?.run((), |_, ()| std::future::pending::<()>())?;
+    let similar = [a.election("billing.2026")?.start()?, a.election("billing.01")?.start()?];
+    let leads = || similar.iter().all(|election| election.leadership().is_leader());
+    until(&cluster, "a owns all", || group.assignment().owned.len() == 2 && leads()).await;
+    let page = get(&nested(&a), "/ops/simba").await.text;
+    let is_shown = |name| page.contains(&format!("id=\"lease-{name}\""));
+    assert_eq!(["billing.2026", "billing.01", "billing.1"].map(is_shown), [true, true, false], "{page}");
     a.close().await;
     Ok(())
 }

@@ -101,8 +101,8 @@ pub enum Error {
     /// The store knows no schedule of this name.
     #[error("\"{0}\" is not a schedule on this store; `simba jobs` lists the schedules")]
     NoSchedule(LeaseName),
-    /// A node still leads the schedule that was to be retired.
-    #[error("cannot retire \"{name}\": {leader} still leads it; stop the schedule on every host first")]
+    /// A node still leads the schedule, or is a member of the group, that was to be retired.
+    #[error("cannot retire \"{name}\": {leader} still leads it; stop it on every host first")]
     StillLed {
         /// The schedule.
         name: LeaseName,

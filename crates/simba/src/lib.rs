@@ -164,6 +164,7 @@ mod user_code;
 
 pub mod blocking;
 mod counters;
+mod job_status;
 mod wait;
 
 mod driver;

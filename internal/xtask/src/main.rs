@@ -42,6 +42,7 @@ const HELP: &str = "cargo xtask COMMAND
   loom       the latch of the validity cell under every interleaving
   bench      the benchmarks; writes their page; with names of parts or stores only theirs
   page       the page in a real browser; with a folder it saves pictures there
+  alerts     the alert rules in a real Prometheus
   docs       the documentation alone, to read it in target/doc";
 
 fn main() -> ExitCode {
@@ -100,11 +101,16 @@ fn main() -> ExitCode {
                 report.run(program, command);
             }
         }
-        "page" => {
+        "page" | "alerts" => {
             report.run("build", cargo(&["build", "--quiet", "-p", "simba-cli"]));
-            let mut command = Command::new("crates/simba-axum/tests/browser/run");
-            command.arg("target/debug/simba").args(&rest);
-            report.run("page", command);
+            let is_page = command == "page";
+            let mut test = Command::new(if is_page {
+                "crates/simba-axum/tests/browser/run"
+            } else {
+                "monitoring/live-test"
+            });
+            test.arg("target/debug/simba").args(&rest);
+            report.run(if is_page { "page" } else { "alerts" }, test);
         }
         "docs" => docs(&mut report),
         _ => {

@@ -2,24 +2,21 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
-use simba::{
-    HeldRecord, Instant, LeaseName, LeaseRecord, PlannedInstant,
-    clock::{BootClock, Clock},
-    group::GroupRecord,
-    schedule::ScheduleRecord,
-};
+use simba::{HeldRecord, LeaseName, LeaseRecord, PlannedInstant, group::GroupRecord};
 
 use super::{
+    jobs::{JobState, between},
     show,
     troubles::{Trouble, troubles},
 };
 use crate::{
-    journal::Journal,
+    journal::{Journal, Span},
     scan::Scan,
-    view::{Session, instant, is_idle, is_slot, local, next_run, pattern, result_in_words, sessions},
+    view::{Session, instant, sessions},
 };
 
 /// The most leases in a view. More than that nobody reads.
@@ -34,10 +31,10 @@ const MOST_FREE: usize = 200;
 pub struct Fleet {
     /// When the scan began, by this host's wall clock.
     pub now: PlannedInstant,
-    at: Instant,
+    scan: Arc<Scan>,
     /// What asks for a person.
     pub troubles: Vec<Trouble>,
-    /// The first 2,000 held leases, without partitions and what only Simba needs.
+    /// The first 2,000 held leases, elections first. Partitions, permits and internal leases are left out.
     pub leases: Vec<LeaseRecord>,
     /// How many such leases are held.
     pub held: usize,
@@ -51,37 +48,80 @@ pub struct Fleet {
     pub groups: Vec<GroupRecord>,
     /// The schedules.
     pub jobs: Vec<JobState>,
+    /// The semaphores and the families of keyed locks.
+    pub sets: Vec<LockSet>,
+    /// The latest terms of each election and schedule.
+    pub(crate) terms: BTreeMap<String, Vec<Span>>,
+}
+
+/// A semaphore, or a family of keyed locks.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct LockSet {
+    /// Its name.
+    pub name: String,
+    /// `semaphore` or `keyed locks`.
+    pub kind: &'static str,
+    /// How many are held, in words.
+    pub counts: String,
 }
 
 impl Fleet {
-    pub(super) fn new(scan: &Scan, journal: &Journal) -> Self {
-        let is_partition = |record: &LeaseRecord| {
-            is_slot(&record.name)
-                || record.name.as_str().rsplit_once('.').is_some_and(|(group, index)| {
-                    index.parse::<u32>().is_ok() && scan.groups.iter().any(|known| known.name == group)
-                })
-        };
-        let shown = || scan.leases.iter().filter(|record| !is_idle(&record.name) && !is_partition(record));
-        let held = || shown().filter(|record| record.held.is_some());
-        let free = || shown().filter(|record| record.held.is_none());
+    pub(super) fn new(scan: &Arc<Scan>, journal: &Journal) -> Self {
+        let terms = journal.terms(|terms| terms.elections());
+        let jobs: Vec<_> = scan.jobs.iter().map(|job| JobState::new(job, scan.now)).collect();
+        let shown = scan.plain_leases();
+        let held = || shown.iter().copied().filter(|record| record.held.is_some());
+        let free = || shown.iter().copied().filter(|record| record.held.is_none());
+        let is_election = |record: &&LeaseRecord| terms.contains_key(record.name.as_str());
+        let elections_first = held().filter(is_election).chain(held().filter(|record| !is_election(record)));
         Self {
             now: scan.now,
-            at: scan.at,
-            troubles: troubles(scan, journal),
-            leases: held().take(MOST_LEASES).cloned().collect(),
+            scan: Arc::clone(scan),
+            troubles: troubles(scan, &jobs, journal),
+            leases: elections_first.take(MOST_LEASES).cloned().collect(),
             held: held().count(),
             free_names: free().take(MOST_FREE).map(|record| record.name.clone()).collect(),
             free: free().count(),
             nodes: nodes(scan),
             groups: scan.groups.clone(),
-            jobs: scan.jobs.iter().map(|job| JobState::new(job, scan.now)).collect(),
+            jobs,
+            sets: sets(scan),
+            terms,
         }
+    }
+
+    /// The address that the owner of this lease advertises. It is the user's text.
+    #[must_use]
+    pub fn address(&self, lease: &LeaseName) -> Option<&str> {
+        self.scan.addresses.get(lease).map(|address| &**address)
+    }
+
+    pub(crate) fn lease(&self, name: &str) -> Option<&LeaseRecord> {
+        self.scan.lease(name)
+    }
+
+    pub(crate) fn job(&self, name: &str) -> Option<&JobState> {
+        self.jobs.iter().find(|job| job.name.as_str() == name)
+    }
+
+    /// The elections and their terms, including those that have lost their leader.
+    pub(crate) fn leaders(&self) -> Vec<(&LeaseRecord, &[Span])> {
+        let elections = self.terms.iter().filter(|(name, _)| self.job(name).is_none());
+        let elections = elections.filter_map(|(name, spans)| Some((self.lease(name)?, spans.as_slice())));
+        elections
+            .filter(|(lease, spans)| lease.held.is_some() || spans.last().is_some_and(Span::is_lost))
+            .collect()
+    }
+
+    pub(crate) fn since(&self, time: PlannedInstant) -> Duration {
+        between(time, self.now)
     }
 
     /// How old this is now.
     #[must_use]
     pub fn age(&self) -> Duration {
-        BootClock.now().saturating_since(self.at)
+        self.scan.age()
     }
 
     /// The time of the scan, as `12:34:56 UTC`.
@@ -139,6 +179,17 @@ pub struct NodeState {
     pub versions: String,
     /// The process with the least time left.
     pub next: HeldRecord,
+    /// How much longer its host is drained.
+    pub drained_for: Option<Duration>,
+}
+
+fn sets(scan: &Scan) -> Vec<LockSet> {
+    let families = scan.families.iter().map(|family| {
+        let longest = family.longest.map(|longest| format!(", the oldest for {}", show(longest)));
+        let counts = format!("{} held{}", family.held, longest.unwrap_or_default());
+        LockSet { name: family.name.clone(), kind: "keyed locks", counts }
+    });
+    families.collect()
 }
 
 fn nodes(scan: &Scan) -> Vec<NodeState> {
@@ -157,78 +208,9 @@ fn nodes(scan: &Scan) -> Vec<NodeState> {
             hosts: listed(|held| held.owner.host.as_str()),
             versions: listed(|held| &held.owner.version),
             next: processes.iter().map(|session| &session.held).min_by_key(|held| held.remaining)?.clone(),
+            drained_for: scan.drained_until(&label).map(|until| between(scan.now, until)),
             label,
         })
     };
     nodes.into_iter().filter_map(node).collect()
-}
-
-/// A schedule.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct JobState {
-    /// Its name.
-    pub name: LeaseName,
-    /// The process that leads it.
-    pub leader: Option<HeldRecord>,
-    /// When it runs, in the units of people.
-    pub pattern: String,
-    /// The last run.
-    pub last: Option<LastRunState>,
-    /// The next run. `None` while nobody leads.
-    pub next: Option<NextRun>,
-}
-
-/// The last run of a schedule.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct LastRunState {
-    /// How it ended: `ok`, `running`, `failed, code 3`.
-    pub result: String,
-    /// How long ago it was planned.
-    pub ago: Duration,
-    /// For when it was planned, in the time zone of the schedule.
-    pub time: String,
-}
-
-/// The next run of a schedule.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct NextRun {
-    /// The time until then.
-    pub in_time: Duration,
-    /// When it is, in the time zone of the schedule.
-    pub time: String,
-}
-
-impl JobState {
-    fn new(job: &ScheduleRecord, now: PlannedInstant) -> Self {
-        let time = |at| readable(&job.when.as_ref().map_or_else(|| instant(at), |when| local(when, at)));
-        let last = job.last.as_ref().zip(result_in_words(job));
-        let last = last.map(|(last, result)| LastRunState {
-            result,
-            ago: between(last.at, now),
-            time: time(last.at),
-        });
-        let next = next_run(job, now).map(|next| NextRun { in_time: between(now, next), time: time(next) });
-        Self {
-            name: job.name.clone(),
-            leader: job.leader.clone(),
-            pattern: job.pattern.as_deref().map_or_else(|| "unknown pattern".to_owned(), pattern),
-            last,
-            next,
-        }
-    }
-}
-
-fn between(from: PlannedInstant, to: PlannedInstant) -> Duration {
-    Duration::from_millis(to.as_millis().saturating_sub(from.as_millis()))
-}
-
-/// `2026-12-24T02:30:00+01:00` as `2026-12-24 02:30 +01:00`.
-fn readable(time: &str) -> String {
-    let Some((date, rest)) = time.split_once('T') else { return time.to_owned() };
-    let (clock, zone) = rest.split_at(rest.find(['Z', '+', '-']).unwrap_or(rest.len()));
-    let clock = clock.strip_suffix(":00").unwrap_or(clock);
-    format!("{date} {clock} {}", if zone == "Z" { "UTC" } else { zone })
 }

@@ -19,6 +19,7 @@
 //! ```
 
 mod fleet;
+mod jobs;
 mod letters;
 mod troubles;
 
@@ -26,8 +27,10 @@ use std::{sync::Arc, time::Duration};
 
 use simba::{Inspector, backend::Roughly};
 
+pub(crate) use self::troubles::Subject;
 pub use self::{
-    fleet::{Fleet, JobState, LastRunState, NextRun, NodeState, TimeLeft},
+    fleet::{Fleet, LockSet, NodeState, TimeLeft},
+    jobs::{JobState, LastRunState, NextRun},
     letters::Letters,
     troubles::Trouble,
 };
@@ -36,9 +39,6 @@ use crate::{
     journal::Journal,
     store::{Seen, Store},
 };
-
-const MOST_EVENTS: usize = 20;
-const MOST_ENDS: usize = 8;
 
 /// Looks at a store again and again, and remembers what has changed. It opens no session.
 #[derive(Clone, Debug)]
@@ -75,7 +75,7 @@ pub struct Overview {
     pub fleet: Option<Fleet>,
     /// Why the last scan failed.
     pub failure: Option<Arc<str>>,
-    /// Why the last terms ended, the latest first.
+    /// Why the last terms ended, the latest first. Here and in `events`, similar events of one node are one entry that lists their leases.
     pub ends: Vec<Arc<Entry>>,
     /// What else has happened, the latest first.
     pub events: Vec<Arc<Entry>>,
@@ -88,11 +88,16 @@ pub struct Overview {
 impl Overview {
     pub(crate) fn new(seen: &Seen, journal: &Journal) -> Self {
         let owners = seen.scan.iter().flat_map(|scan| &scan.leases).filter_map(|lease| lease.held.as_ref());
-        let ends = journal.latest(MOST_ENDS, Note::is_end);
-        let events = journal.latest(MOST_EVENTS, |note| !note.is_end());
-        let gone = ends.iter().chain(&events).filter_map(|entry| entry.note.node.as_deref());
-        let letters = Letters::new(owners.map(|held| held.owner.node.as_str()).chain(gone));
+        let (ends, events) = journal.digest(|digest| (digest.ends(), digest.events()));
         let fleet = seen.scan.as_ref().map(|scan| Fleet::new(scan, journal));
+        let gone = ends.iter().chain(&events).filter_map(|entry| entry.note.node.as_deref());
+        let former = fleet
+            .iter()
+            .flat_map(|fleet| fleet.terms.values().flatten())
+            .filter_map(|span| span.node.as_deref());
+        let runs = fleet.iter().flat_map(|fleet| &fleet.jobs).flat_map(JobState::runs);
+        let former = former.chain(runs.filter_map(|run| Some(run.node.as_ref()?.as_str())));
+        let letters = Letters::new(owners.map(|held| held.owner.node.as_str()).chain(gone).chain(former));
         Self { fleet, failure: seen.failure.clone(), ends, events, letters, late: seen.late() }
     }
 

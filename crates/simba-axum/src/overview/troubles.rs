@@ -1,106 +1,114 @@
-//! What a person should look at, first of all.
+//! The problems that an operator should look at first.
 
-use std::{collections::BTreeSet, time::Duration};
-
-use simba::{
-    clock::{BootClock, Clock},
-    schedule::Calendar,
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
 };
 
-use super::show;
+use simba::{HeldRecord, LeaseRecord, schedule::State};
+
+use super::{jobs::JobState, show};
 use crate::{
-    journal::{Journal, Level, Note},
+    journal::{Digest, Journal, listed},
     scan::Scan,
-    view::{RunResult, instant, local, pattern, result_in_words, sessions},
+    view::{outcome_in_words, pattern, sessions},
 };
 
-/// How late a run may begin.
-const LATE: u64 = 60_000;
-
-/// How long a lost lease is missed. Nobody need take the lease of a command that ran once.
+/// How long a lost lease without a new owner is a problem. Nobody takes over the lease of a command that runs once.
 const MISSED: Duration = Duration::from_secs(3_600);
 
-/// Something that asks for a person.
+/// A problem that needs an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Trouble {
-    /// The lease, group, schedule or process.
+    /// The leases, group, schedule or node.
     pub name: String,
     /// What is wrong with it.
     pub text: String,
+    pub(crate) subject: Subject,
 }
 
-impl Trouble {
-    const fn new(name: String, text: String) -> Self {
-        Self { name, text }
-    }
+/// Where the web UI shows more about a problem.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Subject {
+    Job,
+    Lease,
+    Section(&'static str),
 }
 
-/// Everything in the store that asks for a person.
-pub(super) fn troubles(scan: &Scan, journal: &Journal) -> Vec<Trouble> {
-    let mut all = orphans(scan, journal);
-    for session in sessions(&scan.leases) {
-        let held = session.held;
-        // A healthy process renews when a third of the time has passed.
-        if held.remaining < held.renewed_ago && held.renewed_ago > Duration::from_millis(500) {
-            let text = format!(
-                "has not renewed its session for {}; its leases are free in {}",
-                show(held.renewed_ago),
-                show(held.remaining)
-            );
-            all.push(Trouble::new(format!("{}/{}", held.owner.node, held.owner.pid), text));
-        }
-    }
+pub(super) fn troubles(scan: &Scan, jobs: &[JobState], journal: &Journal) -> Vec<Trouble> {
+    let mut all = journal.digest(|digest| orphans(scan, digest));
+    all.extend(silent_nodes(scan));
     for group in &scan.groups {
-        let owned = u32::try_from(group.owners.len()).unwrap_or(u32::MAX);
-        if owned < group.partitions {
-            let text =
-                format!("{} of {} partitions have no owner", group.partitions - owned, group.partitions);
-            all.push(Trouble::new(group.name.clone(), text));
-        }
+        let free = group.partitions.saturating_sub(u32::try_from(group.owners.len()).unwrap_or(u32::MAX));
+        let text = match free {
+            0 => continue,
+            _ if group.members.is_empty() => {
+                format!("has no member; start one, or run `simba retire {}`", group.name)
+            }
+            _ => format!("has no owner for {free} of {} partitions", group.partitions),
+        };
+        all.push(Trouble { name: group.name.clone(), text, subject: Subject::Section("groups") });
     }
-    for job in &scan.jobs {
-        let mut add = |text| all.push(Trouble::new(job.name.to_string(), text));
-        let Some(last) = &job.last else { continue };
-        if matches!(RunResult::of(job, last), RunResult::Failed | RunResult::Interrupted) {
-            add(format!("the last run: {}", result_in_words(job).unwrap_or_default()));
-        }
-        let due = job.when.as_ref().and_then(|when| Some((when, when.next_after(last.at)?)));
-        if let Some((when, due)) = due
-            && job.leader.is_some()
-            && !job.is_running()
-            && due.as_millis().saturating_add(LATE) < scan.now.as_millis()
-        {
-            add(format!("has not run since {}, though it was due at {}", instant(last.at), local(when, due)));
-        }
-        for other in &job.others {
-            add(format!(
-                "{} stands by with another pattern, {}, which does nothing until it leads",
-                other.held.owner.node,
-                pattern(&other.pattern)
-            ));
-        }
+    for (job, record) in jobs.iter().zip(&scan.jobs) {
+        let others = record.others.iter().map(|other| {
+            let (node, pattern) = (&other.held.owner.node, pattern(&other.pattern));
+            format!("has another pattern on {node}, {pattern}, which does nothing until that node leads")
+        });
+        let texts = problem(job).into_iter().chain(others);
+        all.extend(texts.map(|text| Trouble { name: job.name.to_string(), text, subject: Subject::Job }));
     }
     all
 }
 
-/// Leases whose owner was lost, and that nobody has taken since.
-fn orphans(scan: &Scan, journal: &Journal) -> Vec<Trouble> {
-    let held = scan.leases.iter().filter(|record| record.held.is_some());
-    let held: BTreeSet<&str> = held.map(|record| record.name.as_str()).collect();
-    let is_lost = |note: &Note| note.is_end() && note.level == Level::Error;
-    let mut named = BTreeSet::new();
+fn problem(job: &JobState) -> Option<String> {
+    let failure = job.runs().iter().find(|run| run.outcome.is_failure()).map(outcome_in_words);
+    let text = match job.status.state {
+        State::NoLeader => format!("runs on no host; start one, or run `simba retire {}`", job.name),
+        State::Failing => format!("is failing: {}", failure.as_deref().unwrap_or("see its history")),
+        State::Overdue if job.status.is_running => "runs much longer than usual".to_owned(),
+        State::Overdue => "has not run".to_owned(),
+        _ => return None,
+    };
+    Some(if job.detail.is_empty() { text } else { format!("{text} ({})", job.detail) })
+}
+
+/// Nodes with a process whose renewal is overdue. A healthy process renews when a third of the time has passed.
+fn silent_nodes(scan: &Scan) -> impl Iterator<Item = Trouble> {
+    let is_silent = |held: &HeldRecord| held.renewed_ago > held.remaining.max(Duration::from_millis(500));
+    let mut silent: Vec<_> =
+        sessions(&scan.leases).into_iter().map(|session| session.held).filter(is_silent).collect();
+    silent.sort_by_key(|held| held.renewed_ago);
+    let worst: BTreeMap<_, _> = silent.into_iter().map(|held| (held.owner.node.to_string(), held)).collect();
+    worst.into_iter().map(|(name, held)| {
+        let (pid, ago, left) = (held.owner.pid, show(held.renewed_ago), show(held.remaining));
+        let text =
+            format!("has not renewed the session of process {pid} for {ago}; its leases expire in {left}");
+        Trouble { name, text, subject: Subject::Section("nodes") }
+    })
+}
+
+/// Leases that nobody has acquired since their owner was lost. Jobs and partitions have problems of their own.
+fn orphans(scan: &Scan, digest: &Digest) -> Vec<Trouble> {
+    let mut named: BTreeSet<&str> = scan.jobs.iter().map(|job| job.name.as_str()).collect();
     let mut all = Vec::new();
-    for entry in journal.latest(usize::MAX, is_lost) {
-        let since = BootClock.now().saturating_since(entry.at);
-        let Some(lease) = entry.note.lease.clone().filter(|lease| !held.contains(lease.as_str())) else {
-            continue;
+    for loss in digest.losses.iter().filter(|loss| loss.latest.age() < MISSED) {
+        let is_free = |lease: &LeaseRecord| lease.held.is_none() && scan.is_plain(&lease.name);
+        let is_orphan = |name: &&str| scan.lease(name).is_some_and(is_free);
+        let names: Vec<&str> = loss
+            .leases
+            .iter()
+            .map(String::as_str)
+            .filter(is_orphan)
+            .filter(|name| named.insert(name))
+            .collect();
+        let (owner, ago) = (loss.latest.note.node.as_deref().unwrap_or("this node"), show(loss.latest.age()));
+        let (text, subject) = match names.len() {
+            0 => continue,
+            1 => (format!("has had no owner since {owner} lost it {ago} ago"), Subject::Lease),
+            _ => (format!("have had no owner since {owner} lost them {ago} ago"), Subject::Section("ends")),
         };
-        if since < MISSED && named.insert(lease.clone()) {
-            let owner = entry.note.node.as_deref().unwrap_or("this node");
-            let text = format!("has had no owner since {owner} lost it {} ago", show(since));
-            all.push(Trouble::new(lease, text));
-        }
+        all.push(Trouble { name: listed(names.into_iter(), 0), text, subject });
     }
     all
 }

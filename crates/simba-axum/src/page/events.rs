@@ -28,23 +28,15 @@ impl Page<'_> {
         for entry in entries {
             let Note { level, lease, node, token, text, .. } = &entry.note;
             html.raw("<li").attribute("id", format_args!("{kind}-{}", entry.id));
-            html.attribute(
-                "class",
-                match level {
-                    Level::Info => "info",
-                    Level::Warning => "warning",
-                    Level::Error => "error",
-                },
-            );
+            html.attribute("class", class_of(*level));
             html.raw("><time").attribute("datetime", &entry.time).attribute("title", &entry.time);
             html.element(">", show(entry.age()), " ago</time><span>");
             if let Some(lease) = lease {
                 html.element("<strong>", lease, "</strong> ");
             }
             if let Some(node) = node {
-                html.raw("<span class='node'>");
-                self.nodes().mark(html, node);
-                html.element("<span>", node, "</span></span> ");
+                self.nodes().label(html, node);
+                html.raw(" ");
             }
             html.text(text);
             if let Some(token) = token {
@@ -53,5 +45,13 @@ impl Page<'_> {
             html.raw("</span></li>");
         }
         html.raw("</ul>");
+    }
+}
+
+pub(super) const fn class_of(level: Level) -> &'static str {
+    match level {
+        Level::Info => "info",
+        Level::Warning => "warning",
+        Level::Error => "error",
     }
 }

@@ -3,7 +3,7 @@
 use simba::group::GroupRecord;
 
 use super::{Html, layout::Page, nodes::time_left};
-use crate::overview::{Fleet, NodeState};
+use crate::overview::{Fleet, NodeState, show};
 
 /// The most partitions in a grid.
 const MOST_CELLS: u32 = 1_000;
@@ -11,7 +11,7 @@ const MOST_CELLS: u32 = 1_000;
 impl Page<'_> {
     /// One row for each node, since a host may have a process for each lease.
     pub(super) fn nodes_section(&self, html: &mut Html, fleet: &Fleet) {
-        html.element("<section id='nodes'><h2>Nodes <small>", fleet.nodes.len(), "</small></h2>");
+        html.section("nodes", "Nodes", fleet.nodes.len());
         if fleet.nodes.is_empty() {
             html.raw("<p class='none'>No process holds a lease.</p></section>");
             return;
@@ -23,9 +23,11 @@ impl Page<'_> {
 
     fn node(&self, html: &mut Html, fleet: &Fleet, node: &NodeState) {
         let label = &node.label;
-        html.raw("<li").attribute("id", format_args!("node-{label}")).raw("><div><span class='node'>");
-        self.nodes().mark(html, label);
-        html.element("<span>", label, "</span></span>");
+        html.raw("<li").attribute("id", format_args!("node-{label}")).raw("><div>");
+        self.nodes().label(html, label);
+        if let Some(left) = node.drained_for {
+            html.element("<b class='badge paused'>drained for ", show(left), "</b>");
+        }
         time_left(html, fleet, &node.next);
         html.element("</div><small>", count(node.processes, "process", "processes"), "");
         if node.hosts != *label {
@@ -39,7 +41,7 @@ impl Page<'_> {
         if fleet.groups.is_empty() {
             return;
         }
-        html.raw("<section id='groups'><h2>Groups</h2>");
+        html.section("groups", "Groups", fleet.groups.len());
         fleet.groups.iter().for_each(|group| self.group(html, group));
         html.raw("</section>");
     }
@@ -47,11 +49,11 @@ impl Page<'_> {
     fn group(&self, html: &mut Html, group: &GroupRecord) {
         html.raw("<div class='group'")
             .attribute("id", format_args!("group-{}-{}", group.name, group.partitions));
-        html.element("><h3>", &group.name, "</h3><p><small>");
+        html.element("><h3>", &group.name, " <small>");
         html.text(group.owners.len()).element(
             " of ",
             group.partitions,
-            " partitions owned</small></p><ol class='grid' start='0'>",
+            " partitions owned</small></h3><ol class='grid' start='0'>",
         );
         for index in 0..group.partitions.min(MOST_CELLS) {
             let owner = group.owners.get(&index).map(|held| held.owner.node.as_str());
@@ -73,13 +75,8 @@ impl Page<'_> {
         html.raw("<p class='legend'>");
         for member in &group.members {
             let owned = group.owners.values().filter(|held| held.owner.node.as_str() == member).count();
-            html.raw("<span class='node'>");
-            self.nodes().mark(html, member);
-            html.element("<span>", member, "</span>").element(
-                "<span class='none'>",
-                owned,
-                "</span></span> ",
-            );
+            self.nodes().label(html.raw("<span>"), member);
+            html.element(" <small>", owned, "</small></span> ");
         }
         html.raw("</p></div>");
     }

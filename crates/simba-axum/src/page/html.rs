@@ -37,6 +37,55 @@ impl Html {
         self.raw(open).text(text).raw(close)
     }
 
+    /// Opens a section, and adds its heading.
+    pub(super) fn section(&mut self, id: &'static str, title: &str, aside: impl Display) -> &mut Self {
+        self.raw("<section id='").raw(id).element("'><h2>", title, " ").element(
+            "<small>",
+            aside,
+            "</small></h2>",
+        )
+    }
+
+    /// Opens a table. Its rows are grids, which a browser takes for a table only with explicit roles.
+    pub(super) fn table(&mut self, class: &'static str, heads: &[&str]) -> &mut Self {
+        self.raw("<table role='table'")
+            .attribute("class", class)
+            .raw("><thead role='rowgroup'><tr role='row'>");
+        for head in heads {
+            self.element("<th role='columnheader'>", head, "");
+        }
+        self.raw("<tbody role='rowgroup'>")
+    }
+
+    /// Opens a row and its first cell.
+    pub(super) fn row(&mut self, id: impl Display) -> &mut Self {
+        self.raw("<tr role='row'").attribute("id", id).raw("><th role='rowheader'>")
+    }
+
+    /// Opens the next cell of a row.
+    pub(super) fn cell(&mut self, class: &'static str) -> &mut Self {
+        self.raw("<td role='cell'").attribute("class", class).raw(">")
+    }
+
+    /// Opens the next entry of a description list.
+    pub(super) fn fact(&mut self, title: &'static str) -> &mut Self {
+        self.raw("</div><div><dt>").raw(title).raw("<dd>")
+    }
+
+    /// Adds a link to the detail view of a `job` or a `lease`. Lease names need no percent-encoding.
+    pub(super) fn link(&mut self, view: &'static str, name: impl Display) -> &mut Self {
+        self.raw("<a").attribute("href", format_args!("?{view}={name}")).element(">", &name, "</a>")
+    }
+
+    /// Adds the command lines that an operator needs next.
+    pub(super) fn commands(&mut self, commands: &[&str], name: &str) -> &mut Self {
+        self.raw("<p class='commands'>");
+        for command in commands {
+            self.element("<code>", format_args!("simba {command} {name}"), "</code> ");
+        }
+        self.raw("</p>")
+    }
+
     pub(super) fn into_string(self) -> String {
         self.0
     }

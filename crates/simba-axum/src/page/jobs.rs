@@ -1,53 +1,161 @@
-//! The schedules, with their last and next runs.
+//! The schedules: a table of all, and the detail view of one.
+
+use simba::{
+    backend::Roughly,
+    schedule::{Run, RunOutcome, State},
+};
 
 use super::{Html, layout::Page};
-use crate::overview::{Fleet, JobState, show};
+use crate::{
+    overview::{Fleet, JobState, show},
+    view::outcome_in_words,
+};
 
 impl Page<'_> {
     pub(super) fn jobs(&self, html: &mut Html, fleet: &Fleet) {
         if fleet.jobs.is_empty() {
             return;
         }
-        html.element(
-            "<section id='jobs'><h2>Jobs <small>",
-            fleet.jobs.len(),
-            "</small></h2><ul class='rows'>",
-        );
-        fleet.jobs.iter().for_each(|job| self.job(html, job));
-        html.raw("</ul></section>");
+        html.section("jobs", "Jobs", fleet.jobs.len());
+        let heads = ["Name", "State", "Last 20 runs", "Last run", "Next run", "Leader", "Actions"];
+        match self.has_actions {
+            true => html.table("jobs acts filtered", &heads),
+            false => html.table("jobs filtered", &heads[..heads.len() - 1]),
+        };
+        for job in &fleet.jobs {
+            html.row(format_args!("job-{}", job.name)).link("job", &job.name);
+            html.element("<small>", &job.pattern, "</small>");
+            state(html.cell("state"), job);
+            strip(html.cell("runs"), job);
+            last_run(html.cell("last"), job);
+            next_run(html.cell("next"), job);
+            self.leader(html.cell("owner"), job);
+            if self.has_actions {
+                buttons(html.cell("buttons"), job);
+            }
+        }
+        html.raw("</table></section>");
     }
 
-    fn job(&self, html: &mut Html, job: &JobState) {
-        html.raw("<li").attribute("id", format_args!("job-{}", job.name)).element(
-            "><div><strong>",
-            &job.name,
-            "</strong>",
-        );
+    fn leader(&self, html: &mut Html, job: &JobState) {
         match &job.leader {
             Some(held) => self.nodes().process(html, held),
-            None => drop(html.raw("<span class='none'>nobody leads</span>")),
+            None => drop(html.raw("<span class='none'>nobody</span>")),
         }
-        html.element("</div><small>", &job.pattern, "</small><dl>");
-        html.raw("<dt>last<dd>");
-        match &job.last {
-            Some(last) => {
-                let word = last.result.split([',', ' ']).next().unwrap_or_default();
-                html.raw("<b").attribute("class", format_args!("result {word}")).element(
-                    ">",
-                    &last.result,
-                    "</b> ",
-                );
-                html.element("", show(last.ago), " ago ").element("<small>", &last.time, "</small>");
+    }
+
+    pub(super) fn job_view(&self, html: &mut Html, fleet: &Fleet, name: &str) {
+        let Some(job) = fleet.job(name) else {
+            html.section("job", name, "job");
+            html.raw("<p class='none'>The store has no such job. It has never started, or was retired.</p></section>");
+            return;
+        };
+        html.section("job", name, &job.pattern);
+        state(html.raw("<dl><div><dt>State<dd>"), job);
+        last_run(html.fact("Last run"), job);
+        html.fact("Last success");
+        match job.status.last_success {
+            Some(at) => html.text(show(fleet.since(at))).element(" ago<small>", job.time(at), "</small>"),
+            None => html.raw("<span class='none'>none recorded</span>"),
+        };
+        next_run(html.fact("Next run"), job);
+        self.leader(html.fact("Leader"), job);
+        if let Some(address) = fleet.address(&job.name) {
+            html.element("<small class='address'>", address, "</small>");
+        }
+        html.raw("</div></dl>").commands(&["history", "trigger", "pause", "resume"], name);
+        if self.has_actions {
+            buttons(html.raw("<p class='buttons'>"), job);
+            html.raw("</p>");
+        }
+        html.raw("</section>");
+        if !job.runs().is_empty() {
+            self.history(html, job);
+        }
+        self.terms(html, fleet, name);
+    }
+
+    fn history(&self, html: &mut Html, job: &JobState) {
+        strip(html.section("history", "Runs", "the height of a bar is the duration"), job);
+        html.table("history", &["Scheduled", "Outcome", "Delay", "Duration", "Node", "Token"]);
+        for run in job.runs() {
+            html.row(format_args!("run-{}-{}-{}", run.scheduled.as_millis(), run.attempt, run.manual));
+            html.text(job.time(run.scheduled)).cell("outcome");
+            html.raw("<b").attribute("class", run.outcome.as_str()).element(
+                ">",
+                outcome_in_words(run),
+                "</b>",
+            );
+            let late =
+                run.started.map(|started| started.as_millis().saturating_sub(run.scheduled.as_millis()));
+            html.cell("delay").text(
+                late.map(|ms| Roughly(std::time::Duration::from_millis(ms)).to_string()).unwrap_or_default(),
+            );
+            html.cell("lasted").text(duration(run)).cell("owner");
+            run.node.iter().for_each(|node| self.nodes().label(html, node.as_str()));
+            html.cell("token").text(run.token);
+            for text in [&run.error, &run.stderr].into_iter().flatten() {
+                html.cell("output").element("<pre>", text, "</pre>");
             }
-            None => drop(html.raw("none recorded")),
         }
-        html.raw("<dt>next<dd>");
-        match &job.next {
-            Some(next) => {
-                html.element("in ", show(next.in_time), " ").element("<small>", &next.time, "</small>");
-            }
-            None => drop(html.raw("not known")),
+        html.raw("</table></section>");
+    }
+}
+
+fn state(html: &mut Html, job: &JobState) {
+    let state = job.status.state;
+    html.raw("<b").attribute("class", format_args!("badge {}", state.as_str())).element(">", state, "</b>");
+    html.element("<small>", &job.detail, "</small>");
+}
+
+fn duration(run: &Run) -> String {
+    run.duration.map(|duration| Roughly(duration).to_string()).unwrap_or_default()
+}
+
+/// A bar for each run, the oldest first. A sign repeats what the colour says.
+fn strip(html: &mut Html, job: &JobState) {
+    let longest =
+        job.runs().iter().filter_map(|run| run.duration).max().unwrap_or_default().as_millis().max(1);
+    let failed = job.runs().iter().filter(|run| run.outcome.is_failure()).count();
+    html.raw("<a class='strip'").attribute("href", format_args!("?job={}", job.name));
+    html.attribute("aria-label", format_args!("{} runs, {failed} without success", job.runs().len()))
+        .raw(">");
+    for run in job.runs().iter().rev() {
+        let height = run.duration.map_or(4, |duration| duration.as_millis() * 4 / longest);
+        let title = format!("{}: {} {}", job.time(run.scheduled), outcome_in_words(run), duration(run));
+        html.raw("<i").attribute("class", format_args!("{} h{height}", run.outcome.as_str()));
+        let is_marked = run.outcome.is_failure() && run.outcome != RunOutcome::Missed;
+        html.attribute("title", title.trim_end()).raw(if is_marked { ">\u{d7}</i>" } else { "></i>" });
+    }
+    html.raw("</a>");
+}
+
+fn last_run(html: &mut Html, job: &JobState) {
+    match &job.last {
+        Some(last) => html.text(&last.result).raw("<small").attribute("title", &last.time).element(
+            ">",
+            show(last.ago),
+            " ago</small>",
+        ),
+        None => html.raw("<span class='none'>none yet</span>"),
+    };
+}
+
+fn next_run(html: &mut Html, job: &JobState) {
+    match &job.next {
+        Some(next) => html.element("in ", show(next.in_time), "").element("<small>", &next.time, "</small>"),
+        None => html.raw("<span class='none'>none planned</span>"),
+    };
+}
+
+fn buttons(html: &mut Html, job: &JobState) {
+    let toggle = if job.status.state == State::Paused { ("resume", "Resume") } else { ("pause", "Pause") };
+    for (action, label) in [("run", "Run now"), toggle] {
+        html.raw("<button type='button' class='scripted'").attribute("data-action", action);
+        html.attribute("data-job", &job.name);
+        if action == "run" && (job.leader.is_none() || job.status.is_running) {
+            html.raw(" disabled");
         }
-        html.raw("</dl></li>");
+        html.raw(">").raw(label).raw("</button>");
     }
 }

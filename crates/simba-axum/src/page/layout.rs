@@ -5,37 +5,47 @@ use simba::{LeaseName, Role, Snapshot};
 use super::{Html, nodes::Nodes};
 use crate::{
     App,
-    overview::{Fleet, Overview, Trouble, show},
+    overview::{Fleet, Overview, Subject, Trouble, show},
     probes::has_session,
     view::{is_idle, is_slot, millis},
 };
 
-const WELL: &str = "<p id='verdict' class='well'>All nodes renew, all partitions have an owner, no job is late or has failed, \
-    and no lost lease waits for an owner.</p>";
+const WELL: &str = "<p id='verdict' class='well'><strong>No problems.</strong> All nodes renew, all partitions and lost leases have an \
+    owner, and no job fails or is overdue.</p>";
 
 /// The most names in a list of what this node does.
 const MOST_NAMES: usize = 200;
+
+/// What a request asks for. The query selects it, so that links stay relative and no route collides with those of the application.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum View<'a> {
+    Overview,
+    Job(&'a str),
+    Lease(&'a str),
+}
 
 /// Everything that one rendering of the page shows.
 pub(super) struct Page<'a> {
     app: &'a App,
     pub(super) overview: &'a Overview,
-    node: Option<Snapshot>,
+    pub(super) node: Option<Snapshot>,
+    /// Whether this reader may run, pause and resume jobs.
+    pub(super) has_actions: bool,
     /// Before the name of a route in a link.
     folder: String,
 }
 
 impl<'a> Page<'a> {
-    pub(super) fn new(app: &'a App, overview: &'a Overview, folder: String) -> Self {
+    pub(super) fn new(app: &'a App, overview: &'a Overview, folder: String, has_actions: bool) -> Self {
         let node = app.node.as_ref().map(|simba| simba.snapshot());
-        Self { app, overview, node, folder }
+        Self { app, overview, node, has_actions, folder }
     }
 
     pub(super) const fn nodes(&self) -> Nodes<'a> {
         Nodes(&self.overview.letters)
     }
 
-    pub(super) fn render(&self) -> String {
+    pub(super) fn render(&self, view: View<'_>) -> String {
         let mut html = Html::default();
         html.raw("<div id='content'").attribute("data-late", millis(self.overview.late));
         if let Some(fleet) = &self.overview.fleet {
@@ -45,28 +55,35 @@ impl<'a> Page<'a> {
             html.raw(" class='old'");
         }
         html.raw(">");
-        self.header(&mut html);
+        self.header(&mut html, view);
+        html.raw("<main>");
         if let Some(fleet) = &self.overview.fleet {
-            html.raw("<main>");
-            self.troubles(&mut html, fleet);
-            html.raw("<div class='columns'><div class='wide'>");
-            self.leases(&mut html, fleet);
-            html.raw("</div><div class='narrow'>");
-            self.nodes_section(&mut html, fleet);
-            self.groups(&mut html, fleet);
-            self.jobs(&mut html, fleet);
-        } else {
-            html.raw("<main><div class='narrow'>");
+            self.troubles(&mut html, fleet, view);
+            match view {
+                View::Job(name) => self.job_view(&mut html, fleet, name),
+                View::Lease(name) => self.lease_view(&mut html, fleet, name),
+                View::Overview => {
+                    self.leaders(&mut html, fleet);
+                    self.jobs(&mut html, fleet);
+                    self.nodes_section(html.raw("<div id='fleet' class='cards'>"), fleet);
+                    self.groups(&mut html, fleet);
+                    self.locks(&mut html, fleet);
+                    html.raw("</div>");
+                }
+            }
         }
-        self.events(&mut html);
-        html.raw(if self.overview.fleet.is_some() { "</div></div></main>" } else { "</div></main>" });
+        if view == View::Overview {
+            self.events(html.raw("<div id='journal' class='cards'>"));
+            html.raw("</div>");
+        }
+        html.raw("</main>");
         self.footer(&mut html);
         html.raw("</div>");
         html.into_string()
     }
 
-    fn header(&self, html: &mut Html) {
-        html.raw("<header><h1>Simba</h1><p class='place'>");
+    fn header(&self, html: &mut Html, view: View<'_>) {
+        html.raw("<header><h1><a href='?'>Simba</a></h1><p class='place'>");
         match (&self.node, &self.app.node) {
             (Some(node), Some(simba)) => {
                 html.text(&node.node);
@@ -76,19 +93,12 @@ impl<'a> Page<'a> {
             }
             _ => drop(html.text(&self.app.place)),
         }
-        html.raw("</p>");
+        html.raw("</p>").raw(match view {
+            View::Overview => "<input id='filter' type='search' placeholder='Filter by name or node  ( / )' aria-label='Filter' class='scripted'>",
+            View::Job(_) | View::Lease(_) => "<a href='?'>\u{2190} Overview</a>",
+        });
         self.freshness(html);
         html.raw("</header>");
-        if let Some(fleet) = &self.overview.fleet {
-            html.raw("<nav class='parts' aria-label='Parts of the page'><a href='#leases'>Leases</a> <a href='#nodes'>Nodes</a> ");
-            if !fleet.groups.is_empty() {
-                html.raw("<a href='#groups'>Groups</a> ");
-            }
-            if !fleet.jobs.is_empty() {
-                html.raw("<a href='#jobs'>Jobs</a> ");
-            }
-            html.raw("<a href='#ends'>Ends</a> <a href='#events'>Events</a></nav>");
-        }
         if let Some(node) = &self.node {
             own_state(html, node);
         }
@@ -121,17 +131,31 @@ impl<'a> Page<'a> {
         }
     }
 
-    fn troubles(&self, html: &mut Html, fleet: &Fleet) {
-        if fleet.troubles.is_empty() {
+    /// All problems, or those of the job or lease in view.
+    fn troubles(&self, html: &mut Html, fleet: &Fleet, view: View<'_>) {
+        let is_in_view = |trouble: &&Trouble| match view {
+            View::Overview => true,
+            View::Job(name) | View::Lease(name) => trouble.name == name,
+        };
+        let mut troubles = fleet.troubles.iter().filter(is_in_view).peekable();
+        if troubles.peek().is_none() {
             // Old data prove nothing.
-            if self.overview.failure.is_none() {
+            if self.overview.failure.is_none() && view == View::Overview {
                 html.raw(WELL);
             }
             return;
         }
         html.raw("<ul id='verdict' class='troubles'>");
-        for Trouble { name, text } in &fleet.troubles {
-            html.element("<li><strong>", name, "</strong> ").element("", text, "</li>");
+        for Trouble { name, text, subject } in troubles {
+            let target = match subject {
+                Subject::Job => format!("?job={name}"),
+                Subject::Lease => format!("?lease={name}"),
+                Subject::Section(id) => format!("#{id}"),
+            };
+            html.raw("<li><a")
+                .attribute("href", target)
+                .element(">", name, "</a> ")
+                .element("", text, "</li>");
         }
         html.raw("</ul>");
     }

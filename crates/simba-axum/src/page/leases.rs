@@ -1,49 +1,86 @@
-//! Who holds which lease.
+//! Who leads, who holds which lock, and the detail view of a lease.
 
 use std::time::Duration;
 
 use simba::{HeldRecord, LeaseRecord};
 
-use super::{Html, layout::Page, nodes::time_left};
-use crate::overview::{Fleet, show};
-
-/// The head of the table. Without the roles a browser may take rows that are grids for no table.
-const LEASES_HEAD: &str = "><thead role='rowgroup'><tr role='row'>\
-    <th role='columnheader'>Lease<th role='columnheader'>Owner<th role='columnheader' class='number'>Held for\
-    <th role='columnheader'>Time left<th role='columnheader' class='number'>Token</thead><tbody role='rowgroup'>";
-
-/// Of more leases a browser lays out only those in sight, and a picture of the whole page lacks the others.
-const FEW_LEASES: usize = 200;
+use super::{Html, layout::Page, nodes::time_left, timeline::Axis};
+use crate::{
+    journal::Level,
+    overview::{Fleet, show},
+};
 
 impl Page<'_> {
-    pub(super) fn leases(&self, html: &mut Html, fleet: &Fleet) {
-        html.raw("<section id='leases'><div class='title'><h2>Leases").element(
-            " <small>",
-            fleet.held,
-            " held</small></h2>",
-        );
-        html.raw("<input id='filter' type='search' placeholder='Filter by name or node  ( / )' aria-label='Filter leases' class='scripted'></div>");
-        if fleet.held == 0 {
-            html.raw("<p class='none'>Nobody holds a lease.</p>");
+    pub(super) fn leaders(&self, html: &mut Html, fleet: &Fleet) {
+        let leaders = fleet.leaders();
+        if leaders.is_empty() {
+            return;
+        }
+        let axis = Axis::of(fleet, leaders.iter().flat_map(|(_, spans)| spans.iter()));
+        html.section("leaders", "Leaders", leaders.len());
+        let terms = format!("Terms in the last {}", axis.length());
+        html.table("leaders filtered", &["Name", "Leader", &terms, "Held for", "Time left", "Token"]);
+        for (record, spans) in leaders {
+            html.row(format_args!("lease-{}", record.name)).link("lease", &record.name).cell("owner");
+            self.owner(html, fleet, record);
+            self.band(html.cell("timeline"), axis, spans.iter());
+            let last = spans.iter().rev().find_map(|span| Some((self.node_of(span), span.end.as_ref()?)));
+            if let Some((node, end)) = last {
+                let verb = if end.level == Level::Error { "lost it" } else { "left" };
+                html.element("<small>", format_args!("{node} {verb} {} ago", axis.ago(end.at)), "</small>");
+            }
+            html.cell("for").text(record.held.as_ref().map(held_for).unwrap_or_default()).cell("time");
+            record.held.iter().for_each(|held| time_left(html, fleet, held));
+            html.cell("token").text(record.token);
+        }
+        html.raw("</table></section>");
+    }
+
+    /// The owner of a lease, and its advertised address.
+    pub(super) fn owner(&self, html: &mut Html, fleet: &Fleet, record: &LeaseRecord) {
+        match &record.held {
+            Some(held) => self.nodes().process(html, held),
+            None => drop(html.raw("<span class='none'>nobody</span>")),
+        }
+        if let Some(address) = fleet.address(&record.name) {
+            html.element("<small class='address'>", address, "</small>");
+        }
+    }
+
+    /// The held leases that have no other place on the page.
+    pub(super) fn locks(&self, html: &mut Html, fleet: &Fleet) {
+        let is_lock = |record: &&LeaseRecord| {
+            !fleet.terms.contains_key(record.name.as_str()) && fleet.job(record.name.as_str()).is_none()
+        };
+        let locks = || fleet.leases.iter().filter(is_lock);
+        html.section("leases", "Locks", "and other leases younger than a minute");
+        if locks().next().is_none() && fleet.sets.is_empty() {
+            html.raw("<p class='none'>None is held.</p>");
         } else {
-            html.raw("<table role='table'");
-            if fleet.held > FEW_LEASES {
-                html.raw(" class='many'");
+            html.raw("<div class='scroll' tabindex='0'>")
+                .table("locks filtered", &["Name", "Owner", "Held for"]);
+            for set in &fleet.sets {
+                html.row(format_args!("{}-{}", set.kind.replace(' ', "-"), set.name));
+                html.text(&set.name)
+                    .element(" <small>", set.kind, "</small>")
+                    .cell("count")
+                    .text(&set.counts);
             }
-            html.raw(LEASES_HEAD);
-            for record in &fleet.leases {
-                record.held.iter().for_each(|held| self.lease(html, fleet, record, held));
+            for (record, held) in locks().filter_map(|record| Some((record, record.held.as_ref()?))) {
+                html.row(format_args!("lease-{}", record.name)).link("lease", &record.name);
+                self.nodes().process(html.cell("owner"), held);
+                html.cell("for").text(held_for(held));
             }
-            html.raw("</tbody></table>");
+            html.raw("</table></div>");
         }
         if fleet.held > fleet.leases.len() {
-            html.element("<p class='none'>and ", fleet.held - fleet.leases.len(), " more, which ");
-            self.link(html, "api/v1/leases", "the JSON").raw(" has.</p>");
+            html.element("<p class='none'>and ", fleet.held - fleet.leases.len(), " more in ");
+            self.link(html, "api/v1/leases", "the JSON").raw(".</p>");
         }
         if fleet.free > 0 {
             html.element("<details id='free'><summary>", fleet.free, " free, held before</summary><p>");
             for name in &fleet.free_names {
-                html.element("<span>", name, "</span> ");
+                html.link("lease", name).raw(" ");
             }
             if fleet.free > fleet.free_names.len() {
                 html.element("and ", fleet.free - fleet.free_names.len(), " more");
@@ -53,19 +90,30 @@ impl Page<'_> {
         html.raw("</section>");
     }
 
-    fn lease(&self, html: &mut Html, fleet: &Fleet, record: &LeaseRecord, held: &HeldRecord) {
-        html.raw("<tr role='row'").attribute("id", format_args!("lease-{}", record.name));
-        html.element("><th role='rowheader'>", &record.name, "<td role='cell'>");
-        self.nodes().process(html, held);
-        // In whole minutes, so that a thousand rows do not change each second.
-        let seconds = held.held_for.as_secs();
-        let held_for = if seconds < 60 { seconds } else { seconds - seconds % 60 };
-        html.element(
-            "<td role='cell' class='number'>",
-            show(Duration::from_secs(held_for)),
-            "<td role='cell'>",
-        );
-        time_left(html, fleet, held);
-        html.element("<td role='cell' class='number'><small>", record.token, "</small>");
+    pub(super) fn lease_view(&self, html: &mut Html, fleet: &Fleet, name: &str) {
+        html.section("lease", name, "lease");
+        let Some(record) = fleet.lease(name) else {
+            html.raw("<p class='none'>Nobody has held this lease.</p></section>");
+            return;
+        };
+        self.owner(html.raw("<dl><div><dt>Owner<dd>"), fleet, record);
+        if let Some(held) = &record.held {
+            html.fact("Held for").text(show(held.held_for));
+            time_left(html.fact("Time left"), fleet, held);
+            html.fact("Host").text(&held.owner.host).element(
+                "<small>simba ",
+                &held.owner.version,
+                "</small>",
+            );
+        }
+        html.fact("Token").text(record.token).raw("</div></dl>");
+        html.commands(&["who", "watch", "step-down"], name).raw("</section>");
+        self.terms(html, fleet, name);
     }
+}
+
+/// In whole minutes after the first, so that a thousand rows do not change every second.
+fn held_for(held: &HeldRecord) -> String {
+    let seconds = held.held_for.as_secs();
+    show(Duration::from_secs(if seconds < 60 { seconds } else { seconds - seconds % 60 }))
 }

@@ -8,17 +8,22 @@ mod jobs;
 mod layout;
 mod leases;
 mod nodes;
+mod timeline;
 
 use std::{fmt::Write, time::Duration};
 
 use axum::{
+    Extension,
     extract::{OriginalUri, State},
     http::header,
     response::{IntoResponse, Response},
 };
 
-use self::{html::Html, layout::Page};
-use crate::{App, overview::Overview};
+use self::{
+    html::Html,
+    layout::{Page, View},
+};
+use crate::{App, Operator, overview::Overview};
 
 const FRAME: &str = include_str!("page.html");
 const STYLE: &str = include_str!("page.css");
@@ -30,10 +35,22 @@ const CONTENT_ALONE: &str = "content";
 /// How long a request for the page waits for the store. After that it shows the last data, and their age.
 const PATIENCE: Duration = Duration::from_millis(1_500);
 
-pub(crate) async fn page(State(app): State<App>, OriginalUri(uri): OriginalUri) -> Response {
+pub(crate) async fn page(
+    State(app): State<App>,
+    OriginalUri(uri): OriginalUri,
+    operator: Option<Extension<Operator>>,
+) -> Response {
+    // The colon is the only character of a name that tools percent-encode.
+    let query = uri.query().unwrap_or_default().replace("%3A", ":").replace("%3a", ":");
+    let view = query.split('&').find_map(|pair| match pair.split_once('=')? {
+        ("job", name) => Some(View::Job(name)),
+        ("lease", name) => Some(View::Lease(name)),
+        _ => None,
+    });
     let overview = Overview::new(&app.store.seen(PATIENCE).await, &app.journal);
-    let content = Page::new(&app, &overview, folder(uri.path())).render();
-    if uri.query() == Some(CONTENT_ALONE) {
+    let page = Page::new(&app, &overview, folder(uri.path()), operator.is_some());
+    let content = page.render(view.unwrap_or(View::Overview));
+    if query.split('&').any(|pair| pair == CONTENT_ALONE) {
         return ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], content).into_response();
     }
     // Without random bytes the browser runs no script, and the page works without.

@@ -15,19 +15,21 @@ const COLOURS: usize = 8;
 pub(super) struct Nodes<'a>(pub(super) &'a Letters);
 
 impl Nodes<'_> {
-    /// Adds the mark of a node: its letter on its colour.
-    pub(super) fn mark(&self, html: &mut Html, label: &str) {
-        let (colour, letters) = self.class_and_letters(label);
-        html.raw("<b aria-hidden='true'").attribute("class", format_args!("mark c{colour}"));
-        html.element(">", letters, "</b>");
+    /// Adds a node: its letter on its colour, and its label.
+    pub(super) fn label(&self, html: &mut Html, label: &str) {
+        self.open(html, label).raw("</span>");
     }
 
-    /// Adds a process: its node's mark and label, and its number.
+    /// Adds a process: its node and its pid.
     pub(super) fn process(&self, html: &mut Html, held: &HeldRecord) {
-        let label = held.owner.node.as_str();
-        html.raw("<span class='node'>");
-        self.mark(html, label);
-        html.element("<span>", label, "</span>").element("<small>/", held.owner.pid, "</small></span>");
+        self.open(html, held.owner.node.as_str()).element("<small>/", held.owner.pid, "</small></span>");
+    }
+
+    fn open<'h>(&self, html: &'h mut Html, label: &str) -> &'h mut Html {
+        let (colour, letters) = self.class_and_letters(label);
+        html.raw("<span class='node'><b aria-hidden='true'")
+            .attribute("class", format_args!("mark c{colour}"));
+        html.element(">", letters, "</b>").element("<span>", label, "</span>")
     }
 
     pub(super) fn class_and_letters(&self, label: &str) -> (usize, String) {

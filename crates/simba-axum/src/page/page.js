@@ -4,7 +4,8 @@
   const PERIOD = 2000, PATIENCE = 8000;
   const content = document.getElementById("content");
   const cutOff = document.getElementById("cut-off");
-  const url = location.pathname + "?content";
+  // Absolute URLs, because a browser refuses to fetch a relative one from a bookmark that contains a password.
+  const url = location.origin + location.pathname + (location.search ? location.search + "&" : "?") + "content";
   // A proxy may have given the page another path than the server knows.
   const folder = location.pathname.replace(/\/?$/, "/");
   const link = (within) => within.querySelectorAll("a[data-route]").forEach((a) => a.setAttribute("href", folder + a.dataset.route));
@@ -48,8 +49,8 @@
 
   function filter(within) {
     const words = (document.getElementById("filter")?.value ?? "").toLowerCase().split(/\s+/).filter(Boolean);
-    for (const row of within.querySelectorAll("#leases tbody tr")) {
-      const text = (row.cells[0].textContent + " " + row.cells[1].textContent).toLowerCase();
+    for (const row of within.querySelectorAll(".filtered tbody tr")) {
+      const text = (row.cells[0].textContent + " " + row.querySelector(".owner")?.textContent).toLowerCase();
       row.hidden = !words.every((word) => text.includes(word));
     }
   }
@@ -97,10 +98,40 @@
     }
   }
 
+  // A button opens the dialog, and the dialog sends the action.
+  const dialog = document.getElementById("action"), form = dialog.querySelector("form"), outcome = dialog.querySelector("output");
+  document.addEventListener("click", ({ target }) => {
+    if (target.id === "cancel") dialog.close();
+    if (!target.matches("button[data-action]")) return;
+    form.reset();
+    Object.assign(form.dataset, target.dataset);
+    dialog.querySelector("h2").textContent = `${target.textContent}: ${target.dataset.job}`;
+    form.elements.confirm.textContent = target.textContent;
+    dialog.showModal();
+  });
+  form.addEventListener("submit", async (event) => {
+    event.preventDefault();
+    const { job, action } = form.dataset;
+    const fields = Object.fromEntries([...new FormData(form)].filter(([, value]) => value !== ""));
+    form.elements.confirm.disabled = true;
+    outcome.value = "Waiting\u2026";
+    try {
+      const answer = await fetch(`${location.origin}${folder}api/v1/jobs/${encodeURIComponent(job)}/${action}`,
+        { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(fields) });
+      const { error, warning } = await answer.json().catch(() => ({ error: `The server answered with status ${answer.status}.` }));
+      outcome.value = error ?? warning ?? "";
+      if (!outcome.value) dialog.close();
+    } catch {
+      outcome.value = "The server did not answer. Check the job's state before you retry.";
+    }
+    form.elements.confirm.disabled = false;
+    refresh();
+  });
+
   document.addEventListener("input", (event) => { if (event.target.id === "filter") filter(document); });
   document.addEventListener("keydown", (event) => {
     const field = document.getElementById("filter");
-    if (!field) return;
+    if (!field || dialog.open) return;
     if (event.key === "/" && document.activeElement !== field && !event.ctrlKey && !event.metaKey) {
       event.preventDefault();
       field.focus();

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { mkdtempSync, mkdirSync, rmSync } from "node:fs";
+import { mkdtempSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { chromium } from "playwright-core";
@@ -57,6 +57,86 @@ async function open(url, options) {
 const picture = async (page, name) => { if (pictures) await page.screenshot({ path: join(pictures, `${name}.png`), fullPage: true }); };
 const overflow = (page) => page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
 
+async function stop() {
+  children.forEach((child) => child.kill("SIGTERM"));
+  await Promise.all(children.splice(0).map((child) => child.ended));
+}
+
+// Three nodes, five jobs, a group and a failover, on a store of their own: the actions, the detail views and the pictures.
+async function fleet() {
+  env.SIMBA_URL = `sqlite:${join(folder, "shop.db")}`;
+  env.SIMBA_SESSION__LEASE_DURATION = "9s";
+  const run = async (...args) => assert.equal(await start(...args).ended, 0, args.join(" "));
+  const held = (name) => run("wait", name, "--held", "--timeout", "60s");
+  const on = (node, command, name, ...rest) => Object.assign(start(command, name, "--node", `web-${node}`, ...rest), { node });
+  const lead = (node, name) => on(node, "lead", name, "--advertise", `http://10.0.0.${node}:8080`, "--", "sleep", "1000");
+  await run("schema", "apply", "--yes");
+  writeFileSync(join(folder, "password"), "open-sesame\n");
+  const url = await address(start("serve", "--listen", "0", "--password-file", "password", "--allow-actions"));
+  lead(1, "outbox");
+  lead(1, "reminders");
+  lead(3, "search-index");
+  await Promise.all(["outbox", "reminders"].map(held));
+  lead(2, "outbox");
+  lead(3, "reminders");
+  [1, 2, 3].forEach((node) => on(node, "join", "billing", "--partitions", "12", "--", "sleep", "1000"));
+  on(2, "every", "sync-orders", "--every", "2s", "-c", "sleep 0.$(shuf -i 1-9 -n 1)");
+  on(3, "every", "thumbnails", "--after", "3s", "-c", "sleep 0.$(shuf -i 1-5 -n 1); mkdir once || test -e twice || ! touch twice");
+  on(3, "every", "invoices", "--every", "5s", "--history-stderr", "-c", "sleep 0.3; test ! -e broken || { echo '<b>relation</b> invoice does not exist' >&2; exit 3; }");
+  on(2, "every", "backup", "--cron", "0 3 * * *", "--", "sleep", "1");
+  on(2, "every", "payroll", "--cron", "0 6 1 * *", "--", "true");
+  on(3, "run", "api-calls", "--slots", "4", "--", "sleep", "1000");
+  on(2, "run", "account", "--key", "4711", "--", "sleep", "1000");
+
+  // A bookmark may contain the password.
+  const bookmark = url.replace("//", "//ada:open-sesame@");
+  const page = await open(bookmark);
+  const act = async (job, action, reason) => {
+    await page.locator(`#job-${job} [data-action=${action}]:enabled`).click();
+    if (reason) await page.getByLabel("Reason").fill(reason);
+    await page.locator("[name=confirm]").click();
+    await page.locator("dialog").waitFor({ state: "hidden", timeout: 60_000 });
+  };
+  await act("payroll", "pause", "<i>now</i>");
+  await page.locator("#job-payroll .state", { hasText: "<i>now</i>, by ada" }).waitFor();
+  await act("payroll", "resume");
+  await page.locator("#job-payroll .badge.ok").waitFor();
+  await act("payroll", "pause", "year-end audit");
+  await act("backup", "run");
+  await page.locator("#job-backup .strip .succeeded").waitFor();
+  await page.locator("#leases tr", { hasText: "1 of 4 permits held" }).waitFor();
+  await page.locator("#leases tr", { hasText: "keyed locks" }).waitFor();
+
+  // One lost node is one entry, and its terms stay in the timeline.
+  await page.locator("#job-invoices .strip .succeeded").nth(2).waitFor();
+  writeFileSync(join(folder, "broken"), "");
+  children.filter((child) => child.node === 1).forEach((child) => child.kill("SIGKILL"));
+  await page.locator("#lease-outbox .owner", { hasText: "http://10.0.0.2:8080" }).waitFor();
+  await page.locator("#ends li.error", { hasText: "outbox, reminders, billing" }).waitFor();
+  assert.equal(await page.locator("#ends li.error").count(), 1);
+  on(1, "join", "billing", "--partitions", "12", "--", "sleep", "1000");
+  on(1, "run", "migrate", "--", "sleep", "1000");
+  await until("web-1 is back", async () => /^[ABC]{12}$/.test((await page.locator("#groups .grid").innerText()).replace(/\s/g, ""))
+    && await page.locator("#groups .c0").count() === 5);
+  await page.locator("#lease-outbox a").click();
+  await page.locator("#terms tr", { hasText: /web-1.*did not renew in time/ }).waitFor();
+  await page.getByText("Overview").click();
+  await page.locator("#verdict a", { hasText: "invoices" }).click();
+  await page.locator("#history pre", { hasText: "<b>relation</b>" }).first().waitFor();
+  assert.deepEqual(page.faults, []);
+
+  for (const [name, query] of [["overview", ""], ["job", "?job=invoices"], ["lease", "?lease=outbox"]]) {
+    await page.goto(bookmark + query);
+    for (const [width, colorScheme] of [[1280, "light"], [1280, "dark"], [400, "light"], [400, "dark"]]) {
+      await page.setViewportSize({ width, height: 600 });
+      await page.emulateMedia({ colorScheme });
+      assert.equal(await overflow(page), 0, `${name} at ${width}`);
+      await picture(page, `${name}-${width}-${colorScheme}`);
+    }
+    if (pictures) writeFileSync(join(pictures, `${name}.html`), await page.content());
+  }
+}
+
 try {
   const longest = "n".repeat(128);
   const leader = start("lead", "payroll", "--node", "web-1", "--listen", "0", "--", "sleep", "1000");
@@ -76,7 +156,6 @@ try {
   await page.locator("#job-nightly", { hasText: "web-2" }).waitFor();
   await until("all partitions", async () => (await page.locator("#groups .grid").innerText()).replace(/\s/g, "") === "CCCCCC");
   assert.match(await page.locator("#age").innerText(), /^live, \d+s old$/);
-  await picture(page, "light");
 
   // The keyboard is enough.
   await page.keyboard.press("/");
@@ -91,16 +170,15 @@ try {
   const plain = await open(url, { javaScriptEnabled: false, viewport: { width: 400, height: 800 }, colorScheme: "dark" });
   assert.match(await plain.locator("#lease-payroll").innerText(), /web-1/);
   assert.match(await plain.locator("#age").innerText(), /^as of \d\d:\d\d:\d\d UTC$/);
+  assert.equal(await page.locator("[data-action]").count(), 0, "actions are off");
   assert.equal(await plain.locator("#filter").isVisible(), false, "it would do nothing");
   assert.equal(await overflow(plain), 0);
-  await picture(plain, "plain-dark-telephone");
 
   // A node shows what it does itself, and what a person has opened stays open.
   const node = await open(await address(leader));
   await node.locator("#own summary", { hasText: "it leads 1, and stands by for 0" }).press("Enter");
   await node.waitForTimeout(2_500);
   assert.match(await node.locator("#own").innerText(), /Leads: payroll/);
-  await picture(node, "node");
   assert.deepEqual(node.faults, []);
 
   // A process that dies tells nobody, and the page says why its term ended.
@@ -108,7 +186,6 @@ try {
   await page.locator("#ends li", { hasText: "did not renew in time" }).waitFor();
   await page.locator("ul#verdict > li", { hasText: "payroll has had no owner since web-1 lost it" }).waitFor();
   assert.deepEqual(page.faults, [], "no fault of the script, and none of the policy");
-  await picture(page, "lost");
 
   // Old data never look fresh.
   server.kill("SIGTERM");
@@ -127,7 +204,7 @@ try {
   let second = 0;
   await page.route(/\?content$/, (route) => {
     second += 1;
-    return route.fulfill({ contentType: "text/html", body: text.replace(whole, before + rows(second).join("")).replace("<table", "<table class=many") });
+    return route.fulfill({ contentType: "text/html", body: text.replace(whole, before + rows(second).join("")) });
   });
   await page.evaluate(() => {
     window.pauses = [];
@@ -141,10 +218,12 @@ try {
   const pauses = await page.evaluate(() => window.pauses);
   console.log(`pauses with 1,000 leases, in ms, from 50 on: ${pauses.join(", ") || "none"}`);
   assert(pauses.length < 5 || Math.min(...pauses) < 1_000, "each new answer holds the page up, even for a busy machine");
+  await Promise.all(browser.contexts().map((context) => context.close()));
+  await stop();
+  await fleet();
   console.log("the page is sound");
 } finally {
   await browser.close();
-  children.forEach((child) => child.kill("SIGTERM"));
-  await Promise.all(children.map((child) => child.ended));
+  await stop();
   rmSync(folder, { recursive: true, force: true });
 }

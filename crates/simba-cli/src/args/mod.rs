@@ -65,7 +65,7 @@ pub(crate) enum Command {
     ///
     /// The schedule continues with its next scheduled time. Paused runs are not made up.
     Resume(ScheduleArgs),
-    /// Remove a schedule that no host runs from all views.
+    /// Remove a schedule or group that no host runs from all views.
     ///
     /// Deletes its history and ends its pause. Its token stays. Exits with 75 if a host still leads it.
     Retire(ScheduleArgs),
@@ -301,6 +301,9 @@ pub(crate) struct LoginArgs {
     /// Read the web UI's password from the first line of this file. Also SIMBA_LISTEN__PASSWORD, which is the password itself.
     #[arg(long, value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
+    /// Let everyone who has the password run, pause and resume jobs in the web UI.
+    #[arg(long)]
+    pub(crate) allow_actions: bool,
 }
 
 /// The web UI of a process that runs a command.

@@ -1,13 +1,17 @@
 //! `simba jobs`: lists schedules.
 
-use std::process::ExitCode;
+use std::{collections::BTreeMap, process::ExitCode};
 
 use simba::{
     PlannedInstant,
     clock::{BootClock, Clock},
+    presence,
     schedule::ScheduleRecord,
 };
-use simba_axum::view::{Job, next_run, result_in_words};
+use simba_axum::{
+    overview::JobState,
+    view::{Job, PLACES, last_run, result_in_words},
+};
 
 use super::leases::{owner, store_is_missing};
 use crate::{
@@ -16,22 +20,28 @@ use crate::{
     log,
     output::{self, Format},
     runtime::block_on,
+    screen::printable,
     settings::Settings,
     store,
 };
 
 pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Result<ExitCode, Exit> {
-    let jobs = if store_is_missing(settings) {
-        Vec::new()
+    let (jobs, drained) = if store_is_missing(settings) {
+        Default::default()
     } else {
         let inspector = store::inspector(settings)?;
-        block_on(async { Ok(inspector.schedules(&args.prefix).await?) })?
+        block_on(async {
+            let drained = presence::drained(&inspector, &inspector.leases(PLACES).await?).await?;
+            Ok((inspector.schedules(&args.prefix).await?, drained))
+        })?
     };
     let now = PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or(PlannedInstant::MAX);
+    let drained: BTreeMap<_, _> =
+        drained.iter().map(|node| (node.owner.node.as_str(), output::instant(node.until))).collect();
     match format {
         Format::Json => {
             let jobs: Vec<_> = jobs.iter().map(|job| Job::new(job, now)).collect();
-            output::json(&serde_json::json!({ "v": 1, "jobs": jobs }));
+            output::json(&serde_json::json!({ "v": 1, "jobs": jobs, "drained_until": drained }));
         }
         Format::Text => {
             if jobs.is_empty() {
@@ -39,7 +49,14 @@ pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Resu
                 return Ok(ExitCode::SUCCESS);
             }
             let rows: Vec<_> = jobs.iter().map(|job| row(job, now)).collect();
-            output::table(["JOB", "PATTERN", "LAST RUN", "RESULT", "NEXT RUN", "LEADER"], &rows, &[]);
+            output::table(
+                ["JOB", "STATE", "PATTERN", "LAST RUN", "RESULT", "NEXT RUN", "LEADER", "DETAIL"],
+                &rows,
+                &[],
+            );
+            for (node, until) in &drained {
+                output::line(format_args!("{node} is drained until {until}, and starts no runs"));
+            }
         }
     }
     for job in &jobs {
@@ -55,15 +72,19 @@ pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Resu
     Ok(ExitCode::SUCCESS)
 }
 
-fn row(job: &ScheduleRecord, now: PlannedInstant) -> [String; 6] {
+fn row(job: &ScheduleRecord, now: PlannedInstant) -> [String; 8] {
+    let JobState { status, detail, .. } = JobState::new(job, now);
     let none = || "-".to_owned();
     let time = |at| job.when.as_ref().map_or_else(|| output::instant(at), |when| output::local(when, at));
     [
         job.name.to_string(),
+        status.state.to_string(),
         job.pattern.as_deref().map_or_else(|| "unknown".to_owned(), output::pattern),
-        job.last.map_or_else(none, |last| time(last.at)),
+        last_run(job).map_or_else(none, |last| time(last.scheduled)),
         result_in_words(job).unwrap_or_else(none),
-        next_run(job, now).map_or_else(none, time),
+        status.next.map_or_else(none, time),
         job.leader.as_ref().map_or_else(|| "nobody".to_owned(), owner),
+        detail,
     ]
+    .map(|cell| printable(&cell))
 }

@@ -119,7 +119,10 @@ pub(crate) fn resume(settings: &Settings, args: &ScheduleArgs, format: Format) -
 
 pub(crate) fn retire(settings: &Settings, args: &ScheduleArgs, format: Format) -> Result<ExitCode, Exit> {
     let name = args.name.as_str();
-    with_schedule(settings, &args.name, async |store| store.retire_schedule(name).await)?;
+    with_schedule(settings, &args.name, async |store| match store.retire_schedule(name).await {
+        Err(Error::NoSchedule(_)) if store.retire_group(name).await? => Ok(()),
+        retired => retired,
+    })?;
     match format {
         Format::Json => output::json(&json!({ "v": 1, "name": name, "retired": true })),
         Format::Text => output::line(format!("{name}: retired")),

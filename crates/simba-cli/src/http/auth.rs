@@ -14,6 +14,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
+use simba_axum::Operator;
 use subtle::ConstantTimeEq;
 
 use super::throttle::Throttle;
@@ -40,6 +41,7 @@ pub(super) enum Auth {
 #[derive(Debug)]
 pub(super) struct Password {
     text: String,
+    allows_actions: bool,
     throttle: Mutex<Throttle>,
 }
 
@@ -59,7 +61,15 @@ impl Auth {
                     format!("{origin} is too short for a password; use at least {SHORTEST} characters");
                 Err(Exit::new(USAGE, text))
             }
-            Some((text, _)) => Ok(Self::Password(Arc::new(Password { text, throttle: Mutex::default() }))),
+            Some((text, _)) => Ok(Self::Password(Arc::new(Password {
+                text,
+                allows_actions: args.allow_actions,
+                throttle: Mutex::default(),
+            }))),
+            None if args.allow_actions => Err(Exit::new(
+                USAGE,
+                format!("--allow-actions needs a password; add --password-file FILE, or set {PAGE_PASSWORD}"),
+            )),
             None if address.is_of_this_host() => Ok(Self::LocalHost),
             None => Err(Exit::new(
                 USAGE,
@@ -87,7 +97,7 @@ impl Auth {
                 Some((StatusCode::MISDIRECTED_REQUEST, text).into_response())
             }
             Self::Password(password) => {
-                if let Some(given) = given(headers) {
+                if let Some((_, given)) = given(headers) {
                     let mut throttle = password.throttle.lock().unwrap_or_else(PoisonError::into_inner);
                     match throttle
                         .attempt(from, boot_nanos(), || given.ct_eq(password.text.as_bytes()).into())
@@ -112,7 +122,7 @@ impl Auth {
 async fn authenticate(
     State(auth): State<Auth>,
     Extension(from): Extension<IpAddr>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Response {
     let path = request.uri().path();
@@ -121,6 +131,12 @@ async fn authenticate(
         || path == "/" && request.method() == Method::OPTIONS;
     if !is_probe && let Some(refused) = auth.refuse(from, request.headers()) {
         return refused;
+    }
+    if !is_probe
+        && matches!(&auth, Auth::Password(password) if password.allows_actions)
+        && let Some((user, _)) = given(request.headers())
+    {
+        request.extensions_mut().insert(Operator::new(if user.is_empty() { "the web UI" } else { &user }));
     }
     next.run(request).await
 }
@@ -135,12 +151,12 @@ fn is_local_host(headers: &HeaderMap) -> bool {
     })
 }
 
-/// The password in a request, whatever the user name.
-fn given(headers: &HeaderMap) -> Option<Vec<u8>> {
+/// The user name and the password in a request.
+fn given(headers: &HeaderMap) -> Option<(String, Vec<u8>)> {
     let (kind, login) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     let login = BASE64_STANDARD.decode(login.trim()).ok().filter(|_| kind.eq_ignore_ascii_case("basic"))?;
     let colon = login.iter().position(|byte| *byte == b':')?;
-    Some(login[colon + 1..].to_vec())
+    Some((String::from_utf8_lossy(&login[..colon]).into_owned(), login[colon + 1..].to_vec()))
 }
 
 fn read(path: &Path) -> Result<String, Exit> {

@@ -33,6 +33,9 @@ pub(crate) fn begin(args: &ListenArgs, settings: &Settings) -> Result<(), Exit> 
             Some(_) => {
                 Err(Exit::new(crate::exit::USAGE, "--password-file is for the page; add --listen ADDRESS"))
             }
+            None if args.login.allow_actions => {
+                Err(Exit::new(crate::exit::USAGE, "--allow-actions is for the web UI; add --listen ADDRESS"))
+            }
             None => Ok(()),
         };
     };

@@ -1,6 +1,6 @@
 //! The parts of the screen: what the page shows, as lines.
 
-use simba::{HeldRecord, LeaseRecord, group::GroupRecord};
+use simba::{HeldRecord, LeaseRecord, group::GroupRecord, schedule::State};
 use simba_axum::overview::{Entry, Fleet, JobState, Level, NodeState, Overview, show};
 
 use super::text::{Line, Look, Piece, cut, faint, plain, table, width, wrap};
@@ -69,6 +69,13 @@ pub(crate) fn part(kind: Kind, seen: &Overview, room: usize, texts: Texts) -> Op
             let rows =
                 fleet.leases.iter().filter_map(|lease| Some(row(fleet, lease, node(lease.held.as_ref()?))));
             let mut lines = table(rows.collect(), 4, room);
+            lines.extend(fleet.sets.iter().map(|set| {
+                vec![
+                    Piece::new(&set.name, Look::Strong),
+                    faint(format_args!("  {}  ", set.kind)),
+                    plain(&set.counts),
+                ]
+            }));
             if fleet.held > fleet.leases.len() {
                 let text =
                     format!("and {} more, which `simba status` lists", fleet.held - fleet.leases.len());
@@ -96,7 +103,7 @@ pub(crate) fn part(kind: Kind, seen: &Overview, room: usize, texts: Texts) -> Op
         Kind::Jobs => {
             let leader = |job: &JobState| job.leader.as_ref().map(node);
             let rows = fleet.jobs.iter().map(|job| job_row(job, leader(job)));
-            new("Jobs", fleet.jobs.len().to_string(), table(rows.collect(), 4, room))
+            new("Jobs", fleet.jobs.len().to_string(), table(rows.collect(), 5, room))
         }
         Kind::Ends | Kind::Events => None,
     }
@@ -113,7 +120,7 @@ fn time_left(fleet: &Fleet, held: &HeldRecord) -> Piece {
     Piece::new(format_args!("{} left", time.text()), if time.is_low() { Look::Warning } else { Look::Plain })
 }
 
-fn row(fleet: &Fleet, lease: &LeaseRecord, owner: Line) -> [Line; 5] {
+fn row(fleet: &Fleet, lease: &LeaseRecord, owner: Line) -> [Line; 6] {
     let held = lease.held.as_ref();
     [
         vec![Piece::new(&lease.name, Look::Strong)],
@@ -121,6 +128,7 @@ fn row(fleet: &Fleet, lease: &LeaseRecord, owner: Line) -> [Line; 5] {
         held.map(|held| time_left(fleet, held)).into_iter().collect(),
         vec![faint(format_args!("token {}", lease.token))],
         held.map(|held| faint(format_args!("held for {}", show(held.held_for)))).into_iter().collect(),
+        fleet.address(&lease.name).map(faint).into_iter().collect(),
     ]
 }
 
@@ -130,8 +138,13 @@ fn count(number: usize, one: &str, many: &str) -> Line {
 
 fn node_row(seen: &Overview, fleet: &Fleet, node: &NodeState) -> [Line; 6] {
     let hosts = if node.hosts == node.label { String::new() } else { format!("on {}", node.hosts) };
+    let mut label =
+        vec![letter(seen, &node.label), Piece::new(format_args!(" {}", node.label), Look::Strong)];
+    label.extend(
+        node.drained_for.map(|left| Piece::new(format_args!(" drained for {}", show(left)), Look::Warning)),
+    );
     [
-        vec![letter(seen, &node.label), Piece::new(format_args!(" {}", node.label), Look::Strong)],
+        label,
         vec![time_left(fleet, &node.next)],
         count(node.leases, "lease", "leases"),
         count(node.processes, "process", "processes"),
@@ -171,22 +184,26 @@ fn group_lines(seen: &Overview, group: &GroupRecord, room: usize) -> Vec<Line> {
     lines
 }
 
-fn job_row(job: &JobState, leader: Option<Line>) -> [Line; 7] {
-    let last = job.last.as_ref().map(|last| {
-        let is_bad = last.result.starts_with("failed") || last.result.starts_with("interrupted");
-        let look = if is_bad { Look::Bad } else { Look::Plain };
-        vec![Piece::new(&last.result, look), plain(format_args!(" {} ago", show(last.ago)))]
-    });
+fn job_row(job: &JobState, leader: Option<Line>) -> [Line; 9] {
+    let look = match job.status.state {
+        state if state.is_problem() => Look::Bad,
+        State::Paused => Look::Warning,
+        _ => Look::Good,
+    };
+    let last =
+        job.last.as_ref().map(|last| vec![plain(format_args!("{} {} ago", last.result, show(last.ago)))]);
     let next = job.next.as_ref();
     [
         vec![Piece::new(&job.name, Look::Strong)],
-        leader.unwrap_or_else(|| vec![faint("nobody leads")]),
+        vec![Piece::new(job.status.state, look)],
+        leader.unwrap_or_else(|| vec![faint("nobody")]),
         last.unwrap_or_else(|| vec![faint("no run yet")]),
         vec![next.map_or_else(
-            || faint("next not known"),
+            || faint("no next run"),
             |next| plain(format_args!("next in {}", show(next.in_time))),
         )],
         vec![faint(&job.pattern)],
+        vec![plain(&job.detail)],
         next.map(|next| faint(format_args!("next {}", next.time))).into_iter().collect(),
         job.last.as_ref().map(|last| faint(format_args!("last {}", last.time))).into_iter().collect(),
     ]

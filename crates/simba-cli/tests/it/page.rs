@@ -10,7 +10,7 @@ use std::{
 use crate::stage::{Running, Stage, now_ns, side_by_side, until};
 
 /// Where a process says that its page is.
-fn address(process: &Running) -> String {
+pub(crate) fn address(process: &Running) -> String {
     let named = |text: String| {
         let (_, rest) = text.split_once("http://")?;
         Some(rest.split_once('/')?.0.to_owned())
@@ -19,9 +19,13 @@ fn address(process: &Running) -> String {
 }
 
 /// The answer to a request with these headers, which end with a line break each.
-fn get(address: &str, path: &str, headers: &str) -> String {
+pub(crate) fn get(address: &str, path: &str, headers: &str) -> String {
+    request(address, &format!("GET {path}"), headers)
+}
+
+pub(crate) fn request(address: &str, line: &str, headers: &str) -> String {
     let mut stream = TcpStream::connect(address).expect("it listens");
-    write!(stream, "GET {path} HTTP/1.1\r\nConnection: close\r\n{headers}\r\n").expect("it reads");
+    write!(stream, "{line} HTTP/1.1\r\nConnection: close\r\n{headers}\r\n").expect("it reads");
     let mut answer = String::new();
     stream.read_to_string(&mut answer).expect("it answers with a text");
     answer

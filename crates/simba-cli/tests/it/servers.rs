@@ -1,6 +1,7 @@
 //! The verbs on a server of each kind, and what happens to a command whose server stands still.
 
 mod blocked;
+mod five_views;
 mod redis_silence;
 
 use std::fs;

@@ -395,6 +395,18 @@ impl Inspector {
         reply
     }
 
+    /// Returns a client on the same store, and whether it is a new one that the caller must close.
+    pub(crate) fn client(&self) -> Result<(Simba, bool), Error> {
+        match &self.access {
+            Access::Client(client) => Ok((client.clone(), false)),
+            Access::Store(store, _) => {
+                // The store's connections belong to the caller's runtime.
+                let builder = Simba::builder_on(Arc::clone(store)).ambient_runtime().drainable(false);
+                Ok((self.wanted.into_iter().fold(builder, super::Builder::store_id).build()?, true))
+            }
+        }
+    }
+
     async fn check_store(&self) -> Result<(), Error> {
         if self.wanted.is_some() {
             return Ok(self.identity().await?.check(self.wanted)?);

@@ -6,11 +6,13 @@
 mod histogram;
 mod timer;
 
-use simba_backend::PlannedInstant;
 use simba_core::{Instant, RevokeReason};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{
+    OnceLock, Weak,
+    atomic::{AtomicU64, Ordering},
+};
 
-use crate::clock::ClientClock;
+use crate::{clock::ClientClock, job_status::Reports};
 
 pub(crate) use histogram::{Histogram, Reading};
 pub(crate) use timer::Timer;
@@ -87,35 +89,14 @@ const REASONS: [RevokeReason; 5] = [
 #[derive(Debug)]
 pub(crate) struct RunCounters {
     pub(crate) times: Times,
-    /// When the last successful run ended, in milliseconds since the start of 1970; zero if none is known.
-    last_success: AtomicU64,
-    /// Since when a successful run is due, or from when; in the same milliseconds.
-    owed: AtomicU64,
+    /// Where its status comes from. The reference is weak, because its target keeps the client alive.
+    pub(crate) status: OnceLock<Weak<dyn Reports>>,
 }
 
 impl Default for RunCounters {
     fn default() -> Self {
         let outcomes = [Outcome::Succeeded, Outcome::Failed, Outcome::Interrupted];
-        let (last_success, owed) = Default::default();
-        Self { times: Times::new(outcomes, histogram::RUNS), last_success, owed }
-    }
-}
-
-impl RunCounters {
-    pub(crate) fn succeeded(&self, at: PlannedInstant) {
-        self.last_success.fetch_max(at.as_millis(), Ordering::Relaxed);
-    }
-
-    pub(crate) fn owes_since(&self, at: PlannedInstant) {
-        self.owed.store(at.as_millis(), Ordering::Relaxed);
-    }
-
-    pub(crate) fn last_success(&self) -> u64 {
-        self.last_success.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn owed(&self) -> u64 {
-        self.owed.load(Ordering::Relaxed)
+        Self { times: Times::new(outcomes, histogram::RUNS), status: OnceLock::new() }
     }
 }
 

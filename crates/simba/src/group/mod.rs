@@ -58,6 +58,7 @@
 mod admission;
 mod assignment;
 mod builder;
+mod listing;
 mod member;
 mod membership;
 mod record;

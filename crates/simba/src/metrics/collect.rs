@@ -1,13 +1,18 @@
 //! Reads the metrics of a client.
 
-use simba_backend::LeaseName;
+use simba_backend::{LeaseName, PlannedInstant};
 use simba_core::SessionStatus;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use super::family::{Family, Samples, by_outcome, flag, label, seconds};
 use crate::{
     counters::{Counters, RunCounters},
     driver::{Shared, Use},
+    job_status::{Reported, State},
     wait::lock,
 };
 
@@ -29,8 +34,7 @@ struct InUse {
 
 struct Schedule {
     runs: Arc<RunCounters>,
-    /// For how long a successful run is due, in milliseconds. Only a leader knows.
-    overdue: u64,
+    reported: Reported,
 }
 
 #[derive(Default)]
@@ -50,11 +54,11 @@ impl InUse {
                 Use::Lock => found.locks_held += u32::from(leads),
                 Use::Schedule(runs) => {
                     found.leaders.insert(name.clone(), leads);
-                    let overdue = match runs.owed() {
-                        1.. if leads => client.clock.unix_millis().saturating_sub(runs.owed()),
-                        _ => 0,
-                    };
-                    found.schedules.insert(name, Schedule { runs, overdue });
+                    let now = PlannedInstant::from_millis(client.clock.unix_millis())
+                        .unwrap_or(PlannedInstant::MAX);
+                    let reported =
+                        runs.status.get().and_then(Weak::upgrade).map(|source| source.report(now, leads));
+                    found.schedules.insert(name, Schedule { runs, reported: reported.unwrap_or_default() });
                 }
                 Use::Election => match client.group_of(&name) {
                     Some(group) => found.groups.entry(group).or_default().owned += u32::from(leads),
@@ -68,10 +72,17 @@ impl InUse {
     fn families(&self) -> Vec<Family> {
         let named = |name: &LeaseName| label("name", name.to_string());
         let leaders = self.leaders.iter().map(|(name, leads)| (named(name), flag(*leads)));
-        let schedules = |value: fn(&Schedule) -> u64| {
-            let schedule = move |(name, schedule): (&LeaseName, _)| (named(name), seconds(value(schedule)));
+        let schedules = |value: fn(Reported) -> Option<f64>| {
+            let schedule = move |(name, schedule): (&LeaseName, &Schedule)| {
+                (named(name), value(schedule.reported).unwrap_or(0.0))
+            };
             Samples::Gauges(self.schedules.iter().map(schedule).collect())
         };
+        let states = self.schedules.iter().flat_map(|(name, schedule)| {
+            let current = schedule.reported.status.map(|status| status.state);
+            let labels = move |state: State| [named(name), label("state", state.as_str())].concat();
+            State::ALL.iter().map(move |state| (labels(*state), flag(current == Some(*state))))
+        });
         let runs =
             self.schedules.iter().flat_map(|(name, schedule)| by_outcome(&named(name), &schedule.runs.times));
         let groups = |count: fn(&Partitions) -> u32| {
@@ -92,12 +103,27 @@ impl InUse {
             Family {
                 name: "simba_run_last_success_timestamp_seconds",
                 help: "When the last successful run of a schedule ended, as far as this node knows; 0 if it knows of none.",
-                samples: schedules(|schedule| schedule.runs.last_success()),
+                samples: schedules(|job| Some(seconds(job.last_success?.as_millis()))),
             },
             Family {
                 name: "simba_run_overdue_seconds",
-                help: "How long ago a run of a schedule was due that has not succeeded yet, if this node leads.",
-                samples: schedules(|schedule| schedule.overdue),
+                help: "How long ago a run of a schedule was due that has not succeeded yet; 0 on a standby.",
+                samples: schedules(|job| Some(job.status?.overdue.as_secs_f64())),
+            },
+            Family {
+                name: "simba_job_state",
+                help: "The state of a schedule: 1 for the current one. All are 0 on a standby.",
+                samples: Samples::Gauges(states.collect()),
+            },
+            Family {
+                name: "simba_job_last_run_failed",
+                help: "Whether the last finished run failed, timed out or was interrupted; 0 on a standby.",
+                samples: schedules(|job| Some(flag(job.status?.failures > 0))),
+            },
+            Family {
+                name: "simba_job_last_failure_timestamp_seconds",
+                help: "When the last failure among the recent runs ended; 0 if there is none, and on a standby.",
+                samples: schedules(|job| Some(seconds(job.status?.last_failure?.as_millis()))),
             },
             Family {
                 name: "simba_partitions",

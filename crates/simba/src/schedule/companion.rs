@@ -9,6 +9,7 @@ use simba_backend::{FencingToken, Held, LeaseName};
 use super::{
     journal::Journal,
     patterns::{self, Compared},
+    report::Report,
     request::Requests,
 };
 use crate::{
@@ -29,6 +30,7 @@ pub(super) struct Companion {
     lease: Option<LeaseName>,
     requests: Arc<Requests>,
     journal: Arc<Journal>,
+    report: Arc<Report>,
     /// The own term whose pattern is announced.
     announced: Option<FencingToken>,
     /// The leader that this node stands by for.
@@ -61,6 +63,7 @@ impl Companion {
         pattern: String,
         requests: &Arc<Requests>,
         journal: &Arc<Journal>,
+        report: Arc<Report>,
     ) {
         let companion = Self {
             client: client.clone(),
@@ -69,6 +72,7 @@ impl Companion {
             pattern,
             requests: Arc::clone(requests),
             journal: Arc::clone(journal),
+            report,
             announced: None,
             leader: None,
             sign: None,
@@ -90,6 +94,8 @@ impl Companion {
                     Some(term) => self.leads(term.token()).await,
                     None => self.stands_by(&held, &leadership).await,
                 });
+                let token = leadership.term().map(|term| term.token());
+                self.report.refresh(&self.client.inspect_unchecked(), &contender.name, token).await;
                 tokio::select! {
                     biased;
                     () = changed => {}

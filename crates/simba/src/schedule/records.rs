@@ -16,6 +16,7 @@ use crate::{
     client::Inspector,
     driver::{AdminCall, AdminReply},
     error::Error,
+    job_status::{Facts, Status},
 };
 
 /// How many held leases are asked whether they are schedules of an older version, which announces no pattern.
@@ -56,6 +57,14 @@ pub struct OtherPattern {
 }
 
 impl ScheduleRecord {
+    /// Returns what the records mean at this time. Every view of Simba, and its metrics, show this.
+    #[must_use]
+    pub fn status(&self, now: PlannedInstant) -> Status {
+        let led_for = self.leader.as_ref().map(|leader| leader.held_for);
+        Facts { when: self.when.as_ref(), history: &self.history, pause: self.pause.as_ref(), led_for }
+            .status(now)
+    }
+
     /// Whether the last run goes on.
     #[must_use]
     pub fn is_running(&self) -> bool {

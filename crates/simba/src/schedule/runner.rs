@@ -34,8 +34,8 @@ use super::{
     companion::Companion,
     failure_streak::{self, FailureStreak},
     journal::{Change, Journal, OpenRun},
-    overdue,
     progress::Progress,
+    report::Report,
     request::Requests,
     stored,
     tick::Tick,
@@ -179,7 +179,9 @@ impl<R> Plan<R> {
             let event = Event::PatternCaution { name: contender.name.clone(), what: what.into() };
             client.shared().events.publish(event);
         }
-        Companion::start(client, contender, self.when.to_string(), &self.requests, &self.journal);
+        let report = Report::new(&self.when, &self.journal);
+        self.in_turn.counters.status.get_or_init(|| Arc::<Report>::downgrade(&report));
+        Companion::start(client, contender, self.when.to_string(), &self.requests, &self.journal, report);
     }
 }
 
@@ -204,7 +206,6 @@ type Endless = Result<std::convert::Infallible, Over>;
 impl<R: Runs> Lead<'_, R> {
     async fn with_delay(&self, delay: Duration) -> Endless {
         self.record_plan(None);
-        self.plan.in_turn.counters.owes_since(overdue::next(&self.plan.when, self.now()));
         let mut wait = self.plan.initial_delay.unwrap_or(delay);
         loop {
             self.sleep_and_serve(None, wait.saturating_add(random_delay(self.plan.jitter))).await?;
@@ -233,7 +234,6 @@ impl<R: Runs> Lead<'_, R> {
                 Some(Run::of_claim(LastRun::read(last, Some(&self.plan.when))?, last.token))
             }),
         );
-        overdue::begin(&self.plan.in_turn.counters, &self.plan.when, last, self.now());
         let mut agenda = Agenda::new(self.plan.when.clone(), self.plan.manner, self.term.token(), last);
         if let Some(planned) = last.and_then(|last| agenda.cut_off(last)) {
             self.publish(Event::RunCutOff { name: self.term.name().clone(), planned });
@@ -261,7 +261,11 @@ impl<R: Runs> Lead<'_, R> {
                 Step::Begin(mark) => self.begin(&mut agenda, mark).await?,
                 Step::Claim { planned, missed } => {
                     let first_missed = agenda.first_unclaimed();
-                    let spread = random_delay(self.plan.jitter.min(self.until_the_next()));
+                    // A leader that takes over within the spread keeps to its end, or the run would be overdue.
+                    let late =
+                        Duration::from_millis(self.now().as_millis().saturating_sub(planned.as_millis()));
+                    let spread = self.plan.jitter.checked_sub(late).unwrap_or(self.plan.jitter);
+                    let spread = random_delay(spread.min(self.until_the_next()));
                     if !spread.is_zero() {
                         self.sleep_and_serve(Some(&mut agenda), spread).await?;
                     }
@@ -547,9 +551,6 @@ impl<R: Runs> Lead<'_, R> {
             Err(_) if is_over => Outcome::Failed,
             Err(_) => Outcome::Interrupted,
         });
-        if outcome.is_ok() {
-            overdue::succeeded(counters, &self.plan.when, self.now());
-        }
         let failures =
             if is_over { lock(&self.plan.failure_streak).ran(token, outcome.is_err()) } else { None };
         let end = tick.end(outcome.is_err());

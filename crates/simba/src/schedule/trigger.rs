@@ -6,7 +6,11 @@ use simba_backend::{FencingToken, LeaseName, Owner};
 use simba_core::schedule::RunEnd;
 
 use super::request::{Progress, RENEWAL, REQUESTS, Request, RequestRegister};
-use crate::{client::Simba, error::Error, lock::LockError};
+use crate::{
+    client::{Inspector, Simba},
+    error::Error,
+    lock::LockError,
+};
 
 /// The time between two looks at a request.
 const LOOK: Duration = Duration::from_millis(500);
@@ -53,6 +57,25 @@ impl Simba {
             register.map_or_else(|| Err(LeaseName::new(&format!("{schedule}{REQUESTS}")).err()), Ok);
         let register = register.map_err(|error| error.map_or(Error::Closed, Error::Name))?;
         Ok(Trigger { client: self.clone(), schedule, register })
+    }
+}
+
+impl Inspector {
+    /// Asks the leader of a schedule for a run, and waits at most `limit` until it starts; see [`Simba::trigger`]. An inspector without a
+    /// client opens a session for that time, on the caller's tokio runtime.
+    ///
+    /// # Errors
+    /// As for [`Trigger::start`], and [`Error::NoRuntime`].
+    ///
+    /// # Cancel safety
+    /// As for [`Trigger::start`].
+    pub async fn trigger_schedule(&self, name: &str, limit: Duration) -> Result<(), TriggerError> {
+        let (client, is_temporary) = self.client()?;
+        let started = async { client.trigger(name)?.start(limit).await.map(drop) }.await;
+        if is_temporary {
+            client.close().await;
+        }
+        started
     }
 }
 

@@ -1,111 +1,29 @@
 //! The latest events, with a number each, so that a reader can resume where it stopped.
 
+mod digest;
+mod entry;
+mod terms;
+
 use std::{
     collections::VecDeque,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
 };
 
-use serde::Serialize;
 use simba::{
-    Instant, PlannedInstant,
+    PlannedInstant,
     clock::{BootClock, Clock},
 };
 use tokio::sync::watch;
 
+pub use self::entry::{Entry, Level, Note};
+pub(crate) use self::{
+    digest::{Digest, listed},
+    terms::{Span, Terms},
+};
 use crate::view;
 
 /// How many events are kept.
 const KEPT: usize = 1_000;
-
-/// How much an event matters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum Level {
-    /// It belongs to the work.
-    Info,
-    /// It may need a person.
-    Warning,
-    /// A term was lost, or something is broken.
-    Error,
-}
-
-/// Something that happened, in words.
-#[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
-pub struct Note {
-    /// What kind of event this is.
-    pub event: &'static str,
-    /// How much it matters.
-    pub level: Level,
-    /// The lease, schedule or group.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub lease: Option<String>,
-    /// The node, where it is not the one that answers.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub node: Option<String>,
-    /// The token of the term.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub token: Option<String>,
-    /// Why a term of the node that answers has ended.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub reason: Option<&'static str>,
-    /// What happened.
-    pub text: String,
-}
-
-impl Note {
-    pub(crate) fn new(event: &'static str, level: Level, text: impl Into<String>) -> Self {
-        Self { event, level, lease: None, node: None, token: None, reason: None, text: text.into() }
-    }
-
-    pub(crate) fn of(self, lease: impl ToString) -> Self {
-        Self { lease: Some(lease.to_string()), ..self }
-    }
-
-    pub(crate) fn by(self, node: impl ToString) -> Self {
-        Self { node: Some(node.to_string()), ..self }
-    }
-
-    pub(crate) fn with(self, token: impl ToString) -> Self {
-        Self { token: Some(token.to_string()), ..self }
-    }
-
-    pub(crate) fn because(self, reason: &'static str) -> Self {
-        Self { reason: Some(reason), ..self }
-    }
-
-    /// Whether this is the end of a term.
-    pub(crate) fn is_end(&self) -> bool {
-        self.event == "revoked"
-    }
-}
-
-/// An event and its time.
-#[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
-pub struct Entry {
-    /// The version of this form: 1.
-    pub v: u8,
-    /// Its id in this process.
-    pub id: String,
-    /// When it was seen, as ISO 8601 in UTC.
-    pub time: String,
-    #[serde(skip)]
-    pub(crate) at: Instant,
-    /// What it is.
-    #[serde(flatten)]
-    pub note: Note,
-}
-
-impl Entry {
-    /// How long ago it was seen.
-    #[must_use]
-    pub fn age(&self) -> Duration {
-        BootClock.now().saturating_since(self.at)
-    }
-}
 
 /// The latest events.
 #[derive(Debug)]
@@ -121,6 +39,8 @@ pub(crate) struct Journal {
 struct Entries {
     kept: VecDeque<Arc<Entry>>,
     next: u64,
+    digest: Digest,
+    terms: Terms,
 }
 
 /// The number of the first event.
@@ -129,7 +49,8 @@ const FIRST: u64 = 1;
 impl Default for Journal {
     fn default() -> Self {
         let process = format!("{:x}-{:x}", BootClock.unix_millis(), std::process::id());
-        let entries = Mutex::new(Entries { kept: VecDeque::new(), next: FIRST });
+        let (kept, digest, terms) = Default::default();
+        let entries = Mutex::new(Entries { kept, next: FIRST, digest, terms });
         Self { process, entries, next: watch::Sender::new(FIRST) }
     }
 }
@@ -144,8 +65,10 @@ impl Journal {
         let next = {
             let mut entries = self.entries();
             let id = self.id(entries.next);
-            let entry = Entry { v: 1, id, time: view::instant(time), at: BootClock.now(), note };
-            entries.kept.push_back(Arc::new(entry));
+            entries.terms.record(&note, time.as_millis());
+            let entry = Arc::new(Entry { v: 1, id, time: view::instant(time), at: BootClock.now(), note });
+            entries.digest.add(&entry);
+            entries.kept.push_back(entry);
             if entries.kept.len() > KEPT {
                 entries.kept.pop_front();
             }
@@ -164,10 +87,14 @@ impl Journal {
         self.id(number - 1)
     }
 
-    /// The newest events that fit, the newest first.
-    pub(crate) fn latest(&self, most: usize, fits: impl Fn(&Note) -> bool) -> Vec<Arc<Entry>> {
-        let entries = self.entries();
-        entries.kept.iter().rev().filter(|entry| fits(&entry.note)).take(most).cloned().collect()
+    /// Reads the events as people see them.
+    pub(crate) fn digest<T>(&self, read: impl FnOnce(&Digest) -> T) -> T {
+        read(&self.entries().digest)
+    }
+
+    /// Reads or updates the timelines.
+    pub(crate) fn terms<T>(&self, with: impl FnOnce(&mut Terms) -> T) -> T {
+        with(&mut self.entries().terms)
     }
 
     /// The number of the event after the one with this id. An id of another process says nothing about the events of this one, so the

@@ -1,0 +1,162 @@
+//! The actions on a job: run now, pause and resume.
+
+use std::time::Duration;
+
+use axum::{
+    Extension,
+    extract::{Path, State},
+    http::{HeaderMap, StatusCode, header},
+    response::Response,
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use simba::{Error, schedule::PauseOptions};
+
+use crate::{
+    App,
+    api::{answer, fault},
+    journal::{Level, Note},
+};
+
+/// How long "run now" waits for the leader, which looks for requests once per renew interval.
+const START: Duration = Duration::from_secs(30);
+
+/// Lets a request run, pause and resume jobs. Without this extension those endpoints answer 403, and the web UI has no buttons.
+///
+/// Add it in your authentication layer, after you have checked the password or the login. Simba refuses cross-site requests by itself.
+///
+/// ```
+/// use axum::{extract::Request, middleware::Next, response::Response};
+/// use simba_axum::Operator;
+///
+/// # fn staff_name(_: &Request) -> Option<String> { None }
+/// async fn allow_actions(mut request: Request, next: Next) -> Response {
+///     if let Some(name) = staff_name(&request) {
+///         request.extensions_mut().insert(Operator::new(name));
+///     }
+///     next.run(request).await
+/// }
+/// ```
+#[derive(Clone, Debug)]
+pub struct Operator(String);
+
+impl Operator {
+    /// An operator with this name, which pauses and events show.
+    pub fn new(name: impl Into<String>) -> Self {
+        Self(name.into())
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Options {
+    #[serde(rename = "for")]
+    duration: Option<String>,
+    reason: Option<String>,
+}
+
+struct Refusal(StatusCode, String);
+
+impl From<Error> for Refusal {
+    fn from(error: Error) -> Self {
+        let status = match error {
+            Error::Name(_) | Error::Record(_) => StatusCode::BAD_REQUEST,
+            Error::NoSchedule(_) => StatusCode::NOT_FOUND,
+            _ => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Self(status, error.to_string())
+    }
+}
+
+pub(crate) async fn act(
+    State(app): State<App>,
+    Path((name, action)): Path<(String, String)>,
+    operator: Option<Extension<Operator>>,
+    headers: HeaderMap,
+    body: String,
+) -> Response {
+    let Some(Extension(operator)) = operator else {
+        let text = "actions are disabled; start simba with --allow-actions and a password, or add simba_axum::Operator to the request";
+        return fault(StatusCode::FORBIDDEN, text);
+    };
+    if let Err(text) = check_origin(&headers) {
+        return fault(StatusCode::FORBIDDEN, text);
+    }
+    // A task of its own, so that a reader who leaves does not abandon a request for a run.
+    match tokio::spawn(async move { perform(&app, &name, &action, &operator, &body).await }).await {
+        Ok(Ok(done)) => answer(StatusCode::OK, &done),
+        Ok(Err(Refusal(status, text))) => fault(status, &text),
+        Err(error) => fault(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()),
+    }
+}
+
+/// Refuses what another site can make a browser send, together with the password that the browser remembers.
+fn check_origin(headers: &HeaderMap) -> Result<(), &'static str> {
+    let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
+    let is_own = match (text("sec-fetch-site"), text("origin")) {
+        (Some(site), _) => site == "same-origin",
+        // Browsers send only this one over plain HTTP.
+        (None, Some(origin)) => origin.split_once("://").is_some_and(|(_, host)| Some(host) == text("host")),
+        (None, None) => true,
+    };
+    if !is_own {
+        return Err("refused a cross-site request; if a proxy is in between, let it pass the Host header on");
+    }
+    // No form can send this type.
+    let kind = text(header::CONTENT_TYPE.as_str()).and_then(|kind| kind.split(';').next());
+    (kind == Some("application/json"))
+        .then_some(())
+        .ok_or("an action needs the header Content-Type: application/json")
+}
+
+async fn perform(app: &App, name: &str, action: &str, by: &Operator, body: &str) -> Result<Value, Refusal> {
+    let invalid = |text: String| Refusal(StatusCode::BAD_REQUEST, text);
+    let options: Options = serde_json::from_str(if body.is_empty() { "{}" } else { body })
+        .map_err(|error| invalid(format!("cannot read the request: {error}")))?;
+    let store = app.store.inspector();
+    let mut warning = None;
+    let done = match action {
+        "run" => {
+            run(app, name).await?;
+            "triggered"
+        }
+        "pause" => {
+            let mut pause = PauseOptions::default().by(&by.0);
+            if let Some(text) = &options.duration {
+                pause = pause.duration(simba::jobs::text::duration(text).map_err(invalid)?);
+            }
+            if let Some(reason) = &options.reason {
+                pause = pause.reason(reason);
+            }
+            let ignored_by = store.pause_schedule(name, pause).await?.ignored_by;
+            warning = ignored_by
+                .first()
+                .map(|owner| format!("Paused, but {owner} cannot read pauses and may still run the job."));
+            "paused"
+        }
+        "resume" => {
+            store.resume_schedule(name).await?;
+            "resumed"
+        }
+        _ => {
+            return Err(Refusal(
+                StatusCode::NOT_FOUND,
+                format!("unknown action {action:?}; use run, pause or resume"),
+            ));
+        }
+    };
+    app.journal.add(Note::new("action", Level::Info, format!("{done} by {}", by.0)).of(name));
+    Ok(json!({ "v": 1, "name": name, "state": done, "warning": warning }))
+}
+
+async fn run(app: &App, name: &str) -> Result<(), Refusal> {
+    let conflict = |text: String| Refusal(StatusCode::CONFLICT, text);
+    match app.store.inspector().schedule(name).await? {
+        None => return Err(Refusal(StatusCode::NOT_FOUND, format!("the store has no job {name:?}"))),
+        Some(job) if job.leader.is_none() => {
+            return Err(conflict(format!("no host leads {name:?}; start one")));
+        }
+        Some(_) => {}
+    }
+    app.store.inspector().trigger_schedule(name, START).await.map_err(|error| conflict(error.to_string()))
+}

@@ -1,0 +1,120 @@
+//! The status of a schedule, in words.
+
+use std::time::Duration;
+
+use simba::{
+    HeldRecord, LeaseName, PlannedInstant,
+    schedule::{Run, ScheduleRecord, State, Status},
+};
+
+use super::show;
+use crate::view::{instant, last_run, local, pattern, result_in_words};
+
+/// A schedule.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct JobState {
+    /// Its name.
+    pub name: LeaseName,
+    /// The process that leads it.
+    pub leader: Option<HeldRecord>,
+    /// When it runs, in the units of people.
+    pub pattern: String,
+    /// The last run.
+    pub last: Option<LastRunState>,
+    /// The next run. `None` while nobody leads.
+    pub next: Option<NextRun>,
+    /// Its status.
+    pub status: Status,
+    /// What explains its state, such as the reason of a pause. It may be empty, and may contain a user's text.
+    pub detail: String,
+    record: ScheduleRecord,
+}
+
+/// The last run of a schedule.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct LastRunState {
+    /// How it ended: `ok`, `running`, `failed, code 3`.
+    pub result: String,
+    /// How long ago it was planned.
+    pub ago: Duration,
+    /// For when it was planned, in the time zone of the schedule.
+    pub time: String,
+}
+
+/// The next run of a schedule.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct NextRun {
+    /// The time until then.
+    pub in_time: Duration,
+    /// When it is, in the time zone of the schedule.
+    pub time: String,
+}
+
+impl JobState {
+    /// Describes a schedule at this time.
+    #[must_use]
+    pub fn new(job: &ScheduleRecord, now: PlannedInstant) -> Self {
+        let status = job.status(now);
+        let last = last_run(job).zip(result_in_words(job)).map(|(last, result)| LastRunState {
+            result,
+            ago: between(last.started.unwrap_or(last.scheduled), now),
+            time: time(job, last.scheduled),
+        });
+        Self {
+            name: job.name.clone(),
+            leader: job.leader.clone(),
+            pattern: job.pattern.as_deref().map_or_else(|| "unknown pattern".to_owned(), pattern),
+            last,
+            next: status.next.map(|next| NextRun { in_time: between(now, next), time: time(job, next) }),
+            status,
+            detail: detail(job, &status, now),
+            record: job.clone(),
+        }
+    }
+
+    pub(crate) fn runs(&self) -> &[Run] {
+        &self.record.history.runs
+    }
+
+    pub(crate) fn time(&self, at: PlannedInstant) -> String {
+        time(&self.record, at)
+    }
+}
+
+fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String {
+    let mut parts = Vec::new();
+    if let Some(pause) = job.pause.as_ref().filter(|_| status.state == State::Paused) {
+        parts.extend(pause.reason.clone());
+        parts.extend(pause.by.as_ref().map(|by| format!("by {by}")));
+        parts.extend(pause.until.map(|until| format!("ends in {}", show(between(now, until)))));
+    } else if status.failures > 1 {
+        parts.push(format!("{} failures in a row", status.failures));
+    }
+    if status.state.is_problem() && status.overdue.as_secs() > 0 {
+        parts.push(format!("overdue by {}", show(status.overdue)));
+    }
+    if !status.is_running && status.next.is_some_and(|next| next < now) && status.overdue.is_zero() {
+        parts.push("waiting for its random delay".to_owned());
+    }
+    parts.join(", ")
+}
+
+fn time(job: &ScheduleRecord, at: PlannedInstant) -> String {
+    readable(&job.when.as_ref().map_or_else(|| instant(at), |when| local(when, at)))
+}
+
+pub(super) fn between(from: PlannedInstant, to: PlannedInstant) -> Duration {
+    Duration::from_millis(to.as_millis().saturating_sub(from.as_millis()))
+}
+
+/// `2026-12-24T02:30:00+01:00` as `2026-12-24 02:30 +01:00`.
+fn readable(time: &str) -> String {
+    let Some((date, rest)) = time.split_once('T') else { return time.to_owned() };
+    let (clock, zone) = rest.split_at(rest.find(['Z', '+', '-']).unwrap_or(rest.len()));
+    let clock = clock.split('.').next().unwrap_or(clock);
+    let clock = clock.strip_suffix(":00").unwrap_or(clock);
+    format!("{date} {clock} {}", if zone == "Z" { "UTC" } else { zone })
+}

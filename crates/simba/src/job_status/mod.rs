@@ -1,0 +1,239 @@
+//! The status of a schedule: one pure function of its records and the time. Every view and every metric shows its result.
+//!
+//! A schedule *owes* a success from the first scheduled time after its last one, whether that run failed, was missed, still runs or has no
+//! host. Only a success, a pause or a new pattern changes that. A restart, a failover and a failed manual run do not.
+
+use std::{fmt, time::Duration};
+
+use simba_backend::PlannedInstant;
+use simba_core::schedule::{Calendar, History, Pause, Run, RunOutcome};
+use simba_schedule::When;
+
+/// A run may start this late before the state is [`State::Overdue`]. That covers a failover, and clocks that differ.
+const GRACE: Duration = Duration::from_secs(60);
+
+/// Without a timeout, a run may take this long, or twice as long as the longest recent success.
+const USUAL_RUN: Duration = Duration::from_secs(3_600);
+
+/// The state of a schedule. If several apply, it is the first of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum State {
+    /// An operator has paused it.
+    Paused,
+    /// No node leads it, so nothing runs.
+    NoLeader,
+    /// Its last run failed, timed out or was interrupted. It stays failing during the next run.
+    Failing,
+    /// A run is over a minute late, or takes unusually long.
+    Overdue,
+    /// A run is in progress.
+    Running,
+    /// It waits for its next run.
+    Ok,
+}
+
+impl State {
+    /// All states.
+    pub const ALL: &[Self] =
+        &[Self::Paused, Self::NoLeader, Self::Failing, Self::Overdue, Self::Running, Self::Ok];
+
+    /// The state's name in JSON and in metrics.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Paused => "paused",
+            Self::NoLeader => "no_leader",
+            Self::Failing => "failing",
+            Self::Overdue => "overdue",
+            Self::Running => "running",
+            Self::Ok => "ok",
+        }
+    }
+
+    /// Whether an operator should look at the schedule.
+    #[must_use]
+    pub const fn is_problem(self) -> bool {
+        matches!(self, Self::NoLeader | Self::Failing | Self::Overdue)
+    }
+}
+
+impl fmt::Display for State {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.as_str().replace('_', " "))
+    }
+}
+
+/// What the records of a schedule mean at one time; see [`ScheduleRecord::status`](crate::schedule::ScheduleRecord::status).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Status {
+    /// The summary.
+    pub state: State,
+    /// Whether a run is in progress, in any state.
+    pub is_running: bool,
+    /// How many runs in a row have failed, timed out or were interrupted.
+    pub failures: u32,
+    /// How long a success has been owed, even if a run is in progress. A spread and a pause do not count.
+    pub overdue: Duration,
+    /// The scheduled time of the next run. It is in the past while that run waits for its random delay. `None` without a leader, and during
+    /// a pause that has no end.
+    pub next: Option<PlannedInstant>,
+    /// The end of the last success.
+    pub last_success: Option<PlannedInstant>,
+    /// The end of the last failure that is still in the history.
+    pub last_failure: Option<PlannedInstant>,
+}
+
+/// What a node's metrics show of a schedule.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Reported {
+    /// `None` if another node has led since this one did.
+    pub(crate) status: Option<Status>,
+    /// As far as this node knows.
+    pub(crate) last_success: Option<PlannedInstant>,
+}
+
+/// A started schedule, as the metrics see it.
+pub(crate) trait Reports: Send + Sync {
+    fn report(&self, now: PlannedInstant, leads: bool) -> Reported;
+}
+
+/// What the status is computed from.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Facts<'a> {
+    pub(crate) when: Option<&'a When>,
+    pub(crate) history: &'a History,
+    pub(crate) pause: Option<&'a Pause>,
+    /// How long the current term has lasted. `None` without a leader.
+    pub(crate) led_for: Option<Duration>,
+}
+
+impl Facts<'_> {
+    pub(crate) fn status(self, now: PlannedInstant) -> Status {
+        let History { runs, failures, last_success, .. } = self.history;
+        let is_paused = self.pause.is_some_and(|pause| pause.is_active(now));
+        let running = runs.iter().find(|run| run.outcome == RunOutcome::Running);
+        let overdue = self.due().filter(|_| !is_paused).map_or(Duration::ZERO, |due| between(due, now));
+        let state = match running {
+            _ if is_paused => State::Paused,
+            _ if self.led_for.is_none() => State::NoLeader,
+            _ if *failures > 0 => State::Failing,
+            Some(run) if between(start(run), now) > self.longest_run() + GRACE => State::Overdue,
+            Some(_) => State::Running,
+            None if overdue > GRACE => State::Overdue,
+            None => State::Ok,
+        };
+        Status {
+            state,
+            is_running: running.is_some(),
+            failures: *failures,
+            overdue,
+            next: self.next(now),
+            last_success: *last_success,
+            last_failure: runs.iter().find(|run| run.outcome.is_failure()).map(end),
+        }
+    }
+
+    /// The time from which the schedule is overdue, unless a run succeeds.
+    fn due(self) -> Option<PlannedInstant> {
+        let History { plan, runs, last_success, failing_since, .. } = self.history;
+        let when = self.when?;
+        // An older leader records only its last run, and perhaps not the result. Unknown runs count as successes.
+        let is_unrecorded = |run: &Run| plan.as_ref().is_none_or(|plan| run.token > plan.token);
+        let assumed = runs.iter().find_map(|run| match run.outcome {
+            RunOutcome::Ended => Some(end(run)),
+            _ if is_unrecorded(run) => {
+                PlannedInstant::from_millis(run.scheduled.as_millis().saturating_sub(1))
+            }
+            _ => None,
+        });
+        let settled = assumed.max(*last_success);
+        let resumed = self.pause.and_then(Pause::end);
+        let from = settled.max(self.since()).max(resumed)?;
+        let expected = match when.delay() {
+            Some(delay) if Some(from) == self.since() => later(from, self.initial_delay().unwrap_or(delay)),
+            Some(delay) => later(from, delay),
+            None => {
+                when.next_after(from).max(self.since().and_then(|since| later(since, self.initial_delay()?)))
+            }
+        };
+        // Times that passed during a successful run are not owed.
+        let failed = failing_since.filter(|failed| Some(*failed) >= settled);
+        let owed = expected.into_iter().chain(failed).min()?;
+        later(owed, self.spread(owed)).max(resumed)
+    }
+
+    fn next(self, now: PlannedInstant) -> Option<PlannedInstant> {
+        let (when, led_for) = (self.when?, self.led_for?);
+        let resumed = match self.pause {
+            Some(pause) => Some(pause.end()?),
+            None => None,
+        };
+        let last = self.history.runs.iter().find(|run| !run.manual);
+        if let Some(delay) = when.delay() {
+            // Each new leader waits again.
+            let elected = PlannedInstant::from_millis(now.as_millis().saturating_sub(millis(led_for)))?;
+            let plan = self.history.plan.as_ref()?;
+            let next = match last.filter(|run| run.token == plan.token) {
+                Some(run) if run.outcome == RunOutcome::Running => return None,
+                Some(run) => later(end(run), delay)?,
+                None => later(elected, plan.initial_delay.unwrap_or(delay))?,
+            };
+            // The leader counts delays during a pause too.
+            let (paused, step) =
+                (resumed.map_or(0, |resumed| millis(between(next, resumed))), millis(delay).max(1));
+            return later(next, Duration::from_millis(paused.div_ceil(step).checked_mul(step)?));
+        }
+        let done = last.map(|run| run.scheduled).max(self.since()).max(resumed);
+        let waiting = when
+            .last_until(now)
+            .filter(|time| Some(*time) > done && between(*time, now) < self.spread(*time));
+        waiting.or_else(|| when.next_after(done.map_or(now, |done| done.max(now))))
+    }
+
+    fn since(self) -> Option<PlannedInstant> {
+        Some(self.history.plan.as_ref()?.since)
+    }
+
+    fn initial_delay(self) -> Option<Duration> {
+        self.history.plan.as_ref()?.initial_delay
+    }
+
+    /// The longest random delay of the run for this time. It ends before the next scheduled time.
+    fn spread(self, time: PlannedInstant) -> Duration {
+        let spread = self.history.plan.as_ref().and_then(|plan| plan.spread).unwrap_or_default();
+        let next = self.when.and_then(|when| when.next_after(time));
+        next.map_or(spread, |next| spread.min(between(time, next)))
+    }
+
+    fn longest_run(self) -> Duration {
+        let successes = self.history.runs.iter().filter(|run| run.outcome == RunOutcome::Succeeded);
+        let longest = successes.filter_map(|run| run.duration).max().unwrap_or_default();
+        let timeout = self.history.plan.as_ref().and_then(|plan| plan.timeout);
+        timeout.unwrap_or(USUAL_RUN.max(longest.saturating_mul(2))).min(Duration::MAX - GRACE)
+    }
+}
+
+fn start(run: &Run) -> PlannedInstant {
+    run.started.unwrap_or(run.scheduled)
+}
+
+fn end(run: &Run) -> PlannedInstant {
+    later(start(run), run.duration.unwrap_or_default()).unwrap_or(PlannedInstant::MAX)
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+fn later(time: PlannedInstant, by: Duration) -> Option<PlannedInstant> {
+    PlannedInstant::from_millis(time.as_millis().checked_add(millis(by))?)
+}
+
+fn between(from: PlannedInstant, to: PlannedInstant) -> Duration {
+    Duration::from_millis(to.as_millis().saturating_sub(from.as_millis()))
+}
+
+#[cfg(test)]
+mod tests;
