@@ -9,13 +9,18 @@
 //!   a renewal that its client has repeated, and the deadline counts from the first one. So this changes no promise.
 //! * If the new connection is the first with a reply, no old connection of the store is used any more. Neither is one that was
 //!   quiet for a minute.
+//! * While another login waits for the server, the server is probably overloaded, and more logins would delay all renewals. Then the second
+//!   renewal waits for half of the limit. A slow login also makes later renewals count as late less soon.
 //!
 //! Only renewals are sent again: [`Pace`] says when one is late. A large batch of acquires may well take seconds.
 
 use std::{
     future::Future,
     pin::pin,
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -37,6 +42,8 @@ pub struct Line {
     /// How often it was found cut.
     cuts: AtomicU64,
     pace: Pace,
+    /// Each running login has a clone.
+    logins: Arc<()>,
 }
 
 /// When a connection was used last.
@@ -84,7 +91,12 @@ impl Line {
     {
         let deadline = Deadline::after(limit);
         let mut first = pin!(self.timed(first(limit)));
-        let failed = match tokio::time::timeout(self.pace.late(limit), &mut first).await {
+        let half = Deadline::after(limit / 2);
+        let mut answered = tokio::time::timeout(self.pace.late(limit), &mut first).await;
+        if answered.is_err() && Arc::strong_count(&self.logins) > 1 {
+            answered = tokio::time::timeout_at(half.0, &mut first).await;
+        }
+        let failed = match answered {
             Ok(Err(failure))
                 if failure.kind == FailureKind::Unreachable && failure.effect == Effect::Unknown =>
             {
@@ -111,6 +123,15 @@ impl Line {
             self.cuts.fetch_add(1, Ordering::Relaxed);
         }
         answered
+    }
+
+    /// Runs a login, which takes about four round trips.
+    pub(crate) async fn log_in<T>(
+        &self,
+        login: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let (_running, start) = (Arc::clone(&self.logins), Instant::now());
+        login.await.inspect(|_| self.pace.took(start.elapsed() / 4))
     }
 
     /// Makes a call, and remembers how long it took.
@@ -169,6 +190,19 @@ mod tests {
         assert_eq!(renew(&line, Some(slow), None).await, (Some(1), slow));
         assert_eq!(renew(&line, Some(slow), Some(slow)).await, (Some(1), slow));
         assert!(line.is_fresh(other));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_server_with_slow_logins_gets_no_more_for_a_late_renewal() {
+        let (line, slow) = (Line::default(), Duration::from_secs(2));
+        assert_eq!(renew(&line, Some(FAST), None).await, (Some(1), FAST));
+        let login = line.log_in(server(Some(slow * 2), LIMIT));
+        let (_, during) = tokio::join!(login, renew(&line, Some(slow), Some(FAST)));
+        assert_eq!(during, (Some(1), slow));
+
+        let line = Line::default();
+        line.log_in(server(Some(LATE * 2), LIMIT)).await.unwrap();
+        assert_eq!(renew(&line, None, Some(FAST)).await, (Some(2), slow + FAST));
     }
 
     #[tokio::test(start_paused = true)]

@@ -142,7 +142,10 @@ impl<C: Connector> Slot<C> {
         let (connector, own) = (&*self.0.connector, Arc::clone(&self.0.connector));
         let Link { hosts, primary, .. } = connector.link();
         let epoch = primary.epoch();
-        let login = Box::pin(async move { Ok(Open { connection: own.connect().await?, epoch }) });
+        let login =
+            Box::pin(
+                async move { Ok(Open { connection: own.link().line.log_in(own.connect()).await?, epoch }) },
+            );
         let late = |_| hosts.take_refusal().unwrap_or_else(|| connector.timed_out(Effect::None));
         let mut open = tokio::select! {
             biased;
