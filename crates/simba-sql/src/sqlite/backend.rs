@@ -19,6 +19,7 @@ use super::{
     failure::unsuitable,
     file::check_file,
     identity,
+    log::refuse_inherited,
     queues::{newest, send_notifications},
     schema,
     statements::{Applied, Statements},
@@ -53,8 +54,9 @@ impl SqliteBackend {
     ///
     /// # Errors
     /// The path cannot be a store: it is a directory, its folder is missing, the file is no database, it is on a network file system,
-    /// or this user lacks rights.
+    /// this user lacks permissions, or this process was forked from one that has the file open.
     pub fn new(config: SqliteConfig) -> Result<Self, Failure> {
+        refuse_inherited(config.path())?;
         check_file(config.path(), config.create)?;
         let clock = match &config.clock {
             Some(clock) => clock.clone(),

@@ -61,6 +61,8 @@ fn log_files(path: &Path) -> Option<LogFiles> {
 /// How this process uses one file.
 #[derive(Debug, Default)]
 struct FileUse {
+    /// The process that uses it. A forked child inherits this value, and must not use the file.
+    process: u32,
     /// Opening or closing a connection locks it.
     usage: Mutex<Usage>,
     openers: Arc<Gate>,
@@ -70,8 +72,6 @@ struct FileUse {
 #[derive(Debug, Default)]
 struct Usage {
     connections: usize,
-    /// The process that opened them. A forked child inherits this value, and must not use them.
-    process: u32,
     log: Option<LogFiles>,
 }
 
@@ -84,7 +84,7 @@ impl FileUse {
         if let Some(found) = all.get(&file).and_then(Weak::upgrade) {
             return found;
         }
-        let new = Arc::new(Self::default());
+        let new = Arc::new(Self { process: process::id(), ..Self::default() });
         all.insert(file, Arc::downgrade(&new));
         new
     }
@@ -112,15 +112,22 @@ fn retry_until<T>(path: &Path, limit: Limit, mut attempt: impl FnMut() -> Option
     }
 }
 
+/// Refuses a file that this process has inherited open.
+pub(crate) fn refuse_inherited(path: &Path) -> Result<(), Failure> {
+    let all = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
+    let file_use = identity(path).and_then(|file| all.get(&file)?.upgrade());
+    if file_use.is_none_or(|file_use| file_use.process == process::id()) {
+        return Ok(());
+    }
+    Err(unsuitable(format!(
+        "this process was forked from one that has {} open, and SQLite would take the parent's locks for its own; use the store only \
+         after the fork, start the child with `exec` (in Python, the start method `spawn`), or use a store on a server",
+        path.display()
+    )))
+}
+
 impl Usage {
     fn check(&self, path: &Path) -> Result<(), Failure> {
-        if self.connections > 0 && self.process != process::id() {
-            return Err(unsuitable(format!(
-                "this process was forked from one that has {} open, and SQLite would take the parent's locks for its own; call \
-                 `exec` first",
-                path.display()
-            )));
-        }
         if self.log.is_none() || self.log == log_files(path) {
             return Ok(());
         }
@@ -158,6 +165,7 @@ impl FileConnection {
         // Read before the file is opened, so that a replacement in between is noticed.
         let file =
             identity(path).ok_or_else(|| unsuitable(format!("{} was deleted again", path.display())))?;
+        refuse_inherited(path)?;
         let file_use = FileUse::of(file);
         let _inside: Option<Inside> = file_use.openers.enter(limit);
         let mut usage = file_use.lock(path, limit)?;
@@ -166,7 +174,7 @@ impl FileConnection {
         let found = first(&mut conn)?;
         usage.check(path)?;
         let log = usage.log.or_else(|| log_files(path));
-        *usage = Usage { connections: usage.connections + 1, process: process::id(), log };
+        *usage = Usage { connections: usage.connections + 1, log };
         drop(usage);
         Ok((Self { conn: Some(conn), config: config.clone(), file, log, file_use }, found))
     }
