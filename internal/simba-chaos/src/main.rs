@@ -33,6 +33,9 @@ struct Args {
     /// How long to inject faults. A run continues until each kind has had an effect
     #[arg(long, value_name = "S", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
     seconds: u32,
+    /// How many of the nodes are Python programs. `cargo xtask python` installs the package for them
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    python: usize,
     /// Keep the history of a run that passes, too
     #[arg(long)]
     keep: bool,
@@ -69,12 +72,12 @@ fn main() -> ExitCode {
 }
 
 /// Runs one topology and prints its row. After a failure it keeps the history, and says why on standard error.
-fn passes(topology: Topology, Args { seed, seconds, keep, .. }: &Args) -> bool {
+fn passes(topology: Topology, Args { seed, seconds, python, keep, .. }: &Args) -> bool {
     let name = topology.name;
     let directory = tempfile::Builder::new().prefix("simba-chaos.").tempdir().expect("a temporary directory");
     let duration = Duration::from_secs((*seconds).into());
     // The test servers panic if they cannot start, and the panic prints the reason.
-    let verdict = panic::catch_unwind(|| run::run(topology, *seed, duration, directory.path()));
+    let verdict = panic::catch_unwind(|| run::run(topology, *seed, duration, *python, directory.path()));
     let passed = match verdict.unwrap_or_else(|_| Err("the harness panicked".into())) {
         Ok(verdict) => {
             println!("| {name} | {} |", cells(&verdict));
@@ -89,7 +92,8 @@ fn passes(topology: Topology, Args { seed, seconds, keep, .. }: &Args) -> bool {
     };
     if !passed || *keep {
         eprintln!("{name}: the history and the nodes' logs are in {}", directory.keep().display());
-        eprintln!("{name}: repeat with: cargo xtask chaos {name} --seed {seed} --seconds {seconds}");
+        let python = if *python > 0 { format!(" --python {python}") } else { String::new() };
+        eprintln!("{name}: repeat with: cargo xtask chaos {name} --seed {seed} --seconds {seconds}{python}");
     }
     passed
 }

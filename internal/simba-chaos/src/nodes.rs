@@ -13,6 +13,12 @@ use crate::{
 
 pub(crate) const NODES: usize = 5;
 
+/// The interpreter that has the package, and the node's script.
+const PYTHON: [&str; 2] = [
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/python/bin/python"),
+    concat!(env!("CARGO_MANIFEST_DIR"), "/src/node.py"),
+];
+
 /// The URL of a node, and its own proxy in front of each server.
 pub(crate) fn route(store: &dyn Store, node: usize) -> (String, Vec<Proxy>) {
     let mut url = store.url_of(node);
@@ -39,16 +45,24 @@ pub(crate) struct Node {
     number: usize,
     restarts: u32,
     url: String,
+    is_python: bool,
 }
 
 impl Node {
-    pub(crate) fn start(number: usize, restarts: u32, url: String, recorder: &Recorder) -> Self {
+    pub(crate) fn start(
+        number: usize,
+        restarts: u32,
+        url: String,
+        is_python: bool,
+        recorder: &Recorder,
+    ) -> Self {
         let name = format!("n{number}.{restarts}");
         let program = env::current_exe().expect("the path of this program").display().to_string();
-        let command = [&program, "node", &name, &url, &recorder.address.display().to_string()];
+        let [program, node] = if is_python { PYTHON } else { [&program, "node"] };
+        let command = [program, node, &name, &url, &recorder.address.display().to_string()];
         let log = recorder.address.with_file_name(format!("{name}.log"));
         let process = Process::start(&command.map(str::to_owned), None, &log);
-        Self { name, process, number, restarts, url }
+        Self { name, process, number, restarts, url, is_python }
     }
 
     /// Kills the process, and records a crash if it had exited already.
@@ -60,6 +74,6 @@ impl Node {
     }
 
     pub(crate) fn restart(&mut self, recorder: &Recorder) {
-        *self = Self::start(self.number, self.restarts + 1, self.url.clone(), recorder);
+        *self = Self::start(self.number, self.restarts + 1, self.url.clone(), self.is_python, recorder);
     }
 }

@@ -23,19 +23,20 @@ pub(crate) fn run(
     topology: Topology,
     seed: u64,
     duration: Duration,
+    python_nodes: usize,
     directory: &Path,
 ) -> Result<Verdict, Box<dyn Error>> {
     let recorder = Recorder::create(directory)?;
-    recorder.serve_during(|| drive(topology, seed, duration, &recorder));
+    recorder.serve_during(|| drive(topology, seed, duration, python_nodes, &recorder));
     let history = fs::read_to_string(directory.join(HISTORY))?;
     let history: Vec<Record> = history.lines().map(str::parse).collect::<Result<_, _>>()?;
     Ok(checker::check(&history))
 }
 
-fn drive(topology: Topology, seed: u64, duration: Duration, recorder: &Recorder) {
+fn drive(topology: Topology, seed: u64, duration: Duration, python_nodes: usize, recorder: &Recorder) {
     let mut servers = ServerNemesis::new((topology.start)());
     let (urls, proxies): (Vec<_>, Vec<_>) = (0..NODES).map(|node| route(&*servers.store, node)).unzip();
-    let start = |(number, url)| Node::start(number, 0, url, recorder);
+    let start = |(number, url)| Node::start(number, 0, url, number < python_nodes, recorder);
     let mut nodes: Vec<Node> = urls.into_iter().enumerate().map(start).collect();
     let has_led = |node: &Node| {
         let records = recorder.records();

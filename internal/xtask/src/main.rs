@@ -3,6 +3,7 @@
 mod git;
 mod mutants;
 mod package;
+mod python;
 mod rustdoc;
 mod services;
 mod size;
@@ -31,6 +32,7 @@ const HELP: &str = "cargo xtask COMMAND
   ci         what .ci/run calls: test, the documentation with its examples, and the tests of the test apparatus
   tidy       the rules of this repository that no compiler checks
   size [REV] lines of product code per crate, and the change since a commit
+  python     the wheels, lints and tests of the Python package alone
   sqlx       the fenced writers for sqlx, which `test` leaves out
   package    the packed crates in programs of their own, with the newest libraries
   mutants    mistakes that the tests must catch; with names or suites only theirs
@@ -82,6 +84,7 @@ fn main() -> ExitCode {
             report.run("nights", command);
         }
         "loom" => loom(&mut report),
+        "python" => tests(&mut report, &root, Extent::Quick, Some("simba-python")),
         "sqlx" => sqlx(&mut report),
         "package" => package::run(&mut report, &root),
         "mutants" => report.check("mutants", || mutants::run(&root, &rest)),
@@ -128,7 +131,7 @@ fn main() -> ExitCode {
 /// What every change needs, from cheap to dear. A step that fails does not keep the others from running.
 fn quick(report: &mut Report, root: &Path, extent: Extent) {
     checks(report);
-    tests(report, root, extent);
+    tests(report, root, extent, None);
 }
 
 fn thorough(report: &mut Report, root: &Path) {
@@ -137,7 +140,7 @@ fn thorough(report: &mut Report, root: &Path) {
     let mut old = Command::new("internal/simba-promises/old.sh");
     old.arg("command");
     report.run("the old commands", old);
-    tests(report, root, Extent::Thorough);
+    tests(report, root, Extent::Thorough, None);
 }
 
 fn everything(report: &mut Report, root: &Path) {
@@ -162,8 +165,8 @@ fn checks(report: &mut Report) {
     report.check("tidy", tidy::run);
 }
 
-/// Builds the tests with the lints, and runs them.
-fn tests(report: &mut Report, root: &Path, extent: Extent) {
+/// Builds the tests with the lints, and runs them, or those of one package.
+fn tests(report: &mut Report, root: &Path, extent: Extent, package: Option<&str>) {
     // The installation waits for the network and the disk, the build for the processor.
     let installation = thread::spawn(Skips::after_installation);
     let args = ["--workspace", "--all-features", "--exclude=simba-sqlx"];
@@ -180,6 +183,10 @@ fn tests(report: &mut Report, root: &Path, extent: Extent) {
         let missing = mem::take(&mut skips).reasons;
         report.check("nothing skipped", || missing);
     }
+    if skips.has_python() && !programs.is_empty() {
+        python::install_and_lint(report, &args);
+    }
+    programs.retain(|program| package.is_none_or(|package| program.package == package));
     tests::run(report, &programs, &args, extent, &skips);
     skips.reasons.into_iter().for_each(|reason| report.leave_out(reason));
 }

@@ -14,7 +14,7 @@ use crate::{git::tracked_paths, steps::say};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Lines {
     rust: i64,
-    /// SQL, Lua, JavaScript and CSS.
+    /// SQL, Lua, JavaScript, CSS and Python with its docstrings.
     other: i64,
 }
 
@@ -28,7 +28,7 @@ pub(crate) fn run(since: Option<&str>) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    say!("{:16} {:>7} {:>18} {:>7}", "crate", "Rust", "SQL, Lua, JS, CSS", since.map_or("", |_| "change"));
+    say!("{:16} {:>7} {:>18} {:>7}", "crate", "Rust", "other languages", since.map_or("", |_| "change"));
     for (name, Lines { rust, other }) in &now {
         let old = before.as_ref().map(|before| before.get(name).copied().unwrap_or_default());
         let change = old.map(|old| format!("{:+}", rust + other - old.rust - old.other)).unwrap_or_default();
@@ -45,10 +45,9 @@ fn count(commit: Option<&str>) -> Result<BTreeMap<String, Lines>, String> {
     };
     let mut crates = BTreeMap::<String, Lines>::new();
     for path in &paths {
-        let Some((name, file)) = path.strip_prefix("crates/").and_then(|rest| rest.split_once("/src/"))
-        else {
-            continue;
-        };
+        let in_crate = path.strip_prefix("crates/").and_then(|rest| rest.split_once("/src/"));
+        let in_python = path.strip_prefix("python/src/").or(path.strip_prefix("python/simba_lease/"));
+        let Some((name, file)) = in_crate.or(in_python.map(|file| ("python", file))) else { continue };
         let text = match commit {
             Some(commit) => git(&["show", &format!("{commit}:{path}")])?,
             // A file that is deleted but still tracked has no lines.
@@ -81,6 +80,7 @@ fn lines_of(file: &str, text: &str) -> Lines {
         _ if file.ends_with("tests.rs") => Lines::default(),
         Some("rs") => Lines { rust: code(without_tests(text), "//"), other: 0 },
         Some("sql" | "lua") => Lines { rust: 0, other: code(text.lines().collect(), "--") },
+        Some("py" | "pyi") => Lines { rust: 0, other: code(text.lines().collect(), "#") },
         Some("js") => Lines { rust: 0, other: code(text.lines().collect(), "//") },
         Some("css") => Lines { rust: 0, other: code(text.lines().collect(), "/*") },
         _ => Lines::default(),

@@ -2,7 +2,10 @@
 
 use std::{fs, os::unix::fs::MetadataExt};
 
-use crate::suites::Program;
+use crate::{python, suites::Program};
+
+/// The test programs that need the virtual environment.
+const PYTHON: &str = "simba-python:";
 
 /// A server, and the tests that need it.
 struct Server {
@@ -72,6 +75,11 @@ impl Skips {
                 "the tests on MySQL ({why}); install its server, or run: cargo xtask services install"
             ));
         }
+        if let Err(why) = python::install_tools() {
+            skips.programs.push(PYTHON);
+            skips.words.push("python_node");
+            skips.reasons.push(format!("the Python package ({why}); run: sudo apt-get install python3-venv"));
+        }
         if !fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0) {
             skips.words.push("as_root");
             skips.reasons.push("the tests with as_root in their names, which need root".to_owned());
@@ -91,6 +99,10 @@ impl Skips {
                 "the tests on {names} (not installed, and {why}); run: sudo apt-get install {packages}"
             )],
         }
+    }
+
+    pub(crate) fn has_python(&self) -> bool {
+        !self.programs.contains(&PYTHON)
     }
 
     /// Whether none of a program's tests can run.

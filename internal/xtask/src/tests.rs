@@ -23,6 +23,7 @@ const LONGEST: &[&str] = &[
     "simba-cli:it",
     "examples in the documentation",
     "simba-zookeeper:faults",
+    "simba-python:pytest",
     "simba-etcd:faults",
     "simba-lease:client",
     "simba-zookeeper:tck",

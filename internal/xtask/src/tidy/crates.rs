@@ -148,6 +148,12 @@ const TABLE: &[Allowed] = &[
             "unicode-width",
         ],
     },
+    // The binding has no rules of its own, so it cannot reach the engine.
+    Allowed {
+        name: "simba-python",
+        ours: &["simba-lease", "simba-schedule", "simba-sql"],
+        outside: &["forkguard", "pyo3", "tokio", "tracing"],
+    },
     // simba-store says when a renewal is late.
     Allowed {
         name: "simba-sim",

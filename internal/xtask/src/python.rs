@@ -1,0 +1,39 @@
+//! The Python package: a virtual environment, both wheels from the test build, and the linters.
+
+use std::process::Command;
+
+use crate::{steps::Report, suites};
+
+const INSTALL: &str = "python/tests/install";
+
+/// Creates the virtual environment.
+///
+/// # Errors
+/// The last line of the failed installation.
+pub(crate) fn install_tools() -> Result<(), String> {
+    let output =
+        Command::new(INSTALL).arg("tools").output().map_err(|error| format!("{INSTALL}: {error}"))?;
+    let errors = String::from_utf8_lossy(&output.stderr);
+    if output.status.success() {
+        Ok(())
+    } else {
+        Err(errors.lines().last().unwrap_or("it failed").to_owned())
+    }
+}
+
+/// Installs the wheels of a finished `cargo test --no-run` with these arguments, and checks the Python code.
+pub(crate) fn install_and_lint(report: &mut Report, build: &[&str]) {
+    let mut wheels = Command::new(INSTALL);
+    suites::lint(wheels.arg("wheels").args(build));
+    report.run("Python wheels", wheels);
+
+    let mut lints = Command::new("sh");
+    lints.arg("-ec").arg(
+        "PATH=$PWD/target/python/bin:$PATH
+         ruff format --check --quiet --no-cache
+         ruff check --quiet --no-cache
+         mypy --strict --cache-dir=target/python/mypy python/simba_lease
+         cd target/python && stubtest simba_lease._native",
+    );
+    report.run("Python lints", lints);
+}

@@ -1,0 +1,43 @@
+"""Leader election, distributed locks and run-once schedules on the database that you already have.
+
+import simba_lease as simba
+
+client = simba.Client("postgres://app@db/app")
+with client.lock("import", wait=5) as term:
+    term.ensure_valid(2)
+    write(token=term.token)
+"""
+
+from . import testing
+from ._client import AsyncClient, Client
+from ._fence import FencedTable
+from ._lock import Lock
+from ._native import VERSION as __version__
+from ._term import Duration, Key, Partition, Permit, Term, Tick, partition_of
+from ._work import Worker
+from .errors import Busy, Closed, FenceError, Lost, Owner, SimbaError, Stale, StoreDown
+
+__all__ = [
+    "AsyncClient",
+    "Busy",
+    "Client",
+    "Closed",
+    "Duration",
+    "FenceError",
+    "FencedTable",
+    "Key",
+    "Lock",
+    "Lost",
+    "Owner",
+    "Partition",
+    "Permit",
+    "SimbaError",
+    "Stale",
+    "StoreDown",
+    "Term",
+    "Tick",
+    "Worker",
+    "__version__",
+    "partition_of",
+    "testing",
+]

@@ -1,0 +1,34 @@
+//! `simba_lease._native`, the private module under the Python package. It holds no rules of its own.
+//!
+//! No Rust thread ever enters the interpreter, and no Rust value owns a Python object. Python threads poll [operations](operation), and
+//! wait on a pipe in between. So the GIL cannot deadlock with the client, and the interpreter can shut down at any time.
+
+mod client;
+mod errors;
+mod fence;
+mod local;
+mod lock;
+mod log;
+mod operation;
+mod seconds;
+mod term;
+mod testing;
+mod work;
+
+#[pyo3::pymodule]
+mod _native {
+    #[pymodule_export]
+    use crate::{
+        client::{Client, Settings},
+        fence::Statements,
+        lock::{Held, Lock},
+        log::Log,
+        operation::{Notifier, Operation},
+        term::{Term, partition_of},
+        testing::{MemoryStore, lose, new_term},
+        work::{Call, Schedule, Worker},
+    };
+
+    #[pymodule_export]
+    const VERSION: &str = env!("CARGO_PKG_VERSION");
+}

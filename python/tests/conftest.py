@@ -1,0 +1,102 @@
+import os
+import signal
+import subprocess
+import sys
+import textwrap
+import time
+import uuid
+from pathlib import Path
+
+import pytest
+
+import simba_lease as simba
+
+BIN = Path(sys.executable).parent
+PATIENCE = 120
+# No stall of the machine ends a term, and a client soon learns of a revocation.
+TIMING = {"lease": 300, "renew": 0.2}
+
+
+def until(condition):
+    end = time.monotonic() + PATIENCE
+    while not (result := condition()):
+        assert time.monotonic() < end, "the condition never held"
+        time.sleep(0.02)
+    return result
+
+
+@pytest.fixture(autouse=True)
+def limit():
+    def hangs(*_):
+        pytest.fail("the test hangs")
+
+    signal.signal(signal.SIGALRM, hangs)
+    signal.alarm(5 * PATIENCE)
+    yield
+    signal.alarm(0)
+
+
+@pytest.fixture
+def url():
+    assert "site-packages" in simba.__file__
+    return os.environ["STORE_URL"]
+
+
+@pytest.fixture
+def name():
+    return f"t{uuid.uuid4().hex[:12]}"
+
+
+@pytest.fixture
+def connect(url):
+    clients = []
+
+    def connect(node, **settings):
+        clients.append(simba.Client(url, node=node, **TIMING | settings))
+        return clients[-1]
+
+    yield connect
+    for client in clients:
+        client.close()
+
+
+@pytest.fixture
+def command(url):
+    """Runs the command of the second wheel."""
+
+    def command(*arguments, code=0):
+        environment = os.environ | {"SIMBA_URL": url}
+        done = subprocess.run([BIN / "simba", *arguments], env=environment, capture_output=True, text=True)
+        assert done.returncode == code, done.stderr
+        return done.stdout.strip()
+
+    return command
+
+
+@pytest.fixture
+def spawn(url, name, tmp_path):
+    """Starts a program in a process group of its own, which is killed after the test."""
+    processes = []
+
+    def spawn(*arguments, **options):
+        environment = os.environ | {"SIMBA_URL": url, "NAME": name} | options.pop("env", {})
+        options = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True} | options
+        processes.append(
+            subprocess.Popen(arguments, env=environment, cwd=tmp_path, start_new_session=True, **options)
+        )
+        return processes[-1]
+
+    yield spawn
+    for process in processes:
+        if process.poll() is None:
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+@pytest.fixture
+def script(spawn):
+    def script(code, first="", **options):
+        head = f"{first}\nimport os, sys, time\nimport simba_lease as simba\nname = os.environ['NAME']\n"
+        return spawn(sys.executable, "-u", "-c", head + textwrap.dedent(code), **options)
+
+    return script

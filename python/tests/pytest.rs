@@ -1,0 +1,90 @@
+//! Starts the servers, and runs pytest against the installed wheels, outside the checkout.
+
+use std::{path::Path, process::Command};
+
+use simba_services::{MariaDb, Postgres, Redis};
+
+/// Runs the tests that `selection` names. `url` is the store of the tests that take any.
+fn pytest(url: &str, selection: &[&str]) {
+    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let program = package.join("../target/python/bin/pytest");
+    assert!(program.exists(), "the wheels are not installed; run `cargo xtask python`");
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = Command::new(program);
+    command.current_dir(&directory).env("STORE_URL", url).env("PYTHONDONTWRITEBYTECODE", "1");
+    command.args(["--quiet", "--basetemp=tmp", "-m", "not thorough"]);
+    for word in selection {
+        if word.ends_with(".py") {
+            command.arg(package.join("tests").join(word));
+        } else {
+            command.arg(word);
+        }
+    }
+    let output = command.output().unwrap();
+    let (out, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "{out}{errors}");
+}
+
+fn with_postgres(selection: &[&str]) {
+    let server = Postgres::start();
+    server.create_database("app");
+    pytest(&server.url("app"), selection);
+}
+
+fn with_mariadb(selection: &[&str]) {
+    let server = MariaDb::start();
+    server.create_database("app");
+    pytest(&server.url("app"), selection);
+}
+
+fn with_sqlite(selection: &[&str]) {
+    let directory = tempfile::tempdir().unwrap();
+    pytest(&format!("sqlite:{}", directory.path().join("simba.db").display()), selection);
+}
+
+#[test]
+fn without_a_server() {
+    pytest("memory:", &["test_testing.py", "test_arguments.py"]);
+}
+
+#[test]
+fn on_sqlite() {
+    with_sqlite(&["test_locks.py", "test_work.py", "test_fencing.py", "test_sqlite.py"]);
+}
+
+#[test]
+fn on_postgres() {
+    with_postgres(&["test_locks.py", "test_work.py", "test_fencing.py"]);
+}
+
+#[test]
+fn on_redis() {
+    pytest(&Redis::start().url(), &["test_locks.py", "test_work.py", "test_process.py"]);
+}
+
+#[test]
+fn recipes_on_redis() {
+    pytest(&Redis::start().url(), &["test_recipes.py"]);
+}
+
+#[test]
+fn fencing_on_mariadb() {
+    with_mariadb(&["test_fencing.py"]);
+}
+
+const KIT: &[&str] = &["test_fencing.py", "-m", "thorough"];
+
+#[test]
+fn thorough_fencing_kit_on_sqlite() {
+    with_sqlite(KIT);
+}
+
+#[test]
+fn thorough_fencing_kit_on_postgres() {
+    with_postgres(KIT);
+}
+
+#[test]
+fn thorough_fencing_kit_on_mariadb() {
+    with_mariadb(KIT);
+}

@@ -1,0 +1,122 @@
+import socket
+import socketserver
+import sqlite3
+import threading
+from contextlib import closing, contextmanager
+
+import pytest
+import sqlalchemy
+import sqlalchemy.orm
+
+import simba_lease as simba
+
+DRIVERS = {"postgres": "postgresql+psycopg", "mysql": "mysql+pymysql", "mariadb": "mysql+pymysql"}
+
+
+@pytest.fixture
+def engine(url, tmp_path):
+    scheme, rest = url.split(":", 1)
+    if scheme == "sqlite":
+        engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/app.db", connect_args={"timeout": 120})
+    else:
+        engine = sqlalchemy.create_engine(f"{DRIVERS[scheme]}:{rest}", pool_size=10)
+    yield engine
+    engine.dispose()
+
+
+@pytest.fixture
+def ledger(engine, name):
+    """Its names contain what the drivers take for placeholders."""
+    table = sqlalchemy.Table(
+        f"{name}?$1",
+        sqlalchemy.MetaData(),
+        sqlalchemy.Column("id", sqlalchemy.String(64), primary_key=True),
+        sqlalchemy.Column("fencing_token", sqlalchemy.BigInteger),
+        sqlalchemy.Column("100%", sqlalchemy.String(64), key="value"),
+    )
+    table.create(engine)
+    return table
+
+
+def read(engine, ledger, key):
+    with engine.connect() as connection:
+        return connection.scalar(sqlalchemy.select(ledger.c.value).where(ledger.c.id == key))
+
+
+@pytest.fixture(params=["dbapi", "connection", "session"])
+def transaction(request, engine):
+    @contextmanager
+    def dbapi():
+        with closing(engine.raw_connection()) as pooled:
+            yield pooled.driver_connection
+            pooled.commit()
+
+    sessions = sqlalchemy.orm.sessionmaker(engine)
+    return {"dbapi": dbapi, "connection": engine.begin, "session": sessions.begin}[request.param]
+
+
+def test_a_lower_token_is_rejected_and_changes_nothing(engine, ledger, transaction):
+    table, high = simba.FencedTable(ledger.name), 2**63 - 1
+    with pytest.raises(simba.FenceError, match="no row"), transaction() as db:
+        table.write(db, "a", 1, {})
+    for token in (7, high, high):
+        with transaction() as db:
+            table.ensure(db, "a")
+            table.write(db, "a", token, {"100%": "it's ?"})
+    with pytest.raises(simba.Stale) as stale, transaction() as db:
+        table.write(db, "a", high - 1, {"100%": "stale"})
+    assert stale.value.highest == high and read(engine, ledger, "a") == "it's ?"
+    with pytest.raises(simba.Stale), transaction() as db:
+        table.admit(db, "a", 7)
+    with transaction() as db:
+        table.admit(db, "a", high)
+
+
+def test_admit_needs_a_transaction_and_a_column_of_whole_numbers(engine, ledger):
+    table = simba.FencedTable(ledger.name)
+    with engine.connect().execution_options(isolation_level="AUTOCOMMIT") as db:
+        table.ensure(db, "a")
+        with pytest.raises(simba.FenceError, match="same transaction"):
+            table.admit(db, "a", 1)
+        with pytest.raises(Exception, match=r"whole numbers|character varying"):
+            simba.FencedTable(ledger.name, token_column="100%").write(db, "a", 1, {})
+
+
+def test_the_row_factory_does_not_matter():
+    db, table = sqlite3.connect(":memory:"), simba.FencedTable("t")
+    db.row_factory = lambda cursor, row: dict(zip((c[0] for c in cursor.description), row, strict=True))
+    db.executescript("create table t (id, fencing_token integer); insert into t values (1, 5)")
+    with pytest.raises(simba.Stale):
+        table.write(db, 1, 4, {})
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("transaction", ["dbapi", "session"], indirect=True)
+def test_the_fencing_kit_passes(engine, ledger, transaction, command):
+    """The kit starts its adapter thousands of times, so that is a shell which asks this process."""
+    table = simba.FencedTable(ledger.name)
+
+    class Handler(socketserver.StreamRequestHandler):
+        def handle(self):
+            key, verb, *arguments = self.rfile.readline().decode().strip().split(" ", 3)
+            if verb == "read":
+                return self.wfile.write(f"0 {read(engine, ledger, key) or ''}\n".encode())
+            try:
+                with transaction() as db:
+                    table.ensure(db, key)
+                    table.write(db, key, int(arguments[0]), {"100%": arguments[1]})
+                self.wfile.write(b"0\n")
+            except simba.Stale:
+                self.wfile.write(b"10\n")
+
+    class Server(socketserver.ThreadingTCPServer):
+        request_queue_size = socket.SOMAXCONN
+
+    with Server(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        adapter = (
+            f'exec 3<>/dev/tcp/127.0.0.1/{server.server_address[1]}; echo "$SIMBA_FENCE_RESOURCE $*" >&3; '
+            'read -r code value <&3; echo "$value"; exit "${code:-1}"'
+        )
+        assert "BROKEN" not in command("fence-test", "--", "bash", "-c", adapter, "adapter")
+        server.shutdown()

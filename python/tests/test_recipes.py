@@ -1,0 +1,149 @@
+"""Runs the examples of the manual, on real servers."""
+
+import json
+import os
+import re
+import signal
+import socket
+import sys
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+import pytest
+from conftest import BIN, PATIENCE, until
+
+ROOT = Path(__file__).parents[2]
+MANUAL = (ROOT / "docs/python.md").read_text() + (ROOT / "README.md").read_text()
+SNIPPETS = dict(re.findall(r"```python\n# (\S+)\n(.*?)```", MANUAL, re.DOTALL))
+
+# The application's own functions that the recipes call.
+BILLING = """
+import os, time
+
+def note(*words):
+    with open("notes", "a") as notes:
+        notes.write(" ".join(map(str, (*words, os.getpid()))) + "\\n")
+
+def charge(account, token):
+    note("charge", token)
+    while os.path.exists("hold"):
+        time.sleep(0.02)
+
+async def charge_async(account, token):
+    charge(account, token)
+
+def send_reminders(token):
+    note("remind", token)
+
+def report(planned, token):
+    note("report", planned.timestamp())
+
+def bill_accounts(partition):
+    note("bill", partition.index)
+"""
+
+
+@pytest.fixture
+def notes(tmp_path):
+    for file, code in (SNIPPETS | {"billing.py": BILLING}).items():
+        (tmp_path / file).write_text(code)
+    (tmp_path / "notes").touch()
+
+    def notes(kind):
+        lines = [line.split() for line in (tmp_path / "notes").read_text().splitlines()]
+        return [(value, int(pid)) for first, value, pid in lines if first == kind]
+
+    return notes
+
+
+@pytest.fixture
+def listener():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        yield listener
+
+
+def post(listener, path):
+    request = urllib.request.Request(f"http://127.0.0.1:{listener.getsockname()[1]}{path}", method="POST")
+    try:
+        return (
+            urllib.request.build_opener(urllib.request.ProxyHandler({}))
+            .open(request, timeout=PATIENCE)
+            .status
+        )
+    except urllib.error.HTTPError as error:
+        return error.code
+
+
+def test_each_example_has_a_test():
+    assert MANUAL.count("```python") == len(SNIPPETS)
+    own = Path(__file__).read_text()
+    assert [file for file in SNIPPETS if f'"{file}"' not in own] == []
+
+
+@pytest.mark.parametrize("file", ["readme.py", "locks.py", "fenced.py"])
+def test_a_script_succeeds(notes, spawn, file):
+    assert spawn(sys.executable, file).wait(PATIENCE) == 0
+
+
+def test_the_example_of_a_test_passes(notes, spawn):
+    assert spawn(BIN / "pytest", "test_billing.py").wait(PATIENCE) == 0
+
+
+def test_the_worker_leads_and_owns_its_partitions(notes, spawn, connect):
+    worker = spawn(sys.executable, "worker.py")
+    until(lambda: notes("remind") and len({index for index, _ in notes("bill")}) == 16)
+    worker.terminate()
+    assert worker.wait(PATIENCE) == 0
+    assert connect("other").leader("reminders") is None
+
+
+def test_gunicorn_runs_each_tick_once_while_workers_are_killed(notes, spawn, listener, command, tmp_path):
+    app = tmp_path / "flask_app.py"
+    quick = app.read_text().replace('cron="0 3 * * *"', 'every=0.25, missed="last=1000"')
+    app.write_text(quick.replace("simba.Client()", "simba.Client(lease=3)"))
+    arguments = ["--workers=4", "--preload", f"--bind=fd://{listener.fileno()}", "--no-control-socket"]
+    server = spawn(
+        BIN / "gunicorn", "-c", "gunicorn.conf.py", *arguments, "flask_app:app", pass_fds=[listener.fileno()]
+    )
+    assert post(listener, "/accounts/ada/charge") == 200
+    killed = []
+    for _ in range(3):
+        leader = until(lambda: next((pid for _, pid in notes("report")[-1:] if pid not in killed), None))
+        os.kill(leader, signal.SIGKILL)
+        killed.append(leader)
+    until(lambda: notes("report")[-1][1] not in killed)
+    server.terminate()
+    assert server.wait(PATIENCE) == 0
+
+    times = [float(time) for time, _ in notes("report")]
+    assert times == sorted(set(times)) and server.pid not in {pid for _, pid in notes("report")}
+    # A kill between a claim and its run loses that run, as the manual says. So does a term that a stall ends.
+    terms = int(json.loads(command("who", "nightly", "--json", code=1))["token"])
+    assert (times[-1] - times[0]) / 0.25 + 1 - len(times) < terms
+
+
+def test_fastapi_locks_each_account(notes, spawn, listener, connect):
+    server = spawn(
+        BIN / "uvicorn", f"--fd={listener.fileno()}", "fastapi_app:app", pass_fds=[listener.fileno()]
+    )
+    with connect("other").lock("account", key="ada"):
+        assert post(listener, "/accounts/bob/charge") == 200
+        assert post(listener, "/accounts/ada/charge") == 409
+    until(lambda: notes("remind"))
+    server.terminate()
+    server.wait(PATIENCE)
+    assert connect("other").leader("reminders") is None
+
+
+def test_a_celery_prefork_task_holds_a_lock(notes, spawn, url, command, tmp_path):
+    (tmp_path / "hold").touch()
+    broker = {"CELERY_BROKER_URL": url, "C_FORCE_ROOT": "1"}
+    arguments = ["--pool=prefork", "--concurrency=2", "--without-mingle", "--without-gossip"]
+    worker = spawn(BIN / "celery", "-A", Path("tasks.py").stem, "worker", *arguments, env=broker)
+    assert spawn(sys.executable, "-c", "import tasks; tasks.bill.delay('eve')", env=broker).wait() == 0
+    [(token, pid)] = until(lambda: notes("charge"))
+    holder = json.loads(command("who", "account", "--key", "eve", "--json"))
+    assert (holder["token"], holder["owner"]["pid"]) == (token, pid) and pid != worker.pid
+    (tmp_path / "hold").unlink()
+    command("run", "account", "--key", "eve", "--wait", "2m", "--", "true")

@@ -1,0 +1,96 @@
+import asyncio
+import logging
+from datetime import UTC, datetime
+
+import pytest
+from conftest import until
+
+import simba_lease as simba
+
+
+def test_a_cluster_expires_a_term_and_another_client_gets_the_lock():
+    with simba.testing.Cluster() as cluster:
+        a, b = cluster.client("a"), cluster.client("b")
+        with pytest.raises(simba.Lost) as lost, a.lock("job", key=7) as old:
+            cluster.expire(old)
+            assert not old.is_valid and not old
+        assert (lost.value.token, lost.value.reason) == (old.token, "taken_over")
+        with b.lock("job", key=7) as new:
+            assert new.token > old.token
+        with pytest.raises(ValueError, match="not a term of this cluster"):
+            cluster.expire(simba.testing.term())
+
+
+def test_the_blocks_own_exception_mentions_the_loss():
+    with simba.testing.Cluster() as cluster:
+        with pytest.raises(KeyError) as raised, cluster.client().lock("job") as term:
+            cluster.expire(term)
+            raise KeyError
+        assert "was lost" in raised.value.__notes__[0]
+
+
+def test_a_loss_and_a_cancellation_at_once_stay_a_cancellation():
+    async def hold(cluster):
+        async with cluster.async_client().lock("job") as term:
+            cluster.expire(term)
+            asyncio.current_task().cancel()
+            await asyncio.Event().wait()
+
+    with simba.testing.Cluster() as cluster, pytest.raises(asyncio.CancelledError):
+        asyncio.run(hold(cluster))
+
+
+def test_a_loss_without_an_await_leaves_no_cancellation_behind():
+    async def main(cluster):
+        with pytest.raises(simba.Lost):
+            async with cluster.async_client().lock("job") as term:
+                with pytest.raises(RuntimeError, match=r"asyncio\.sleep"):
+                    term.sleep(1)
+                cluster.expire(term)
+        await asyncio.sleep(0.05)
+        assert asyncio.current_task().cancelling() == 0
+
+    with simba.testing.Cluster() as cluster:
+        asyncio.run(main(cluster))
+
+
+def test_arguments_for_single_functions():
+    old, term = simba.testing.term(), simba.testing.term()
+    term.sleep(0.01)
+    with pytest.raises(simba.Lost) as short:
+        term.ensure_valid(10**10)
+    assert old.token < term.token and short.value.reason is None
+    simba.testing.lose(term)
+    with pytest.raises(simba.Lost):
+        term.sleep(3600)
+    noon = datetime(2030, 1, 1, 12, tzinfo=UTC)
+    assert simba.testing.tick(noon).planned == noon
+    assert sum(simba.testing.partition(index, 4).holds("ada") for index in range(4)) == 1
+
+
+def test_the_log_goes_to_logging(caplog):
+    caplog.set_level(logging.DEBUG, "simba_lease")
+    with simba.testing.Cluster() as cluster:
+        with pytest.raises(simba.Lost), cluster.client("a").lock("logged") as term:
+            cluster.expire(term)
+
+        def level(text):
+            messages = ((r.levelname, r.getMessage()) for r in caplog.records)
+            return next(
+                (level for level, message in messages if text in message and "logged" in message), None
+            )
+
+        assert until(lambda: level("lost the lease")) == "WARNING"
+        assert level("elected") == "DEBUG"
+
+
+def test_a_lock_inside_a_django_transaction_warns(recwarn):
+    from django.conf import settings
+    from django.db import transaction
+
+    settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
+    with simba.Client("memory:") as client:
+        with client.lock("a"), transaction.atomic():
+            assert not recwarn
+        with pytest.warns(RuntimeWarning, match="outside of atomic"), transaction.atomic(), client.lock("a"):
+            pass
