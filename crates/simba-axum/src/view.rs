@@ -18,11 +18,13 @@ pub(crate) use simba::group::is_note as is_slot;
 /// is seen while it stands by.
 pub const PLACES: &str = simba::presence::PREFIX;
 
-/// Whether nobody works under this lease: it is a note of a schedule, or a [place](PLACES) in the list of nodes.
+/// Whether nobody works under this lease: it is a note of a schedule, the record of a semaphore, or a [place](PLACES) in the list of nodes.
 #[must_use]
 pub fn is_idle(lease: &LeaseName) -> bool {
     let place = lease.as_str().strip_prefix(PLACES);
-    is_note(lease) || place.is_some_and(|number| number.parse::<u32>().is_ok())
+    is_note(lease)
+        || simba::semaphore::is_record(lease)
+        || place.is_some_and(|number| number.parse::<u32>().is_ok())
 }
 
 /// Whole milliseconds.
@@ -105,6 +107,29 @@ pub struct Lease {
     /// The address that the owner advertises. Only `simba who` and the endpoint of one lease read it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
+    /// The semaphore with the same name. Only `simba who` looks for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub semaphore: Option<Semaphore>,
+}
+
+/// A semaphore.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Semaphore {
+    /// Its name.
+    pub name: String,
+    /// Its number of slots.
+    pub slots: u32,
+    /// The leases of the held slots, by their numbers.
+    pub holders: BTreeMap<u32, Lease>,
+}
+
+impl From<&simba::semaphore::SemaphoreRecord> for Semaphore {
+    fn from(record: &simba::semaphore::SemaphoreRecord) -> Self {
+        let holders =
+            record.holders.iter().map(|(slot, lease)| (*slot, Lease::new(&lease.name, Some(lease))));
+        Self { name: record.name.clone(), slots: record.slots, holders: holders.collect() }
+    }
 }
 
 impl Lease {
@@ -123,6 +148,7 @@ impl Lease {
             remaining_ms: held.map(|held| millis(held.remaining)),
             blockers: Vec::new(),
             address: None,
+            semaphore: None,
         }
     }
 }

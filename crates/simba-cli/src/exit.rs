@@ -101,12 +101,26 @@ impl From<simba::Error> for Exit {
             | simba::Error::Url(_)
             | simba::Error::Address(_)
             | simba::Error::Partitions { .. }
+            | simba::Error::Slots { .. }
             | simba::Error::GroupName(_) => Self::new(USAGE, error.to_string()),
             simba::Error::NoSchedule(_) => Self::new(USAGE, error.to_string()),
             simba::Error::NoRecords(_) | simba::Error::Record(_) => Self::new(UNAVAILABLE, error.to_string()),
             simba::Error::StillLed { .. } => Self::new(BUSY, error.to_string()),
+            simba::Error::SlotsDiffer { .. } => Self::new(CONFIG, error.to_string()),
             simba::Error::System { .. } => Self::new(INTERNAL, error.to_string()),
             _ => Self::bug(error),
+        }
+    }
+}
+
+impl From<simba::LockError> for Exit {
+    fn from(error: simba::LockError) -> Self {
+        match error {
+            simba::LockError::Simba(error) => error.into(),
+            simba::LockError::TimedOut { failure: Some(ref failure), .. } => {
+                Self::new(Self::from(&**failure).code, error.to_string())
+            }
+            _ => Self::new(if error.is_store_unavailable() { UNAVAILABLE } else { BUSY }, error.to_string()),
         }
     }
 }

@@ -147,7 +147,9 @@ impl Engine {
                     }
                 }
                 Outcome::Held(held) => {
-                    if let Some(notification) = current {
+                    if let Some(notification) = current
+                        && !self.waits_out_reservation(slot, &held)
+                    {
                         self.wait_after_refusal(slot, &held, notification, &mut round);
                         if let Some(token) = held.token {
                             self.see(slot, name, token);

@@ -30,6 +30,7 @@
 //! | [`batch`] | which calls go out together |
 //! | [`group`] | which member owns which partition |
 //! | [`schedule`] | which planned run is next |
+//! | [`semaphore`] | which slot a task tries, and when it is a permit |
 //!
 //! [`Engine`] shows the loop around it.
 #![no_std]
@@ -65,6 +66,7 @@ mod progress;
 mod rng;
 pub mod schedule;
 mod seen;
+pub mod semaphore;
 mod session;
 mod session_state;
 mod snapshot;

@@ -56,6 +56,10 @@ const SLOW: Duration = Duration::from_millis(50);
 /// The next poll then waits so many times the excess.
 const RELIEF: u32 = 8;
 
+/// The pauses of a single attempt that finds its lease reserved. A live waiter usually comes within the first. The second outlasts the
+/// reservation, and lets the next waiter come first.
+const RECHECKS: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(140)];
+
 /// How an election waits for a lease that another client holds; see [`Engine::set_wait`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -126,6 +130,8 @@ pub(crate) struct Waiter {
     term: Option<(Option<FencingToken>, Instant)>,
     /// How many attempts in a row have timed out, or have found another term while notifications arrive.
     setbacks: u8,
+    /// How often a single attempt has been repeated for a reserved lease.
+    rechecks: u8,
     pub(crate) visits: Visits,
 }
 
@@ -214,6 +220,20 @@ impl Engine {
         }
         let at = self.backed_off(setbacks, round);
         self.elections.set_phase(slot, Phase::Waiting { at });
+    }
+
+    /// A refusal without an owner may mean that the lease is reserved for a dead waiter. Then a single attempt is repeated, and this returns
+    /// `true`.
+    pub(crate) fn waits_out_reservation(&mut self, slot: u32, held: &Held) -> bool {
+        let is_reserved = self.profile.keeps_queues && held.holder.is_none() && held.remaining.is_none();
+        let waiter = self.waiting.waiters.get_mut(&slot).filter(|w| is_reserved && w.wait == Wait::Once);
+        let Some((&pause, waiter)) = waiter.and_then(|w| Some((RECHECKS.get(usize::from(w.rechecks))?, w)))
+        else {
+            return false;
+        };
+        waiter.rechecks += 1;
+        self.elections.set_phase(slot, Phase::Waiting { at: self.now.saturating_add(pause) });
+        true
     }
 
     /// Plans the retry after a refusal. `notification` came while the attempt was in flight.

@@ -6,9 +6,9 @@ use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Exactly, Examination, Failure, FailureKind,
     FencingToken, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection,
     KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion,
-    RecordWrite, Released, Repeat, Schema, SessionId, StoreId, Turn, Version,
+    RecordWrite, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
-use simba_store::{Deadline, PAUSES, Slot, Stays, again_if_cut};
+use simba_store::{Deadline, Retries, Retry, Slot, Stays, again_if_cut};
 
 use crate::{
     admin,
@@ -23,7 +23,9 @@ use crate::{
     places::QueueKeys,
     queue::Manner,
     rpc::Client,
-    session, versioned, watch,
+    session,
+    stall::pass_first,
+    versioned, watch,
 };
 
 /// Leases on etcd. Clones share the connections, which belong to the runtime of the first call.
@@ -97,15 +99,19 @@ impl EtcdBackend {
             context.places.forget(lease);
             return Ok(Acquired::Expired);
         };
-        // Usually the one for whom a lease is kept takes it within a few milliseconds.
-        let mut kept = std::mem::take(&mut judged.kept);
-        for (n, pause) in PAUSES.into_iter().enumerate() {
-            if kept.is_empty() || deadline.left() < Turn::LASTS {
-                break;
+        let (mut kept, mut retries) = (std::mem::take(&mut judged.kept), Retries::until(deadline));
+        while let Some((name, first)) = kept.iter().next()
+            && let Some(retry) = retries.next().await
+        {
+            if retry == Retry::Pass {
+                let pass = |client| async {
+                    Ok(pass_first(client, &context.layout, name, i64::MAX, first.free_at).await?)
+                };
+                // The next attempt shows what has become of it.
+                drop(call(leases, deadline.left(), pass).await);
             }
-            tokio::time::sleep(pause).await;
             let (names, limit) = (kept.keys().cloned().collect::<Vec<_>>(), deadline.left());
-            let manner = if n + 1 < PAUSES.len() { Manner::Tries } else { Manner::TriesAgain(kept.clone()) };
+            let manner = if retry == Retry::Take { Manner::TriesAgain(kept.clone()) } else { Manner::Tries };
             let again = |client| lease::acquire(context, client, lease, &names, &manner, limit);
             // What it may have won without an answer is in the next list of the session's leases.
             let Ok(Some(later)) = call(leases, limit, again).await else { break };

@@ -49,19 +49,19 @@ struct Sight {
 
 impl Follower {
     /// Notifies the session until the place is given up, and this future is dropped.
-    pub(crate) async fn follow(self) -> Result<Infallible, Status> {
+    pub(crate) async fn follow(mut self) -> Result<Infallible, Status> {
+        let (before, ahead) = self.before().await?;
         tokio::select! {
-            ended = self.clone().end_stalls() => ended,
-            ended = self.move_up() => ended,
+            ended = self.clone().end_stalls(ahead) => ended,
+            ended = self.move_up(before) => ended,
         }
     }
 
-    async fn move_up(mut self) -> Result<Infallible, Status> {
+    async fn move_up(mut self, mut before: Vec<Neighbour>) -> Result<Infallible, Status> {
         let own = self.layout.place(self.place.session, &self.place.name);
         let holder = self.layout.holder(&self.place.name);
         let (deletions, mut deleted) = mpsc::unbounded_channel();
         let (mut lease, mut neighbours) = (None, HashMap::new());
-        let mut before = self.before().await?;
         loop {
             neighbours.retain(|key, _| before.iter().any(|place| place.key == *key));
             for Neighbour { key: place, .. } in &before {
@@ -88,21 +88,23 @@ impl Follower {
                 self.wait(&before, &holder, (sight.at, is_called), &mut deleted).await;
             }
             // Nobody joins a queue before others.
-            before = if before.len() < 2 { Vec::new() } else { self.before().await? };
+            before = if before.len() < 2 { Vec::new() } else { self.before().await?.0 };
         }
     }
 
-    /// The last two places before this one, the nearest first.
-    async fn before(&mut self) -> Result<Vec<Neighbour>, Status> {
+    /// The last two places before this one, the nearest first, and about how many there are in all.
+    async fn before(&mut self) -> Result<(Vec<Neighbour>, usize), Status> {
         let all = places(&self.layout, &self.place.name, SortOrder::Descend, 2);
         let request = RangeRequest { max_create_revision: self.place.joined - 1, ..all };
         let read = |place: KeyValue| {
             Some(Neighbour { key: String::from_utf8(place.key).ok()?, joined: place.create_revision })
         };
-        let found: Vec<Neighbour> =
-            self.client.call(request).await?.kvs.into_iter().filter_map(read).collect();
+        let queue = self.client.call(request).await?;
+        let found: Vec<Neighbour> = queue.kvs.into_iter().filter_map(read).collect();
         self.places.stands_behind(&self.place, found.first().cloned());
-        Ok(found)
+        // The count ignores the filter.
+        let ahead: usize = if found.len() < 2 { found.len() } else { queue.count.try_into().unwrap_or(2) };
+        Ok((found, ahead))
     }
 
     async fn look(&mut self, before: &[Neighbour], own: &str, holder: &str) -> Result<Sight, Status> {

@@ -19,7 +19,7 @@ use crate::{
     keyed::{self, Family},
     layout::{CHUNK, Layout},
     owners::{OwnerSession, owners},
-    places::{Asking, Place, Right},
+    places::{Asking, Right},
     queue::{Kept, Manner, Refusal, is_open, refusal},
     records::{LastTerm, Parsed, read_era, token, write_era},
     rpc::{
@@ -272,9 +272,6 @@ async fn attempt<'a>(
                 context.places.leave(lease, name);
             } else {
                 context.places.refused(lease, name, asking, joined);
-            }
-            if let (Attempt::Kept { .. }, Some(joined)) = (&attempt, joined) {
-                context.places.kept(&Place { session: lease, name: (*name).clone(), joined }, revision);
             }
             attempts.push((*name, attempt));
         }

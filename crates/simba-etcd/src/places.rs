@@ -34,8 +34,6 @@ struct Memory {
     joined: i64,
     turn: Option<Reservation>,
     neighbour: Option<Neighbour>,
-    /// A revision at which the lease was free, and kept for others.
-    kept_at: Option<i64>,
 }
 
 /// The place before a session's own. While it exists, that session is not the first.
@@ -170,19 +168,6 @@ impl QueueKeys {
         self.update(place, |memory| {
             memory.turn = Some(Reservation { free_at, begins: Deadline::after(wait), passes })
         });
-    }
-
-    /// The session of this place was refused a lease that was free at this revision.
-    pub(crate) fn kept(&self, place: &Place, free_at: i64) {
-        self.update(place, |memory| memory.kept_at = Some(free_at));
-        self.changed.send_replace(());
-    }
-
-    /// Returns the revision of the last such refusal, once.
-    pub(crate) fn take_kept(&self, place: &Place) -> Option<i64> {
-        let mut free_at: Option<i64> = None;
-        self.update(place, |memory| free_at = memory.kept_at.take());
-        free_at
     }
 
     pub(crate) fn stands_behind(&self, place: &Place, neighbour: Option<Neighbour>) {

@@ -50,7 +50,7 @@ impl Manner<'_> {
 #[derive(Clone, Debug)]
 pub(crate) struct Kept {
     /// A revision at which it was free.
-    free_at: i64,
+    pub(crate) free_at: i64,
     /// The first place of the queue. Empty for a session that waits.
     first: String,
 }

@@ -88,6 +88,7 @@ pub(crate) fn acquired(reply: Value) -> Parsed<Acquired> {
                 remaining: Some(*left + Duration::from_micros(1)),
             }))
         }
+        Some(("K", last)) => Ok(Outcome::Held(Held { token: token(last).ok(), ..Held::default() })),
         // The name has used its last token, 2^63 - 1.
         Some(("X", "")) => Ok(Outcome::Held(Held::default())),
         _ => Err("an outcome is unknown"),

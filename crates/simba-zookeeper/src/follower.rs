@@ -44,11 +44,14 @@ type Change = Pin<Box<dyn Future<Output = WatchedEvent> + Send>>;
 impl Follower {
     /// Notifies the session until the place is given up, and this future is dropped. Returns why it cannot continue.
     pub(crate) async fn follow(self) -> Fault {
-        let ended: Result<(), Fault> = tokio::select! {
-            ended = self.move_up() => ended,
-            Err(fault) = self.end_stalls() => Err(fault),
+        let ended = async {
+            let (before, ahead) = self.before().await?;
+            tokio::select! {
+                ended = self.move_up(before) => ended,
+                Err(fault) = self.end_stalls(ahead) => Err(fault),
+            }
         };
-        if let Err(fault) = ended {
+        if let Err(fault) = ended.await {
             return fault;
         }
         // The session has let its turn pass. Its next attempt joins the queue again.
@@ -58,28 +61,27 @@ impl Follower {
     }
 
     /// Returns when this place is gone.
-    async fn move_up(&self) -> Result<(), Fault> {
+    async fn move_up(&self, mut before: Vec<String>) -> Result<(), Fault> {
         let mut notified: Option<(i32, bool)> = None;
-        let mut before: Vec<String> = self.before().await?;
         loop {
             match self.step(&before, &mut notified).await? {
                 Some(gone) if gone == self.place.path => return Ok(()),
                 // Nobody joins a queue before others, and the list of a long one is costly.
                 Some(_) if before.len() < 2 => before.clear(),
-                Some(_) => before = self.before().await?,
+                Some(_) => before = self.before().await?.0,
                 None => {}
             }
         }
     }
 
-    /// The paths of the last two places before this one.
-    async fn before(&self) -> Result<Vec<String>, Fault> {
+    /// The paths of the last two places before this one, and how many there are in all.
+    async fn before(&self) -> Result<(Vec<String>, usize), Fault> {
         let queue: String = self.layout.lease(&self.place.name);
         let places: Vec<String> = in_order(self.connection.children(&queue, Deadline::after(STEP)).await?);
         let own: &str = self.place.path.rsplit('/').next().unwrap_or_default();
         // A server that lags does not list this place yet. If it is gone, the next step notices it.
         let at: usize = places.iter().position(|place| place == own).unwrap_or(places.len());
-        Ok(places[at.saturating_sub(2)..at].iter().map(|place| format!("{queue}/{place}")).collect())
+        Ok((places[at.saturating_sub(2)..at].iter().map(|place| format!("{queue}/{place}")).collect(), at))
     }
 
     /// Waits until the lease, this place or one of those `before` it changes. Returns the path of a place that is gone. `notified` is the

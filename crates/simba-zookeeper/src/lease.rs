@@ -6,10 +6,9 @@ use std::{
 };
 
 use simba_backend::{
-    Acquired, Effect, Failure, FailureKind, Grant, Held, LeaseName, Outcome, Released, Turn, Version,
-    VersionStep,
+    Acquired, Effect, Failure, FailureKind, Grant, Held, LeaseName, Outcome, Released, Version, VersionStep,
 };
-use simba_store::{Deadline, Era, PAUSES, Steps};
+use simba_store::{Deadline, Era, Retries, Retry, Steps};
 use tokio::sync::MutexGuard;
 
 use crate::{
@@ -20,6 +19,7 @@ use crate::{
     places::Leave,
     records::{LeaseState, token_of_held, waiting, write_era},
     session::{OwnedLease, Session, version},
+    stall::pass_first,
 };
 
 /// How many names go into one transaction. A server takes no request above a megabyte.
@@ -83,18 +83,24 @@ impl Session {
         };
         progress.kept.retain(|name| !waits(name));
         let tried = progress.kept.clone();
-        for pause in PAUSES {
-            if progress.kept.is_empty() || deadline.left() < Turn::LASTS {
-                break;
-            }
-            tokio::time::sleep(pause).await;
+        let mut retries = Retries::until(deadline);
+        while !progress.kept.is_empty()
+            && let Some(retry) = retries.next().await
+        {
             let kept = std::mem::take(&mut progress.kept);
+            if retry != Retry::Take {
+                let version: Option<i32> = self.places.forget_refusals(self.id, &kept);
+                if retry == Retry::Pass {
+                    // The next attempt shows what has become of it.
+                    drop(pass_first(&connection, &self.layout.lease(&kept[0]), "", version, deadline).await);
+                }
+            }
             // What it may have won without an answer is in the next list of the session's leases.
             if self.attempt(&connection, &kept, &mut progress, deadline).await.is_err() {
                 break;
             }
         }
-        self.places.gives_up(self.id, tried);
+        self.places.forget_refusals(self.id, &tried);
         let Progress { steps, outcomes, left_out, .. } = progress;
         if left_out > 0 && !outcomes.values().any(|outcome| matches!(outcome, Outcome::Won { .. })) {
             return Err(self.full(left_out));

@@ -29,8 +29,6 @@ struct Right {
     begins: Deadline,
     /// Whether it is the turn of another session until then.
     passes: bool,
-    /// Whether the session was refused, and its follower does not know yet.
-    was_refused: bool,
 }
 
 /// Whether a session may take a free lease.
@@ -133,41 +131,28 @@ impl QueueNodes {
         if waiting <= usize::from(has_place) || has_no_room {
             return Leave::Granted;
         }
-        let kept = Right { version, begins: Deadline::after(Turn::LASTS), passes: true, was_refused: false };
+        let kept = Right { version, begins: Deadline::after(Turn::LASTS), passes: true };
         let right = state.rights.entry((session, name.clone())).or_insert(kept);
         if right.version != version {
             *right = kept;
         }
         match (right.begins.left().is_zero(), right.passes) {
-            (false, _) => {
-                right.was_refused = true;
-                self.changed.send_replace(());
-                Leave::Kept
-            }
+            (false, _) => Leave::Kept,
             (true, false) => Leave::Granted,
             (true, true) => Leave::Passed,
         }
     }
 
-    /// If the session was refused a free lease: returns the version of the lease, once.
-    pub(crate) fn take_kept(&self, place: &Place) -> Option<i32> {
-        let mut state: MutexGuard<'_, State> = self.state();
-        let right: &mut Right = state.rights.get_mut(&(place.session, place.name.clone()))?;
-        std::mem::take(&mut right.was_refused).then_some(right.version)
-    }
-
-    /// The session does not wait for these names any longer, and has no places for them.
-    pub(crate) fn gives_up(&self, session: i64, tried: Vec<LeaseName>) {
+    /// Forgets that the session was refused these free leases, so that they are kept from it again. Returns the version of the first.
+    pub(crate) fn forget_refusals(&self, session: i64, tried: &[LeaseName]) -> Option<i32> {
         let mut state = self.state();
-        for name in tried {
-            state.rights.remove(&(session, name));
-        }
+        let rights: Vec<_> = tried.iter().map(|name| state.rights.remove(&(session, name.clone()))).collect();
+        rights.first()?.map(|right| right.version)
     }
 
     /// The lease is free at this version, and it is the turn of this place: at once, or after that of another session.
     pub(crate) fn turn(&self, place: &Place, version: i32, after: Duration) {
-        let right =
-            Right { version, begins: Deadline::after(after), passes: !after.is_zero(), was_refused: false };
+        let right = Right { version, begins: Deadline::after(after), passes: !after.is_zero() };
         self.state().rights.insert((place.session, place.name.clone()), right);
     }
 

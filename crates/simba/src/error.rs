@@ -29,6 +29,27 @@ pub enum Error {
         /// The most that a group may have.
         most: u32,
     },
+    /// The number of slots is out of range.
+    #[error("a semaphore cannot have {given} slots; give it from 1 to {most}")]
+    Slots {
+        /// The given number.
+        given: u32,
+        /// The most that a semaphore may have.
+        most: u32,
+    },
+    /// The store has recorded another number of slots for the semaphore.
+    #[error(
+        "the semaphore \"{name}\" has {recorded} slots, but this node expects {given}; use {recorded}, or change the number with \
+         `simba resize {name} --slots {given}`"
+    )]
+    SlotsDiffer {
+        /// The semaphore.
+        name: LeaseName,
+        /// The number of this node.
+        given: u32,
+        /// The number in the store.
+        recorded: u32,
+    },
     /// The name of the group is too long for the names of its leases.
     #[error(transparent)]
     GroupName(#[from] NameTooLong),

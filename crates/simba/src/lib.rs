@@ -110,6 +110,7 @@
 //!
 //! # More than elections
 //! * A [`Lock`] is a lease for one task, for as long as the task needs it.
+//! * A [`Semaphore`] lets a limited number of tasks work at once.
 //! * A [`schedule`] runs work at planned instants, each on one node.
 //! * A partition [`group`] spreads work over all nodes.
 //!
@@ -181,10 +182,13 @@ mod election;
 mod lock;
 mod register;
 
+mod count;
+
 pub mod group;
 pub mod keyed;
 pub mod presence;
 pub mod schedule;
+pub mod semaphore;
 
 #[cfg(feature = "jobs")]
 mod settings;
@@ -207,6 +211,7 @@ pub use error::{Error, LeadError, TermExpired};
 pub use executor::{Executor, Task};
 pub use fence::{FencedCell, Stale};
 pub use lock::{Acquire, AcquireAll, InTheWay, Lock, LockAll, LockError, LockTerm, LockTerms};
+pub use semaphore::{AcquirePermit, Permit, Semaphore};
 #[cfg(feature = "jobs")]
 pub use settings::{SessionSettings, SettingsError};
 pub use wait::Completion;

@@ -1,4 +1,4 @@
-//! A node process: short locks, an election, a group and a schedule, all through the public API.
+//! A node process: short locks, a semaphore, an election, a group and a schedule, all through the public API.
 
 use std::{
     convert::Infallible,
@@ -11,7 +11,7 @@ use std::{
 };
 
 use simba::{
-    Flow, Interrupt, Simba, Term, Timing,
+    Flow, Interrupt, Semaphore, Simba, Term, Timing,
     group::Partition,
     schedule::{Tick, When, up_to},
 };
@@ -21,6 +21,9 @@ use crate::history::{Event, Goal, LEASE, Record, after, now};
 
 /// Two named locks, and two keyed ones of one family.
 const LOCKS: [&str; 4] = ["lock.0", "~keyed=0", "lock.1", "~keyed=1"];
+const SEMAPHORE: &str = "semaphore";
+/// The leases of its two slots.
+const SLOTS: [&str; 2] = ["semaphore.s:0", "semaphore.s:1"];
 const ELECTION: &str = "election";
 const SCHEDULE: &str = "schedule";
 
@@ -34,7 +37,8 @@ const STEP: Duration = Duration::from_millis(25);
 pub(crate) fn goals() -> impl Iterator<Item = (Goal, &'static str)> {
     let writes = LOCKS.into_iter().chain(LONG_LEASES).map(|lease| (Goal::Write, lease));
     let terms = LOCKS.into_iter().chain([ELECTION]).map(|lease| (Goal::Term, lease));
-    writes.chain(terms).chain([(Goal::Run, SCHEDULE)])
+    let permits = SLOTS.into_iter().map(|lease| (Goal::Term, lease));
+    writes.chain(terms).chain(permits).chain([(Goal::Run, SCHEDULE)])
 }
 
 /// The connection to the recorder and the fenced resource.
@@ -94,6 +98,7 @@ pub(crate) fn run(name: &str, url: &str, recorder: &Path) -> Result<Infallible, 
         elect(&simba, reporter.clone())?;
         join_group(&simba, reporter.clone())?;
         schedule(&simba, reporter.clone())?;
+        tokio::spawn(take_permits(simba.semaphore(SEMAPHORE, 2)?, reporter.clone()));
         take_locks(&simba, &reporter).await
     })
 }
@@ -150,5 +155,19 @@ async fn take_locks(simba: &Simba, reporter: &Reporter) -> Result<Infallible, Bo
             }
             sleep(STEP).await;
         }
+    }
+}
+
+/// Each slot is a lease, so the checker's rules limit the permits if there are no other slots.
+async fn take_permits(semaphore: Semaphore, reporter: Reporter) {
+    let work = |term: Term, _slot| {
+        assert!(SLOTS.contains(&term.name().as_str()), "a permit beyond the limit: {term:?}");
+        reporter.work(term, 4 * STEP)
+    };
+    loop {
+        if let Err(error) = semaphore.with(LEASE, work).await {
+            reporter.info("permit_failed", error.to_string());
+        }
+        sleep(2 * STEP).await;
     }
 }

@@ -16,5 +16,6 @@ pages! {
     KeyedLocks: "docs/keyed-locks.md"
     Rust: "docs/rust.md"
     RustReference: "docs/rust-reference.md"
+    Semaphores: "docs/semaphores.md"
     Testing: "docs/testing.md"
 }

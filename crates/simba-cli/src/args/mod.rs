@@ -96,7 +96,7 @@ pub(crate) enum Command {
     ///
     /// Exits with 1 if that group has no member.
     Groups(GroupsArgs),
-    /// Change the number of partitions of a group.
+    /// Change the partitions of a group, or the slots of a semaphore.
     ///
     /// Members with the old number hand their partitions over within a renew interval, then wait. Members with the new number start
     /// when the last old partition is free. Keys then belong to other partitions than before.
@@ -112,7 +112,7 @@ pub(crate) enum Command {
     ///
     /// To ask one node whether it is healthy or leads, use --listen of `lead`, `every` and `join`.
     Serve(ServeArgs),
-    /// Show who holds a lease.
+    /// Show who holds a lease or a semaphore.
     ///
     /// Exits with 0 if it is held, and with 1 if it is free.
     Who(WhoArgs),
@@ -251,6 +251,11 @@ pub(crate) struct RunArgs {
     /// Wait for the lease, and for a store that is asleep or restarts, for ever or at most this long.
     #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "forever", value_parser = parse_wait)]
     pub(crate) wait: Option<Wait>,
+    /// Let this many commands run at once. NAME is then a semaphore, independent of the lease with that name.
+    ///
+    /// The command gets its slot in SIMBA_SLOT. All hosts must give the same number; `simba resize` changes it.
+    #[arg(long, value_name = "COUNT", value_parser = slots(), conflicts_with = "key")]
+    pub(crate) slots: Option<u32>,
     /// Hold the lease at least this long, even if the command exits sooner.
     ///
     /// Use it when several hosts start the same quick command by cron. Their clocks differ, so the first host may be done before the
@@ -284,6 +289,10 @@ impl RunArgs {
 pub(crate) enum Wait {
     Forever,
     AtMost(Duration),
+}
+
+fn slots() -> clap::builder::RangedI64ValueParser<u32> {
+    clap::value_parser!(u32).range(1..=i64::from(simba::semaphore::MAX_SLOTS))
 }
 
 fn parse_wait(text: &str) -> Result<Wait, String> {
@@ -331,6 +340,9 @@ pub(crate) struct ServeArgs {
 pub(crate) struct LeadArgs {
     /// The lease.
     pub(crate) name: LeaseName,
+    /// Let this many hosts lead at once, each with its slot in SIMBA_SLOT. NAME is then a semaphore, as with `simba run --slots`.
+    #[arg(long, value_name = "COUNT", value_parser = slots())]
+    pub(crate) slots: Option<u32>,
     /// What to do when the command exits.
     #[arg(long, value_enum, default_value_t, value_name = "WHAT")]
     pub(crate) on_exit: OnExit,

@@ -52,12 +52,16 @@ pub(crate) struct GroupsArgs {
 }
 
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("count").required(true))]
 pub(crate) struct ResizeArgs {
-    /// The group.
+    /// The group or the semaphore.
     pub(crate) group: LeaseName,
-    /// The new number of partitions.
-    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=i64::from(MOST_PARTITIONS)))]
-    pub(crate) partitions: u32,
+    /// The new number of partitions of a group.
+    #[arg(long, group = "count", value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=i64::from(MOST_PARTITIONS)))]
+    pub(crate) partitions: Option<u32>,
+    /// The new number of slots of a semaphore. Running commands keep their permits.
+    #[arg(long, group = "count", value_name = "COUNT", value_parser = super::slots())]
+    pub(crate) slots: Option<u32>,
 }
 
 #[derive(Debug, Args)]

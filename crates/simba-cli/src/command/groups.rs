@@ -48,7 +48,7 @@ pub(crate) fn groups(settings: &Settings, args: &GroupsArgs, format: Format) -> 
     Ok(ExitCode::from(u8::from(all.is_empty() && args.group.is_some())))
 }
 
-fn not_resized(group: &str, error: LockError) -> Exit {
+pub(super) fn not_resized(group: &str, error: LockError) -> Exit {
     let text = format!("cannot resize {group}: {error}");
     let code = match error {
         LockError::Simba(error) => Exit::from(error).code,
@@ -59,7 +59,7 @@ fn not_resized(group: &str, error: LockError) -> Exit {
 }
 
 pub(crate) fn resize(settings: &Settings, args: &ResizeArgs, format: Format) -> Result<ExitCode, Exit> {
-    let (group, partitions) = (args.group.as_str(), args.partitions);
+    let (group, partitions) = (args.group.as_str(), args.partitions.unwrap_or_default());
     NameTooLong::check(group, partitions).map_err(simba::Error::from)?;
     let had = block_on(async {
         let client =

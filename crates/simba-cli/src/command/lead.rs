@@ -2,7 +2,7 @@
 
 use std::{ops::ControlFlow, process::ExitCode, time::Duration};
 
-use simba::{Completion, Election, Interrupt, RevokeReason, Term};
+use simba::{Error, Interrupt, LockError, RevokeReason, Term};
 use tokio::sync::mpsc;
 
 use crate::{
@@ -27,7 +27,10 @@ pub(crate) fn lead(settings: Settings, args: &LeadArgs) -> Result<ExitCode, Exit
     http::begin(&args.page, &settings)?;
     block_on(async {
         let (keeper, mut signals) = Keeper::start_service(settings, plan).await?;
-        let result = stand_by(&keeper, args, &mut signals).await;
+        let result = match args.slots {
+            Some(slots) => stand_by_for_slot(&keeper, args, slots, &mut signals).await,
+            None => stand_by(&keeper, args, &mut signals).await,
+        };
         keeper.client.close().await;
         result
     })
@@ -50,59 +53,116 @@ async fn stand_by(keeper: &Keeper, args: &LeadArgs, signals: &mut Signals) -> Re
             ControlFlow::Continue(work) => work,
             ControlFlow::Break(code) => return Ok(code),
         };
-        log::info(format!("leading {name:?} with token {}", term.token()));
-        status(&format!("leading, token {}", term.token()));
-        let end = run_term(keeper, args, signals, &election, &term, &mut failure_streak).await;
+        let end = run_term(keeper, args, signals, &term, &mut failure_streak).await;
+        let ended = match &end {
+            TermEnd::Quit(_) => Some(election.stop()),
+            TermEnd::SteppedDown(pause) | TermEnd::GivenUp(pause, _) => Some(election.step_down(*pause)),
+            TermEnd::Lost => None,
+        };
         // The end of the term has begun, and completes after this work. If the work ended first, the election would take that for the
         // end of the work itself.
         let reason = term.revoked().await;
         // The receiver may have ended with the term.
         drop(done.send(Ok(())));
-        match end {
-            TermEnd::Quit(stopped, code) => {
-                stopped.await;
-                return Ok(ExitCode::from(code));
-            }
-            TermEnd::GivenUp(stepped_down, why) => {
-                stepped_down.await;
-                log::warn(format!("no longer leading {name:?}: the command {why}"));
-            }
-            TermEnd::SteppedDown(stepped_down) => {
-                stepped_down.await;
-                log::info(format!("no longer leading {name:?} ({reason})"));
-            }
-            TermEnd::Lost => log::info(format!("no longer leading {name:?} ({reason})")),
+        if let Some(ended) = ended {
+            ended.await;
         }
-        status("standing by");
+        if let Some(code) = end.report(name, reason) {
+            return Ok(code);
+        }
+    }
+}
+
+async fn stand_by_for_slot(
+    keeper: &Keeper,
+    args: &LeadArgs,
+    slots: u32,
+    signals: &mut Signals,
+) -> Result<ExitCode, Exit> {
+    let (name, renew) = (args.name.as_str(), keeper.client.timing().renew());
+    let semaphore = keeper.client.semaphore(name, slots)?.preemptible();
+    log::info(format!("standing by for {name:?}"));
+    ready("standing by");
+    let (mut failure_streak, mut pause, mut has_warned) = (FailureStreak::new(renew), Duration::ZERO, false);
+    loop {
+        let acquire = async {
+            tokio::time::sleep(pause).await;
+            semaphore.acquire().await
+        };
+        let acquired = tokio::select! {
+            biased;
+            signal = signals.ending() => return Ok(Exit::by_signal(signal).into()),
+            acquired = acquire => acquired,
+            exit = keeper.locked_out() => return Err(exit),
+        };
+        let permit = match acquired {
+            Err(LockError::Simba(error @ Error::SlotsDiffer { .. })) => {
+                if !std::mem::replace(&mut has_warned, true) {
+                    log::warn(format!("{error}; standing by until then"));
+                }
+                pause = renew;
+                continue;
+            }
+            acquired => acquired?,
+        };
+        if let Some(timeout) = args.command.progress_timeout {
+            permit.set_progress_timeout(timeout);
+        }
+        let end = run_term(keeper, args, signals, &permit, &mut failure_streak).await;
+        let reason = permit.end_reason().unwrap_or(RevokeReason::SteppedDown);
+        // `run_term` has reported a loss.
+        drop(permit.release().await);
+        (pause, has_warned) = match &end {
+            TermEnd::SteppedDown(pause) | TermEnd::GivenUp(pause, _) => (*pause, false),
+            _ => (if reason.is_loss() { Duration::ZERO } else { renew }, false),
+        };
+        if let Some(code) = end.report(name, reason) {
+            return Ok(code);
+        }
     }
 }
 
 /// Why a term ends.
 enum TermEnd {
     /// This process ends with this code.
-    Quit(Completion, u8),
-    SteppedDown(Completion),
+    Quit(u8),
+    /// It competes again after this pause.
+    SteppedDown(Duration),
     /// The command cannot do its work on this host, for this reason, and simba gives the valid term up.
-    GivenUp(Completion, String),
+    GivenUp(Duration, String),
     /// The term has ended, or is about to end.
     Lost,
+}
+
+impl TermEnd {
+    /// Reports the end of a term. Returns the exit code if the process exits.
+    fn report(self, name: &str, reason: RevokeReason) -> Option<ExitCode> {
+        match self {
+            Self::Quit(code) => return Some(ExitCode::from(code)),
+            Self::GivenUp(_, why) => log::warn(format!("no longer leading {name:?}: the command {why}")),
+            Self::SteppedDown(_) | Self::Lost => log::info(format!("no longer leading {name:?} ({reason})")),
+        }
+        status("standing by");
+        None
+    }
 }
 
 async fn run_term(
     keeper: &Keeper,
     args: &LeadArgs,
     signals: &mut Signals,
-    election: &Election,
     term: &Term,
     failure_streak: &mut FailureStreak,
 ) -> TermEnd {
-    let step_down = || election.step_down(keeper.client.timing().renew());
+    log::info(format!("leading {:?} with token {}", term.name().as_str(), term.token()));
+    status(&format!("leading, token {}", term.token()));
+    let renew = keeper.client.timing().renew();
     loop {
         let begun = boot_nanos();
         let outcome = keeper.run(term, Vec::new(), signals).await;
         let lasted = Duration::from_nanos(boot_nanos().saturating_sub(begun));
         if signals.was_asked_to_end() {
-            return TermEnd::Quit(election.stop(), outcome.code());
+            return TermEnd::Quit(outcome.code());
         }
         if !term.is_valid() && outcome != Outcome::GuardDied {
             let reason = term.end_reason();
@@ -114,14 +174,14 @@ async fn run_term(
         }
         let why = || outcome.result().err().unwrap_or_default();
         if outcome.is_cut_off() {
-            return TermEnd::GivenUp(step_down(), why());
+            return TermEnd::GivenUp(renew, why());
         }
         if args.on_exit != OnExit::Quit
             && let Some(pause) = failure_streak.after(outcome, lasted)
         {
             let why =
                 format!("{}; another host can lead, and this one tries again in {}", why(), show(pause));
-            return TermEnd::GivenUp(election.step_down(pause), why);
+            return TermEnd::GivenUp(pause, why);
         }
         let code = outcome.code();
         let text = match outcome {
@@ -134,13 +194,13 @@ async fn run_term(
             log::failed_run(&text, args.name.as_str(), code, lasted);
         }
         match args.on_exit {
-            OnExit::Quit => return TermEnd::Quit(election.stop(), code),
-            OnExit::Contend => return TermEnd::SteppedDown(step_down()),
+            OnExit::Quit => return TermEnd::Quit(code),
+            OnExit::Contend => return TermEnd::SteppedDown(renew),
             OnExit::Restart => {
                 tokio::select! {
                     biased;
                     signal = signals.ending() => {
-                        return TermEnd::Quit(election.stop(), Exit::by_signal(signal).code);
+                        return TermEnd::Quit(Exit::by_signal(signal).code);
                     }
                     _ = term.revoked() => return TermEnd::Lost,
                     () = tokio::time::sleep(RESTART_PAUSE) => {}

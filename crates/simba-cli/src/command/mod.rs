@@ -8,7 +8,7 @@
 //! | `pause`, `resume`, `retire` | `steer.rs` |
 //! | `step-down`, `drain` | `handover.rs`, and `holders.rs` for the processes that could not be asked |
 //! | `status`, `who`, `wait`, `watch`, `nodes` | a file each, and `leases.rs` for what they share |
-//! | `groups`, `resize` | `groups.rs` |
+//! | `groups`, `resize` | `groups.rs`, and `slots.rs` for semaphores |
 //! | `force-release`, `evict`, `schema` | a file each, and `confirm.rs` for their question |
 //! | `tokens` | `tokens.rs` |
 //! | `doctor`, `config`, `fence-test` | a file each |
@@ -40,6 +40,7 @@ pub(crate) mod result_file;
 pub(crate) mod run;
 pub(crate) mod schema;
 pub(crate) mod serve;
+pub(crate) mod slots;
 pub(crate) mod status;
 pub(crate) mod steer;
 pub(crate) mod tokens;

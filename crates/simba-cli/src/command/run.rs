@@ -3,7 +3,8 @@
 use std::{convert::Infallible, process::ExitCode, time::Duration};
 
 use simba::{
-    Event, Events, Held, LeaseName, RevokeReason, Term, TermEvent, Terms, backend::Failure, control::drained,
+    Election, Event, Events, Held, LeaseName, Permit, RevokeReason, Semaphore, Term, TermEvent, Terms,
+    backend::Failure, control::drained,
 };
 
 use super::result_file::{FinishedRun, ResultFile, RunResult};
@@ -57,16 +58,10 @@ async fn decide_and_run(
     signals: &mut Signals,
     file: Option<&ResultFile>,
 ) -> Result<FinishedRun, Exit> {
-    let events = keeper.client.events();
-    let mut election = args.key.election(&keeper.client, &args.name)?.ends_by_itself();
-    if let Some(timeout) = args.command.progress_timeout {
-        election = election.progress_timeout(timeout);
-    }
-    let election = election.start()?;
-    let term = tokio::select! {
+    let (term, holding) = tokio::select! {
         biased;
         signal = signals.ending() => return Err(Exit::by_signal(signal)),
-        term = explained(keeper, args, take(args, keeper, election.terms(), events)) => term?,
+        taken = acquire(keeper, args) => taken?,
         exit = keeper.locked_out() => return Err(exit),
     };
     let begun = keeper.client.now();
@@ -91,7 +86,9 @@ async fn decide_and_run(
     // A run is one term. The election must not take a lost lease again, not even while the command is ending.
     let lost = async {
         term.revoked().await;
-        election.stop().await;
+        if let Holding::Lease(election) = &holding {
+            election.stop().await;
+        }
         std::future::pending::<Infallible>().await
     };
     let outcome = tokio::select! {
@@ -105,8 +102,69 @@ async fn decide_and_run(
         lasted: term.is_valid(),
         held: keeper.client.now().saturating_since(begun),
     };
-    election.stop().await;
+    match holding {
+        Holding::Lease(election) => election.stop().await,
+        // The result already says whether it was lost.
+        Holding::Slot(permit) => drop(permit.release().await),
+    }
     Ok(run)
+}
+
+/// What keeps the term of a run.
+enum Holding {
+    Lease(Election),
+    Slot(Permit),
+}
+
+async fn acquire(keeper: &Keeper, args: &RunArgs) -> Result<(Term, Holding), Exit> {
+    if let Some(slots) = args.slots {
+        let permit =
+            take_slot(args, keeper.connected_in, &keeper.client.semaphore(args.name.as_str(), slots)?)
+                .await?;
+        if let Some(timeout) = args.command.progress_timeout {
+            permit.set_progress_timeout(timeout);
+        }
+        return Ok((permit.term().clone(), Holding::Slot(permit)));
+    }
+    let events = keeper.client.events();
+    let mut election = args.key.election(&keeper.client, &args.name)?.ends_by_itself();
+    if let Some(timeout) = args.command.progress_timeout {
+        election = election.progress_timeout(timeout);
+    }
+    let election = if waits(args.wait) { election.start()? } else { election.start_once()? };
+    let term = explained(keeper, args, take(args, keeper, election.terms(), events)).await?;
+    Ok((term, Holding::Lease(election)))
+}
+
+/// Tries each slot, and waits for one with `--wait`. `waited` is the part of the wait that the store has taken.
+async fn take_slot(args: &RunArgs, waited: Duration, semaphore: &Semaphore) -> Result<Permit, Exit> {
+    let (name, slots) = (args.name.as_str(), semaphore.slots());
+    let full = format!("all {slots} slots of {name:?} are held (`simba who {name}` lists the holders)");
+    let limit = match args.wait.filter(|wait| waits(Some(*wait))) {
+        Some(Wait::AtMost(limit)) => limit,
+        Some(Wait::Forever) => FOREVER,
+        None => {
+            let permit = semaphore.try_acquire().await?;
+            let advice = if args.busy_code() == 0 { "" } else { ", or --busy-ok to exit with 0" };
+            let busy = || Exit::new(BUSY, format!("{full}; add --wait 30s to wait{advice}"));
+            return permit.ok_or_else(|| drained().map_or_else(busy, while_drained));
+        }
+    };
+    let acquire = semaphore.acquire().wait(limit.saturating_sub(waited).max(ONE_ATTEMPT.min(limit)));
+    let report = async {
+        tokio::time::sleep(ONE_ATTEMPT).await;
+        let text = format!("waiting: {name:?} has no permit yet; `simba who {name}` lists the holders");
+        if args.busy_code() == 0 {
+            log::detail(text)
+        } else {
+            log::info(text)
+        }
+        std::future::pending::<Infallible>().await
+    };
+    tokio::select! {
+        permit = acquire.into_future() => Ok(permit?),
+        never = report => match never {},
+    }
 }
 
 /// Waits for the lease, and says so if a schedule holds it: that never releases it between two runs.

@@ -10,6 +10,7 @@ use simba::{
     backend::Expiry,
     group::{GroupRecord, groups, is_note},
     keyed::Family,
+    semaphore::SemaphoreRecord,
 };
 use simba_axum::view::{self, Lease, is_idle};
 
@@ -27,7 +28,8 @@ use crate::{
 };
 
 pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> Result<ExitCode, Exit> {
-    let (mut records, families, found) = read(settings, args)?;
+    let (mut records, families, mut semaphores, found) = read(settings, args)?;
+    semaphores.retain(|semaphore| args.all || !semaphore.holders.is_empty());
     records.retain(|record| args.all || !is_idle(&record.name));
     if let Some(Err(failure)) = found.as_ref().map(|found| found.check(None)) {
         log::warn(failure.message);
@@ -36,8 +38,10 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
     if format == Format::Json {
         let leases: Vec<_> = shown.iter().map(|record| Lease::new(&record.name, Some(record))).collect();
         let families: Vec<_> = families.iter().map(view::Family::from).collect();
+        let semaphores: Vec<_> = semaphores.iter().map(view::Semaphore::from).collect();
+        let store_id = identity::json(found.as_ref());
         output::json(
-            &serde_json::json!({ "v": 1, "leases": leases, "families": families, "store_id": identity::json(found.as_ref()) }),
+            &serde_json::json!({ "v": 1, "leases": leases, "families": families, "semaphores": semaphores, "store_id": store_id }),
         );
         return Ok(ExitCode::SUCCESS);
     }
@@ -54,6 +58,15 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
         let rows: Vec<[String; 4]> = families.iter().map(family_row).collect();
         output::table(["KEYED LOCKS", "HELD", "SESSIONS", "LONGEST"], &rows, &[1, 2]);
     }
+    if !semaphores.is_empty() {
+        let row =
+            |one: &SemaphoreRecord| [one.name.clone(), one.holders.len().to_string(), one.slots.to_string()];
+        output::table(
+            ["SEMAPHORE", "HELD", "SLOTS"],
+            &semaphores.iter().map(row).collect::<Vec<_>>(),
+            &[1, 2],
+        );
+    }
     let held = records.iter().filter(|record| record.held.is_some()).count();
     let id = found.and_then(|found| found.id()).map_or_else(String::new, |id| format!("; store {id}"));
     log::info(format!("{}: {}{id}", hide_in_url(&settings.url), summary(held, records.len() - held)));
@@ -67,12 +80,12 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
     Ok(ExitCode::SUCCESS)
 }
 
-/// The leases, the families of keyed locks, and which store has them if it says so.
-type Listing = (Vec<LeaseRecord>, Vec<Family>, Option<Identity>);
+/// The leases, the families of keyed locks, the semaphores, and which store has them if it says so.
+type Listing = (Vec<LeaseRecord>, Vec<Family>, Vec<SemaphoreRecord>, Option<Identity>);
 
 fn read(settings: &Settings, args: &StatusArgs) -> Result<Listing, Exit> {
     if store_is_missing(settings) {
-        return Ok((Vec::new(), Vec::new(), None));
+        return Ok((Vec::new(), Vec::new(), Vec::new(), None));
     }
     // Two primaries are a warning here.
     let inspector = store::inspector(settings)?.compare_hosts(false);
@@ -82,7 +95,8 @@ fn read(settings: &Settings, args: &StatusArgs) -> Result<Listing, Exit> {
             None => (inspector.leases(&args.prefix).await?, inspector.families().await?),
         };
         families.retain(|family| family.name.starts_with(&args.prefix));
-        Ok((leases, families, inspector.identity().await.ok()))
+        let semaphores = inspector.semaphores(&leases).await?;
+        Ok((leases, families, semaphores, inspector.identity().await.ok()))
     })
 }
 

@@ -5,7 +5,10 @@ use std::{process::ExitCode, sync::Arc, time::Duration};
 use simba::{HeldRecord, Inspector, LeaseRecord, backend::Level};
 use simba_axum::view::Lease;
 
-use super::leases::{describe, owner, store_is_missing};
+use super::{
+    leases::{describe, owner, store_is_missing},
+    slots,
+};
 use crate::{
     args::{Field, WhoArgs},
     duration::millis,
@@ -21,8 +24,8 @@ const PUBLISHED_WITHIN: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(50);
 
 pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result<ExitCode, Exit> {
-    let (record, address, blockers) = if store_is_missing(settings) {
-        (None, None, Vec::new())
+    let (record, address, blockers, semaphore) = if store_is_missing(settings) {
+        (None, None, Vec::new(), None)
     } else {
         let inspector = store::inspector(settings)?;
         block_on(async {
@@ -35,25 +38,34 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
                     .unwrap_or_default(),
                 None => Vec::new(),
             };
-            Ok((record, address, blockers))
+            let semaphore =
+                if args.name.is_keyed() { None } else { inspector.semaphore(args.name.as_str()).await? };
+            Ok((record, address, blockers, semaphore))
         })?
     };
     // A finding of the level `Ok` says only that the free lease is unconfirmed.
     let is_blocked = blockers.iter().any(|found| found.level > Level::Ok);
     let blockers = blockers.iter().map(|found| format!("{}; {}", found.text, found.advice));
     let held = record.as_ref().and_then(|r| r.held.as_ref());
+    let slots = semaphore.iter().flat_map(|semaphore| semaphore.holders.values());
+    let holders: Vec<_> =
+        record.iter().chain(slots).filter_map(|lease| Some((lease, lease.held.as_ref()?))).collect();
     if let Some(field) = args.field {
-        if let (Some(record), Some(held)) = (&record, held) {
+        for (record, held) in &holders {
             let missing =
                 || format!("the owner of {:?} has published no address; see --advertise", args.name.as_str());
-            let text = show_field(field, record, held, address).ok_or_else(|| Exit::new(NO, missing()))?;
+            let text =
+                show_field(field, record, held, address.clone()).ok_or_else(|| Exit::new(NO, missing()))?;
             output::line(text);
         }
     } else if format == Format::Json {
         let mut lease = Lease::new(&args.name, record.as_ref());
         lease.blockers = blockers.collect();
         lease.address = address.as_deref().map(str::to_owned);
+        lease.semaphore = semaphore.as_ref().map(Into::into);
         output::json(&lease);
+    } else if let (None, Some(semaphore)) = (&record, &semaphore) {
+        output::line(slots::describe(semaphore));
     } else {
         output::line(if held.is_none() && is_blocked {
             format!("{}: blocked, nobody can acquire it", args.name)
@@ -66,8 +78,11 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         for blocker in blockers {
             output::line(format!("  {blocker}"));
         }
+        if let Some(semaphore) = &semaphore {
+            output::line(slots::describe(semaphore));
+        }
     }
-    Ok(if held.is_some() { ExitCode::SUCCESS } else { ExitCode::from(NO) })
+    Ok(if holders.is_empty() { ExitCode::from(NO) } else { ExitCode::SUCCESS })
 }
 
 /// The lease, and the address of the same term if it is to be shown.

@@ -146,6 +146,7 @@ impl Plan {
         env.extend([
             ("SIMBA_LEASE", Some(term.name().to_string())),
             ("SIMBA_TOKEN", Some(term.token().to_string())),
+            ("SIMBA_SLOT", simba::semaphore::slot_of(term.name()).map(|(_, slot)| slot.to_string())),
             ("SIMBA_NODE", Some(client.node().to_string())),
             ("SIMBA_NAMESPACE", Some(namespace)),
             ("SIMBA_SESSION", Some(session)),

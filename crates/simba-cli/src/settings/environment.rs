@@ -23,6 +23,7 @@ const SET: &[&str] = &[
     "SIMBA_GROUP",
     "SIMBA_PARTITION",
     "SIMBA_PARTITIONS",
+    "SIMBA_SLOT",
 ];
 
 /// Words that are one letter away from a setting, and that other programs use.

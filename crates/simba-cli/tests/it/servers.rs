@@ -3,6 +3,7 @@
 mod blocked;
 mod five_views;
 mod redis_silence;
+mod waiters;
 
 use std::fs;
 

@@ -237,3 +237,26 @@ fn a_silent_turnstile_leaves_a_lock_time_for_an_attempt() {
     assert_eq!(entered(&mut rig), 2);
     assert!(pause(&rig) < 3_000);
 }
+
+/// The lease may be reserved for a dead waiter.
+#[test]
+fn a_single_attempt_outlasts_a_reservation_before_it_reports_a_refusal() {
+    let mut profile = Profile::default();
+    (profile.capabilities.broadcast, profile.keeps_queues) = (true, true);
+    let mut rig = Rig::on(&profile, false);
+    start(&mut rig, Wait::Once);
+    for pause in [10, 140] {
+        rig.take();
+        assert_eq!(refuse(&mut rig, 1), 1);
+        rig.advance(pause - 1);
+        assert_eq!(rig.take(), []);
+        rig.advance(1);
+    }
+    assert_eq!(rig.take(), [Event::Acquire(vec!["job".into()])]);
+    let refusals = |rig: &Rig| {
+        rig.notices.iter().filter(|notice| matches!(notice, simba_core::Notice::Refused { .. })).count()
+    };
+    assert_eq!(refusals(&rig), 0);
+    refuse(&mut rig, 1);
+    assert_eq!(refusals(&rig), 1);
+}

@@ -1,7 +1,8 @@
 -- ARGV: session, counter or clock, the channel for calls from queues (empty to join none), how many names are tried once, those names,
 -- all names...
 -- Returns nothing if the session is over. Otherwise a text, followed by the holders if there are any. The text has the version
--- before, and for each name W<token> won, O<token> already its own, H<holder>:<token> held, or X no token left.
+-- before, and for each name W<token> won, O<token> already its own, H<holder>:<token> held, K<token> free and kept
+-- for a waiter, or X no token left.
 local id, terms = ARGV[1], P .. 'terms'
 local mine, before, life, lease = live(id)
 if not mine then
@@ -36,11 +37,30 @@ local once = {}
 for i = 5, skipped do
   once[ARGV[i]] = true
 end
+-- Removes the places of sessions that are over. Otherwise killed standbys would stay until the next release.
+local function sweep(queue)
+  local fields, first, last = redis.call('HKEYS', queue), nil, nil
+  for i, value in ipairs(read(queue, fields)) do
+    local at, session = #fields[i] < 32 and tonumber(fields[i]), sub(value, 1, 32)
+    local life = at and redis.call('HGET', P .. 's:' .. session, 'life')
+    if life and sub(life, 1, 16) - now > 0 then
+      first, last = math.min(first or at, at), math.max(last or at, at)
+    elseif at then
+      redis.call('HDEL', queue, at, session)
+    end
+  end
+  -- A release walks through all numbers between these two.
+  redis.call('HSET', queue, 'swept', time[1], 'first', (first or 1) - 1, 'last', last or 0)
+end
 local function join(name)
   local queue = P .. 'q:' .. name
-  if redis.call('HEXISTS', queue, id) == 0 then
+  local place = redis.call('HMGET', queue, id, 'swept')
+  if not place[1] then
     local at = redis.call('HINCRBY', queue, 'last', 1)
     redis.call('HSET', queue, at, id .. ' ' .. ARGV[3], id, at)
+  end
+  if math.abs(time[1] - (place[2] or 0)) > 1 then
+    sweep(queue)
   end
   redis.call('HSET', P .. 'waits', name, 1)
   for _, key in ipairs({ queue, P .. 'waits' }) do
@@ -113,8 +133,8 @@ for i = 1, count do
     local called = place[1] and string.sub(place[1], 1, 32)
     -- If more is left than a turn lasts, the clock has stepped back, and the turn is over.
     local left = called and string.sub(place[1], 34) - now or 0
-    if called ~= id and left > 0 and left <= TURN and holder(called) then
-      held = 'H' .. answer[called] .. ':' .. last
+    if called ~= id and left > 0 and left <= TURN and live(called) then
+      held = 'K' .. last
     elseif called or place[2] then
       redis.call('HDEL', queue, 'turn', id, place[2] or id)
     end
@@ -132,7 +152,7 @@ for i = 1, count do
     new_terms[at + 1], new_leases[at + 1] = id .. ' ' .. token, since
     at, again[name] = at + 2, token
     held = 'W' .. token
-  elseif held and string.byte(held) == 72 and ARGV[3] ~= '' and not once[name] then
+  elseif held and string.find(held, '^[HK]') and ARGV[3] ~= '' and not once[name] then
     join(name)
   end
   outcomes[i + 1] = held or 'X'

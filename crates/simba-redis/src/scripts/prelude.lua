@@ -15,7 +15,8 @@
 --   <prefix>r:<kind>:n   zset   their names, in their order
 --   <prefix>q:<name>     hash   who waits for a lease, in a queue: last, the number of the last one who came; first, that of the last one
 --                               who was called; for each who waits `<number>` with its session and channel, and `<session>` with its
---                               number; turn: the session that was called, and until when the lease is kept for it
+--                               number; turn: the session that was called, and until when the lease is kept for it; swept: the second
+--                               in which the places of dead sessions were last removed
 --   <prefix>waits        hash   a field for each name that has a queue. It may be missing after a long time; then all hear of a release
 --   <prefix>freed        channel  names of released leases for which nobody waits in a queue; an empty message stands for a large session
 --   <prefix>turn:<id>    channel  calls for the sessions of one client: session, 0 if it is its turn or 1 if it is the next, and name

@@ -4,6 +4,7 @@ mod clusters;
 
 mod forgotten;
 mod layouts;
+mod queues;
 mod rig;
 mod rights;
 mod sentinel;

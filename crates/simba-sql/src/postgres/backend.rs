@@ -19,6 +19,7 @@ use tokio_postgres::{Row, types::Type};
 
 use super::{
     additions, admin,
+    back_of_queue::Awaited,
     calls::{Either, MarkedClient},
     config::PostgresConfig,
     connection::{self, ConnectionSlot, PostgresConnector},
@@ -69,6 +70,7 @@ struct Inner {
     keyed: KeyedLocks<PostgresConnector>,
     /// The channel on which queues notify this client.
     channel: NotifyChannel,
+    awaited: Awaited,
 }
 
 impl fmt::Debug for PostgresBackend {
@@ -104,6 +106,7 @@ impl PostgresBackend {
             records: Optional::new(&additions::RECORDS),
             keyed,
             channel,
+            awaited: Awaited::default(),
         })))
     }
 
@@ -255,8 +258,8 @@ impl Backend for PostgresBackend {
         let waits: bool = once.len() < names.len();
         let listener = self.0.channel.get().copied().filter(|_| waits);
         // A session that joins no queue need not say which names it tries once.
-        let once = if listener.is_some() { self.keys(once.iter()) } else { Vec::new() };
-        let queueing = QueueRequest { listener, once };
+        let once_keys = if listener.is_some() { self.keys(once.iter()) } else { Vec::new() };
+        let queueing = QueueRequest { listener, once: once_keys };
         let queueing = &queueing;
         let call = move |limit| {
             self.0.keyed.acquire(names, limit, move |names, limit| async move {
@@ -265,6 +268,7 @@ impl Backend for PostgresBackend {
             })
         };
         let acquired = self.0.searches.acquire(&self.0.leases, (&self.0.names, names), limit, call).await?;
+        self.0.awaited.judged(names, &acquired, |name| listener.is_some() && !once.contains(name));
         if waits && has_refusal(&acquired) {
             // A candidate retries within a renew interval, which is also the limit of its calls. A crowd must not log in for that.
             self.0.leases.with_idle(limit, |_| ());
@@ -278,6 +282,7 @@ impl Backend for PostgresBackend {
         names: &[LeaseName],
         limit: Duration,
     ) -> Result<(), Failure> {
+        self.0.awaited.left(names);
         let params: &[Param<'_>] = &[
             (&session.to_string(), Type::TEXT),
             (&self.keys(names.iter()), Type::TEXT_ARRAY),
@@ -515,7 +520,14 @@ impl Backend for PostgresBackend {
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {
-        watch::watch(&self.0.sessions, || self.spare(), &self.0.channel, &self.0.names, &sink).await
+        watch::watch(
+            &self.0.sessions,
+            || self.spare(),
+            (&self.0.channel, &self.0.awaited),
+            &self.0.names,
+            &sink,
+        )
+        .await
     }
 }
 

@@ -13,14 +13,14 @@ use std::{
 };
 
 use simba_backend::{Effect, Failure};
-use simba_store::{Connector, Deadline, Link, Slot};
+use simba_store::{Connector, Deadline, Link, Slot, no_answer};
 use tokio::time::timeout_at;
 use tokio_postgres::Error;
 
 use super::{
     calls::MarkedClient,
     config::PostgresConfig,
-    failure::{during, keeps_connection},
+    failure::{before, during, keeps_connection},
     login::{Logins, OpenConnection, RunningCall},
     tables,
 };
@@ -109,4 +109,16 @@ where
         running.finish();
     }
     open.finish(outcome)
+}
+
+/// The limit of each statement on the listening connection.
+pub(crate) const STEP: Duration = Duration::from_secs(5);
+
+pub(crate) async fn step<T>(
+    config: &PostgresConfig,
+    call: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Failure> {
+    let result =
+        tokio::time::timeout(STEP, call).await.map_err(|_| no_answer(config.shown(), Effect::None))?;
+    result.map_err(|error| before(config, &error))
 }

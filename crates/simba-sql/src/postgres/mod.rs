@@ -37,6 +37,7 @@
 
 mod additions;
 mod admin;
+mod back_of_queue;
 mod backend;
 mod calls;
 mod config;

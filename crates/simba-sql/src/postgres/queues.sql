@@ -76,6 +76,11 @@ begin
                 if found then
                     perform pg_notify('simba_turn_' || place.listener, place.session || ' 0 ' || given);
                     has_called := true;
+                    -- Each notification wakes the server processes of all listeners. About every 16th handover of a long queue
+                    -- asks the waiters at its back to stop listening for a while.
+                    if place.place_us % 16 = 0 and exists (select from simba_queue q where q.name = given offset 32) then
+                        perform pg_notify('simba_freed', '!');
+                    end if;
                 end if;
             else
                 delete from simba_queue where ctid = (
@@ -119,12 +124,20 @@ begin
     end loop;
 end $$;
 
--- For each new session, which also removes some that have expired.
+-- For each new session, which also removes some that have expired. Only then does it read all queues, for the places of dead sessions.
 create or replace function simba_reap(p_limit_ms int) returns void language plpgsql as $$
 declare
     begun text := simba_begin(p_limit_ms);
+    expired uuid[] := array(select id from simba_session where expires_us <= simba_now() limit 16);
 begin
-    perform simba_expire(array(select id from simba_session where expires_us <= simba_now() limit 16));
+    perform simba_expire(expired);
+    if cardinality(expired) > 0 then
+        perform simba_steady();
+        delete from simba_queue where ctid = any(array(
+            select q.ctid from simba_queue q
+            where not exists (select from simba_session s where s.id = q.session and s.expires_us > simba_now()) for update skip locked
+        ));
+    end if;
 end $$;
 
 -- Joins the ends of queues. A session that has a place keeps it, unless it has been called.
@@ -457,5 +470,5 @@ begin
     end loop;
 end $$;
 
-insert into simba_meta (key, value) values ('queues', '1'), ('queue_functions', '5')
+insert into simba_meta (key, value) values ('queues', '1'), ('queue_functions', '6')
 on conflict (key) do update set value = excluded.value;

@@ -10,20 +10,18 @@ use std::time::Duration;
 
 use simba_backend::{Effect, Failure, FailureKind, Hint, HintSink};
 use simba_store::{CallAddress, Deadline, Listener, Stays, new_session_id, no_answer, read_turn};
-use tokio_postgres::Error;
 
 use super::{
+    back_of_queue::{Awaited, LONG_QUEUE},
     calls::MarkedClient,
     config::PostgresConfig,
-    connection::{ConnectionSlot, call},
-    failure::{before, during},
+    connection::{ConnectionSlot, STEP, call, step},
+    failure::during,
     login::{Listening, OpenConnection},
     pooler::{is_direct, notification_arrives},
 };
 use crate::names::StoredNames;
 
-/// The limit of each step.
-const STEP: Duration = Duration::from_secs(5);
 /// The quiet time before a ping.
 const QUIET: Duration = Duration::from_secs(20);
 /// A server that ends the connection sooner has another reason than a quiet time.
@@ -38,13 +36,13 @@ pub(crate) type NotifyChannel = CallAddress<i64>;
 pub(crate) async fn watch<'a>(
     sessions: &ConnectionSlot,
     spare: impl Fn() -> &'a ConnectionSlot + Send,
-    channel: &NotifyChannel,
+    (channel, awaited): (&NotifyChannel, &Awaited),
     names: &StoredNames,
     sink: &HintSink,
 ) -> Failure {
     loop {
         let soon = Deadline::after(SOON);
-        if let Err(failure) = listen(sessions, &spare, channel, names, sink).await {
+        if let Err(failure) = listen(sessions, &spare, (channel, awaited), names, sink).await {
             return failure;
         }
         // Servers and poolers end quiet connections.
@@ -62,7 +60,7 @@ pub(crate) async fn watch<'a>(
 async fn listen<'a>(
     sessions: &ConnectionSlot,
     spare: &(impl Fn() -> &'a ConnectionSlot + Send),
-    channel: &NotifyChannel,
+    (channel, awaited): (&NotifyChannel, &Awaited),
     names: &StoredNames,
     sink: &HintSink,
 ) -> Result<(), Failure> {
@@ -79,8 +77,14 @@ async fn listen<'a>(
     }
     // Releases before this moment were not heard.
     sink.send(Hint::Missed);
+    let mut position = awaited.position(channel.get().copied().unwrap_or_default());
     loop {
         match tokio::time::timeout(QUIET, heard.recv()).await {
+            Ok(Some(word)) if word == LONG_QUEUE => {
+                if client.has_queues && position.approach(config, &client, names).await? {
+                    sink.send(Hint::Missed);
+                }
+            }
             Ok(Some(word)) => pass_on(&word, names, sink),
             Ok(None) => return Ok(()),
             Err(_) => match ping(config, &client).await {
@@ -105,15 +109,6 @@ async fn connection(
     call(&new, false, STEP, |_| async { Ok(()) }).await?;
     let listening = new.with_idle(STEP, |open| open.listen(STEP)).flatten();
     Ok(listening.map(|listening| (listening, Some(new))))
-}
-
-async fn step<T>(
-    config: &PostgresConfig,
-    call: impl Future<Output = Result<T, Error>>,
-) -> Result<T, Failure> {
-    let result =
-        tokio::time::timeout(STEP, call).await.map_err(|_| no_answer(config.shown(), Effect::None))?;
-    result.map_err(|error| before(config, &error))
 }
 
 /// Listens to a channel of its own. `queues.sql` says what the lock and the setting are for.

@@ -4,8 +4,8 @@
 //! first live session of its queue, and notifies that session. The notification replaces the released name in `simba_freed`, unless it
 //! reaches the session's [wake-up socket](super::wakeup). Only the notified session tries, and the next one if the first does not.
 //!
-//! If neither tries, the next attempt of any other session notifies the third. That other session then retries after each turn, until
-//! somebody acquires the lease.
+//! If the next one has no socket, it may have been killed. Then a later session that has one is told to try after the turn, too. Its attempt
+//! notifies the second, and it retries after each turn until somebody acquires the lease.
 //!
 //! Programs that do not know the table ignore the queues, and take a free lease whenever they ask.
 
@@ -15,7 +15,7 @@ use simba_backend::{LeaseName, SessionId, Turn};
 use super::{
     keyed::is_key,
     statements::{Applied, Sql, Statements, from_sql, nanos, sql_nanos},
-    wakeup::send,
+    wakeup::{is_reachable, send},
 };
 
 /// The place of a living session.
@@ -191,8 +191,13 @@ impl Statements {
         let until = self.clock.now().saturating_add(nanos(Turn::LASTS));
         tx.prepare_cached("update simba_queue set kept_ns = ?3 where name = ?1 and place = ?2")?
             .execute(params![key, first.number, sql_nanos(until)])?;
-        let next = self.first(tx, key, first.number)?.map(|next| format!("{} 1 {key}", next.session));
-        Ok([format!("{} 0 {key}", first.session)].into_iter().chain(next).collect())
+        let mut notifications: Vec<String> = vec![format!("{} 0 {key}", first.session)];
+        if let Some(next) = self.first(tx, key, first.number)? {
+            let deputy = if is_reachable(&next.session) { None } else { deputy(tx, key, next.number)? };
+            notifications
+                .extend([next.session].into_iter().chain(deputy).map(|session| format!("{session} 1 {key}")));
+        }
+        Ok(notifications)
     }
 
     /// The first living session after a place. Those before it are removed: they are over, or their turn has passed.
@@ -231,6 +236,17 @@ impl Statements {
             }
         }
     }
+}
+
+/// The first session after a place that has a wake-up socket. If none has, as in other containers, the one that came last.
+fn deputy(tx: &Transaction<'_>, key: &str, after: i64) -> Sql<Option<String>> {
+    let mut later: Vec<String> = tx
+        .prepare_cached(
+            "select session from simba_queue where name = ?1 and place > ?2 order by place limit 64",
+        )?
+        .query_map(params![key, after], |row| row.get(0))?
+        .collect::<Sql<_>>()?;
+    Ok(later.iter().find(|session| is_reachable(session)).cloned().or_else(|| later.pop()))
 }
 
 fn has_place(tx: &Transaction<'_>, session: &str, key: &str) -> Sql<bool> {

@@ -42,6 +42,11 @@ pub(crate) fn send(row: &str) -> bool {
     row.split_once(' ').is_some_and(|(session, _)| send_to(session).is_ok())
 }
 
+/// Whether a session has a wake-up socket. That of a killed process is gone.
+pub(crate) fn is_reachable(session: &str) -> bool {
+    UnixDatagram::unbound().and_then(|socket| socket.connect_addr(&address(session)?)).is_ok()
+}
+
 /// The wake-up sockets of a backend's sessions. They exist only while a watch listens.
 pub(crate) struct WakeupSockets {
     names: StoredNames,

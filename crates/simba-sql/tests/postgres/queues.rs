@@ -111,6 +111,45 @@ fn who_no_longer_listens_is_passed_over() {
     assert_eq!(queue(&database), "1");
 }
 
+#[test]
+fn the_places_of_dead_standbys_go_while_the_leader_leads() {
+    let database = Database::new();
+    let leader = node(&database.url());
+    leader.take("job", PLENTY).expect("the lease");
+    let [dead, live] = [(); 2].map(|()| Waiter::new(&database.url()));
+    dead.waits();
+    live.waits();
+    let expire = format!("update simba_session set expires_us = 0 where id = '{}'", dead.node.session);
+    assert_eq!((database.sql(&expire), queue(&database)), (String::new(), "2".to_owned()));
+    node(&database.url());
+    assert_eq!(
+        database.sql("select replace(session::text, '-', '') from simba_queue"),
+        live.node.session.to_string()
+    );
+}
+
+/// A watch reports `Missed` when it listens again.
+#[test]
+fn the_back_of_a_long_queue_stops_listening_and_is_still_notified() {
+    let database = Database::new();
+    let holder = node(&database.url());
+    let token = holder.take("job", PLENTY).expect("the lease");
+    let [first, last] = [(); 2].map(|()| Waiter::new(&database.url()));
+    first.waits();
+    let lengthen = "update simba_queue set place_us = 16; \
+                    insert into simba_queue select name, place, session, listener from simba_queue, generate_series(17, 56) place";
+    assert_eq!(database.sql(lengthen), "");
+    last.waits();
+    [&first, &last].iter().for_each(|waiter| waiter.hears.forget());
+    holder.release("job", token, PLENTY).expect("a release");
+    last.hears.waits_for(&Hint::Missed, "when the queue turns out to be slow");
+    first.is_called("at the front");
+    assert!(!first.hears.has_heard(&Hint::Missed), "the front keeps listening");
+    let token = first.node.take("job", PLENTY).expect("its turn");
+    first.node.release("job", token, PLENTY).expect("a release");
+    last.is_called("on its own channel");
+}
+
 /// Otherwise a client that is called and does not come would keep the lease from all others for as long as the step.
 #[test]
 fn a_clock_that_steps_back_prolongs_no_turn() {

@@ -28,9 +28,9 @@ pub use identity::{Need, Sighting, identity, other_store, survey};
 pub use kept::{Kept, Stays, Turn};
 pub use line::{LastUse, Line, SIGNS_OF_LIFE};
 pub use primary::Primary;
-pub use queues::{Followers, MOST_PLACES, PAUSES};
+pub use queues::{Followers, MOST_PLACES};
 pub use slot::{Checkout, Connector, Link, Slot};
-pub use stalls::{STALLED, end_stalls};
+pub use stalls::{Retries, Retry, STALLED, end_stalls};
 pub use steps::Steps;
 pub use store_url::{
     Address, CertificateCheck, Password, StoreKind, StoreKind as Kind, StoreUrl, TlsFiles, UrlError,

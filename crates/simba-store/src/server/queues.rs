@@ -5,7 +5,6 @@ use std::{
     fmt,
     future::{Future, pending},
     hash::Hash,
-    time::Duration,
 };
 
 use tokio::task::{AbortHandle, JoinSet};
@@ -13,14 +12,6 @@ use tokio::task::{AbortHandle, JoinSet};
 /// The most places of a session in queues. Each of them needs two or three watches on the server. A client that waits for more
 /// leases hears of their releases as those do that wait in no queue.
 pub const MOST_PLACES: usize = 64;
-
-const fn millis(count: u64) -> Duration {
-    Duration::from_millis(count)
-}
-
-/// How long an acquire that does not wait pauses before it asks again for a lease that is kept for others. Usually one of them takes
-/// it within a few milliseconds. All pauses together are a little longer than a lease is kept ([`Turn::LASTS`](simba_backend::Turn)).
-pub const PAUSES: [Duration; 5] = [millis(5), millis(10), millis(20), millis(35), millis(35)];
 
 /// Follows queues, with one task for each place.
 #[derive(Debug)]

@@ -207,14 +207,17 @@ async fn who_lets_a_turn_pass_delays_the_others_once(store: Shared) -> Verdict {
     let (owner, token, _sleeps, next) = queued(&store).await?;
     let last = Waiter::new(&store, "last").await?;
     last.waits().await?;
+    let released = now();
     owner.release("job", token).await?;
     next.is_called(Turn::NEXT_AFTER).await?;
     let_a_turn_pass(&store).await;
     let token = next.wins().await?;
+    // After three turns a backend may notice a stall, and move the last one up.
+    let is_late: bool = released.elapsed() >= Turn::LASTS * 3;
     next.node.release("job", token).await?;
     last.is_called(Duration::ZERO).await?;
     let heard = last.turns.lock().unwrap_or_else(PoisonError::into_inner).len();
-    ensure!(heard == 1, "the last one was called {heard} times, and it had one turn");
+    ensure!(heard == 1 || is_late, "the last one was called {heard} times, and it had one turn");
     last.wins().await?;
     Ok(())
 }

@@ -77,6 +77,9 @@ pub(crate) enum Input {
 
 /// Receives the state changes of one election from the driver. It runs on the engine's thread, so it neither blocks nor runs user code.
 pub(crate) trait ElectionObserver: Send {
+    /// How the election waits for its lease.
+    fn wait(&self) -> simba_core::Wait;
+
     /// A term has begun. Returns whether anybody learns of it.
     fn elected(&mut self, term: Term) -> bool;
 

@@ -234,6 +234,14 @@ impl LockRequest {
         .await
     }
 
+    pub(crate) fn set_progress_timeout(&self, timeout: Duration) {
+        self.shared.with_locks(|access| {
+            if let Some(election) = access.table.requests.get(&self.id).and_then(|request| request.election) {
+                access.engine(|engine, _| engine.set_progress_timeout(election, timeout));
+            }
+        });
+    }
+
     /// Resolves when the request has been dropped, and its name can be used again.
     pub(crate) fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
         let (shared, id) = (Arc::clone(&self.shared), self.id);

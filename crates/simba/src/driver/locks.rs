@@ -40,6 +40,8 @@ pub(super) type RequestId = u64;
 pub(crate) enum LockKind {
     /// A task, which a drain lets finish.
     Task,
+    /// Work that does not finish by itself, so a drain revokes its term.
+    Preemptible,
     /// Nobody. A drain ignores the lock.
     Note,
 }

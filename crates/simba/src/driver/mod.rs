@@ -38,5 +38,5 @@ pub(crate) use lock_request::{LockRequest, Obstacle};
 pub(crate) use locks::LockKind;
 pub use loss::{EndedTerm, Loss};
 pub(crate) use registration::{AtWork, Pause, Registration, Use};
-pub(crate) use shared::Shared;
+pub(crate) use shared::{SemaphoreKey, Shared};
 pub(crate) use task::{Driver, Parts};

@@ -62,7 +62,11 @@ impl Use {
     pub(super) fn of_lock(name: &LeaseName, kind: LockKind) -> Self {
         // Only a name with a colon can be the slot of a group's member, and few have any.
         let is_slot = || name.as_str().contains(':') && slot_of(name.as_str()).is_some();
-        if kind == LockKind::Note || is_slot() { Self::Note } else { Self::Lock }
+        match kind {
+            LockKind::Preemptible => Self::Election,
+            LockKind::Task if !is_slot() => Self::Lock,
+            LockKind::Task | LockKind::Note => Self::Note,
+        }
     }
 }
 

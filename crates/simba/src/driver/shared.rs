@@ -3,6 +3,8 @@
 use simba_backend::{Effect, Failure, FailureKind, FencingToken, LeaseName, NodeLabel};
 use simba_core::{Engine, Instant, SessionStatus, Timing};
 use std::{
+    any::Any,
+    collections::HashMap,
     fmt,
     future::Future,
     sync::{
@@ -26,6 +28,9 @@ use super::{
     terms::TermTable,
 };
 use crate::{clock::ClientClock, counters::Counters, error::Error, wait::lock};
+
+/// The name of a semaphore, its slots, and whether its permits are preemptible.
+pub(crate) type SemaphoreKey = (LeaseName, u32, bool);
 
 pub(crate) struct Shared {
     /// Greater than zero, and different for every client of the process.
@@ -52,6 +57,8 @@ pub(crate) struct Shared {
     /// What is removed when the client has closed.
     pub(crate) at_close: Mutex<Option<Box<dyn Send>>>,
     pub(crate) locks: Locks,
+    /// The waiting tasks of each semaphore, whose type belongs to a higher layer.
+    pub(crate) semaphores: Mutex<HashMap<SemaphoreKey, Weak<dyn Any + Send + Sync>>>,
     pub(crate) counters: Counters,
     pub(crate) renewals: Renewals,
     pub(crate) ended: EndedTerms,

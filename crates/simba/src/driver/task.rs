@@ -119,6 +119,7 @@ impl Driver {
             drain: watch::Sender::new(None),
             at_close: Mutex::default(),
             locks: Locks::default(),
+            semaphores: Mutex::default(),
             counters: Counters::default(),
             renewals: Renewals::default(),
             ended: EndedTerms::default(),
@@ -356,6 +357,7 @@ impl Driver {
         let pause = self.shared.pause_of(&name);
         match self.engine(|engine, now| engine.start(now, name, StartOptions { work: true })) {
             Ok(id) => {
+                self.engine(|engine, _| engine.set_wait(id, observer.wait()));
                 let first = late.set(id);
                 debug_assert!(first.is_ok(), "the driver starts each election once");
                 self.elections.insert(id, observer);

@@ -1,6 +1,7 @@
 //! Starting an election.
 
 use simba_backend::LeaseName;
+use simba_core::Wait;
 use std::{fmt, future::Future, sync::Arc, time::Duration};
 
 use super::{
@@ -98,7 +99,20 @@ impl ElectionBuilder {
     /// # Errors
     /// [`Error::AlreadyStarted`], [`Error::Closed`], [`Error::Forked`].
     pub fn start(self) -> Result<Election, Error> {
-        let contender = Reporter::start(self.client.shared(), self.name, None, self.finishes)?;
+        self.start_with(Wait::Standby)
+    }
+
+    /// Like [`start`](Self::start), for a caller that stops the election at its first [`Event::Refused`](crate::Event::Refused). It joins no
+    /// queue, and a dead waiter does not cause that refusal.
+    ///
+    /// # Errors
+    /// As for [`start`](Self::start).
+    pub fn start_once(self) -> Result<Election, Error> {
+        self.start_with(Wait::Once)
+    }
+
+    fn start_with(self, wait: Wait) -> Result<Election, Error> {
+        let contender = Reporter::start(self.client.shared(), self.name, None, self.finishes, wait)?;
         accompany(&self.client, &contender, self.progress_timeout);
         Ok(Election::new(contender, self.client, true))
     }

@@ -31,7 +31,8 @@ impl Mailbox {
     /// Starts an election whose messages arrive here.
     pub(crate) fn start(client: &Simba, name: LeaseName, finishes: Finishes) -> Result<Self, Error> {
         let (sender, queue) = mpsc::unbounded();
-        let contender = Reporter::start(client.shared(), name, Some(sender), finishes)?;
+        let contender =
+            Reporter::start(client.shared(), name, Some(sender), finishes, simba_core::Wait::Standby)?;
         Ok(Self { queue, contender, is_over: false, client: client.clone() })
     }
 

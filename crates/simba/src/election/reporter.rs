@@ -2,7 +2,7 @@
 
 use futures_channel::mpsc;
 use simba_backend::LeaseName;
-use simba_core::{RevokeReason, TermId};
+use simba_core::{RevokeReason, TermId, Wait};
 use std::sync::Arc;
 use tokio_util::sync::DropGuard;
 
@@ -32,6 +32,7 @@ pub(super) struct Reporter {
     contender: Arc<Contender>,
     /// The task that runs user code, if there is one.
     mailbox: Option<mpsc::UnboundedSender<Message>>,
+    wait: Wait,
     end: EndGuard,
     current: Option<Term>,
     /// The term that could not be delivered. Only a stream that began in the instant in which it was shown has heard
@@ -46,11 +47,12 @@ impl Reporter {
         name: LeaseName,
         mailbox: Option<mpsc::UnboundedSender<Message>>,
         finishes: Finishes,
+        wait: Wait,
     ) -> Result<Arc<Contender>, Error> {
         shared.check()?;
         let (contender, end) = Contender::new(shared, name.clone(), finishes)?;
         let (current, refused) = (None, None);
-        let observer = Self { contender: Arc::clone(&contender), mailbox, end, current, refused };
+        let observer = Self { contender: Arc::clone(&contender), mailbox, wait, end, current, refused };
         shared.send(Input::Start { name, id: Arc::clone(&contender.id), observer: Box::new(observer) });
         if shared.is_shutting_down() {
             // The shutdown may have found the name before the driver knew the election.
@@ -72,6 +74,10 @@ impl Reporter {
 }
 
 impl ElectionObserver for Reporter {
+    fn wait(&self) -> Wait {
+        self.wait
+    }
+
     fn elected(&mut self, term: simba_core::Term) -> bool {
         let term = Term::new(term, Arc::clone(&self.contender.shared));
         let (name, token) = (term.name().clone(), term.token());

@@ -57,8 +57,14 @@ async fn m33_a_term_that_cannot_be_delivered_is_given_up_for_one_lease_and_its_e
     let mut events = shared.events.subscribe();
     let (mailbox, gone) = futures_channel::mpsc::unbounded();
     drop(gone);
-    let contender =
-        Reporter::start(&shared, "job".parse().unwrap(), Some(mailbox), Finishes::Nothing).unwrap();
+    let contender = Reporter::start(
+        &shared,
+        "job".parse().unwrap(),
+        Some(mailbox),
+        Finishes::Nothing,
+        simba_core::Wait::Standby,
+    )
+    .unwrap();
     let mut stream = contender.subscribe();
     let running = tokio::spawn(driver.run());
     loop {
@@ -97,8 +103,14 @@ async fn whoever_is_handed_a_term_finds_its_election_a_leader() {
     }
     let (shared, driver) = assembled();
     let (mailbox, mut queue) = futures_channel::mpsc::unbounded::<Message>();
-    let contender =
-        Reporter::start(&shared, "job".parse().unwrap(), Some(mailbox), Finishes::Nothing).unwrap();
+    let contender = Reporter::start(
+        &shared,
+        "job".parse().unwrap(),
+        Some(mailbox),
+        Finishes::Nothing,
+        simba_core::Wait::Standby,
+    )
+    .unwrap();
     let asks = Arc::new(Asks(Arc::clone(&contender), Mutex::default()));
     assert!(
         std::pin::pin!(queue.recv()).poll(&mut Context::from_waker(&Arc::clone(&asks).into())).is_pending()

@@ -1,7 +1,7 @@
 //! Joining a group.
 
 use simba_backend::LeaseName;
-use simba_core::group::{MOST_PARTITIONS, NameTooLong, partition_name};
+use simba_core::group::{MOST_PARTITIONS, NameTooLong, partition_name, record_name};
 use std::{future::Future, sync::Arc, time::Duration};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -11,11 +11,11 @@ use super::{
     assignment::{Assignment, GroupTask, Partition},
     member::{Member, Start},
     membership::Membership,
-    record,
     stalls::Stalls,
 };
 use crate::{
     client::Simba,
+    count,
     driver::Shared,
     election::{Flow, Interrupt, OnError, Term, WorkOutput},
     error::Error,
@@ -221,7 +221,7 @@ impl Group {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub async fn resize(&self) -> Result<Option<u32>, LockError> {
-        record::resize(&self.client, &self.name, self.partitions).await
+        count::resize(&self.client, &record_name(self.name.as_str()), self.partitions).await
     }
 }
 

@@ -19,10 +19,11 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    admission::Admission, assignment::Assignment, membership::Membership, record, stalls::Stalls, view::View,
+    admission::Admission, assignment::Assignment, membership::Membership, stalls::Stalls, view::View,
 };
 use crate::{
     client::{Inspector, Simba},
+    count,
     driver::Event,
     election::Election,
     error::Error,
@@ -311,8 +312,9 @@ impl Member {
         if let Some((partitions, _)) = self.recorded.filter(|(_, read)| now.saturating_since(*read) < renew) {
             return Ok(Some(partitions));
         }
-        let settled = record::settle(&self.client, &self.group, self.partitions).await;
+        let settled = count::settle(&self.client, &record_name(self.group.as_str()), self.partitions).await;
         let settled = settled.map_err(|error| format!("cannot read the group's record: {error}"))?;
+        let settled = settled.map(|count| count.value);
         self.recorded = settled.map(|partitions| (partitions, now));
         Ok(settled)
     }

@@ -61,7 +61,6 @@ mod builder;
 mod listing;
 mod member;
 mod membership;
-mod record;
 mod stalls;
 mod view;
 

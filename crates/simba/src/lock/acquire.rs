@@ -55,6 +55,8 @@ pub struct Lock {
     client: Simba,
     name: LeaseName,
     kind: LockKind,
+    /// A semaphore waits for all its slots at once. It counts that as one wait, and a turnstile would need a connection for each.
+    is_slot: bool,
 }
 
 impl Simba {
@@ -70,7 +72,13 @@ impl Simba {
 
 impl Lock {
     pub(crate) const fn new(client: Simba, name: LeaseName) -> Self {
-        Self { client, name, kind: LockKind::Task }
+        Self { client, name, kind: LockKind::Task, is_slot: false }
+    }
+
+    pub(crate) const fn slot(mut self, is_preemptible: bool) -> Self {
+        self.kind = if is_preemptible { LockKind::Preemptible } else { LockKind::Task };
+        self.is_slot = true;
+        self
     }
 
     /// Sets that nobody works under this lock, such as one that only shows that a process is there. A
@@ -138,13 +146,22 @@ impl Lock {
         F: FnOnce(Term) -> Fut,
         Fut: Future<Output = T>,
     {
-        let held = self.acquire().wait(limit).await?;
+        self.acquire().wait(limit).await?.run(work).await
+    }
+}
+
+impl LockTerm {
+    /// Runs the work while the term lasts, and releases the lock.
+    pub(crate) async fn run<Fut: Future>(
+        self,
+        work: impl FnOnce(Term) -> Fut,
+    ) -> Result<Fut::Output, LockError> {
         let value = tokio::select! {
             biased;
-            reason = held.revoked() => Err(held.lost(reason)),
-            value = while_valid(held.term(), work(held.term().clone())) => Ok(value),
+            reason = self.revoked() => Err(self.lost(reason)),
+            value = while_valid(self.term(), work(self.term().clone())) => Ok(value),
         };
-        let released = held.release().await;
+        let released = self.release().await;
         let value = value?;
         released.map(|()| value)
     }
@@ -204,8 +221,7 @@ impl IntoFuture for Acquire {
             let shared = self.lock.client.shared();
             shared.check()?;
             let begun: Instant = shared.clock.now();
-            // Nobody waits under a note.
-            let wait = (self.lock.kind != LockKind::Note).then(|| shared.counters.wait(&shared.clock, begun));
+            let wait = self.lock.is_ordinary().then(|| shared.counters.wait(&shared.clock, begun));
             let result = self.lock.wait(begun, self.limit).await;
             match (wait, &result) {
                 (Some(wait), Ok(_)) => wait.end(Outcome::Succeeded),
@@ -222,10 +238,14 @@ impl Lock {
     async fn wait(&self, begun: Instant, limit: Option<Duration>) -> Result<LockTerm, LockError> {
         let shared = self.client.shared();
         let until: Instant = limit.map_or(Instant::MAX, |limit| begun.saturating_add(limit));
-        let wait: Wait = if self.kind == LockKind::Note { Wait::Standby } else { Wait::Lock { until } };
+        let wait: Wait = if self.is_ordinary() { Wait::Lock { until } } else { Wait::Standby };
         let request = LockRequest::join(shared, &self.name, self.kind, limit, wait)?.ok_or(Error::Closed)?;
         let term = request.outcome(begun).await?.map_err(|obstacle| self.timed_out(obstacle, begun))?;
         Ok(self.held(request, term))
+    }
+
+    fn is_ordinary(&self) -> bool {
+        self.kind != LockKind::Note && !self.is_slot
     }
 
     fn held(&self, request: LockRequest, term: simba_core::Term) -> LockTerm {

@@ -14,6 +14,11 @@ pub enum InTheWay {
     ThisClient,
     /// Another session holds the lock, as the store last reported.
     Held(Held),
+    /// All permits of the [semaphore](crate::Semaphore) are held.
+    Full {
+        /// Its number of slots.
+        slots: u32,
+    },
     /// The host of this client is [drained](crate::Builder::drainable) for this time, so the client takes no lock.
     Drain(Duration),
     /// The store has not reported an owner.
@@ -33,6 +38,7 @@ impl fmt::Display for InTheWay {
             Self::Drain(left) => {
                 return write!(f, "this host is drained for {left:.0?} more; `simba drain --end` ends that");
             }
+            Self::Full { slots } => return write!(f, "all {slots} slots are held"),
             Self::Unknown => return write!(f, "the store did not reply in that time; wait longer"),
             Self::Held(held) => held,
         };
@@ -131,7 +137,8 @@ impl fmt::Display for LockError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TimedOut { name, waited, in_the_way, failure } => {
-                write!(f, "timed out after {} waiting for lock \"{name}\": ", Roughly(*waited))?;
+                let what = if matches!(in_the_way, InTheWay::Full { .. }) { "semaphore" } else { "lock" };
+                write!(f, "timed out after {} waiting for {what} \"{name}\": ", Roughly(*waited))?;
                 match failure {
                     Some(failure) => write!(f, "{failure}"),
                     None => write!(f, "{in_the_way}"),

@@ -70,6 +70,10 @@ impl LockTerm {
         }
     }
 
+    pub(crate) const fn request(&self) -> &LockRequest {
+        &self.request
+    }
+
     pub(crate) fn lost(&self, reason: RevokeReason) -> LockError {
         lost(&self.term, reason)
     }

@@ -31,6 +31,7 @@ mod progress;
 mod registry;
 mod rules;
 mod schedules;
+mod semaphores;
 mod shutdown;
 #[cfg(unix)]
 mod signals;

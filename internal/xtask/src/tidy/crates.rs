@@ -104,6 +104,7 @@ const TABLE: &[Allowed] = &[
             "foldhash",
             "forkguard",
             "futures-channel",
+            "futures-util",
             "futures-core",
             "tracing",
             "thiserror",

@@ -1,0 +1,169 @@
+//! Semaphores: which slot a task tries, and when a slot becomes a permit.
+//!
+//! # The problem
+//! At most N tasks may work. Nodes may disagree about N, and N may change while permits are held.
+//!
+//! # Wrong answers
+//! * *Try all slots at once, and keep one.* One task briefly holds them all. Others that try once are refused although there is room.
+//! * *Check the count before taking a slot.* A task that pauses in between takes a slot that no longer exists.
+//! * *Only stop granting the removed slots.* Their holders still work, so each new permit exceeds the new count.
+//!
+//! # The idea
+//! Each slot is a lease, and the count is a record in the store. A task tries one slot at a time. Only when it has seen every slot held
+//! does it ask for all of them, and it keeps the first that it wins.
+//!
+//! After the win it reads the count again, and *then* lists the slots. The slot becomes a permit if the count is the task's own, and fewer
+//! others than that are held. Of all permits that exist at one time, the one whose slot was won last has seen the others. So they are
+//! never more than the count that it read.
+//!
+//! A listing without removed slots stays true until the next resize, because a later winner of such a slot reads the new count. So most
+//! permits need no listing.
+//!
+//! # Limits
+//! * A resize revokes no permit.
+//! * A waiter that wins two slots at once releases one, which is unavailable for that round trip.
+//! * While removed slots are held, tasks poll instead of queueing.
+
+use alloc::{format, string::String, vec::Vec};
+use core::time::Duration;
+
+use crate::rng::Rng;
+
+/// The most slots of a semaphore. A waiter joins the queue of each.
+pub const MAX_SLOTS: u32 = 1_000;
+
+/// Up to this many slots, trying each costs no more than a listing and one try.
+const FEW: usize = 2;
+
+/// The name of the lease that holds the count. The names of the slots begin with it.
+#[must_use]
+pub fn record_name(semaphore: &str) -> String {
+    format!("{semaphore}.s:")
+}
+
+/// The name of a slot's lease.
+#[must_use]
+pub fn slot_name(semaphore: &str, slot: u32) -> String {
+    format!("{}{slot}", record_name(semaphore))
+}
+
+/// The semaphore and the slot, if the lease is a slot.
+///
+/// ```
+/// use simba_core::semaphore::{slot_name, slot_of};
+///
+/// assert_eq!(slot_of(&slot_name("api", 2)), Some(("api", 2)));
+/// assert_eq!([slot_of("api.s:"), slot_of("api.s:02"), slot_of("api.2")], [None; 3]);
+/// ```
+#[must_use]
+pub fn slot_of(lease: &str) -> Option<(&str, u32)> {
+    let (semaphore, digits) = lease.rsplit_once(".s:")?;
+    let is_padded = digits.len() > 1 && digits.starts_with('0');
+    Some((semaphore, digits.parse().ok().filter(|_| !is_padded)?))
+}
+
+/// A recorded count: the slots of a semaphore, or the partitions of a group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Count {
+    /// How often it was written.
+    pub version: u64,
+    /// The count.
+    pub value: u32,
+}
+
+/// What a task does next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use]
+pub enum Step {
+    /// Read the count, and pass it to [`Search::read`].
+    Read,
+    /// List the held slots, and pass them to [`Search::listed`].
+    List,
+    /// Try these slots once, keep at most one, and call [`Search::tried`].
+    Try(Vec<u32>),
+    /// Wait for all slots, keep the first, and call [`Search::tried`].
+    Wait,
+    /// The slot is a permit.
+    Admit,
+    /// No permit is available. Release the slot, if there is one.
+    Full,
+    /// The semaphore has this other count. Release the slot, if there is one.
+    Refuse(u32),
+}
+
+/// One search for a permit. It begins with [`Step::Read`].
+#[derive(Clone, Debug)]
+pub struct Search {
+    slots: u32,
+    waits: bool,
+    untried: Vec<u32>,
+    won: Option<u32>,
+    count: Count,
+    drained: Option<Count>,
+    rng: Rng,
+}
+
+impl Search {
+    /// Creates a search. `drained` is the result of [`drained`](Self::drained) from an earlier one.
+    #[must_use]
+    pub fn new(slots: u32, waits: bool, drained: Option<Count>, seed: u64) -> Self {
+        let (untried, count) = ((0..slots).collect(), Count::default());
+        Self { slots, waits, untried, won: None, count, drained, rng: Rng::new(seed) }
+    }
+
+    /// A count under which no removed slot is a permit any more.
+    #[must_use]
+    pub const fn drained(&self) -> Option<Count> {
+        self.drained
+    }
+
+    /// How long a waiting task pauses after [`Step::Full`] or a failure. The jitter separates tasks that have seen each other's slots.
+    pub fn pause(&mut self, renew: Duration) -> Duration {
+        renew / 20 + self.rng.below(renew / 5)
+    }
+
+    /// Takes the recorded count.
+    pub fn read(&mut self, count: Count) -> Step {
+        self.count = count;
+        match self.won {
+            _ if count.value != self.slots => Step::Refuse(count.value),
+            None => self.try_one(&[]),
+            Some(_) if count.version == 1 || self.drained == Some(count) => Step::Admit,
+            Some(_) => Step::List,
+        }
+    }
+
+    /// Takes the held slots, in ascending order.
+    pub fn listed(&mut self, held: &[u32]) -> Step {
+        let Some(won) = self.won else { return self.try_one(held) };
+        if held.iter().all(|slot| *slot < self.slots) {
+            self.drained = Some(self.count);
+        }
+        let others = held.iter().filter(|slot| **slot != won).count();
+        if others < self.slots as usize { Step::Admit } else { Step::Full }
+    }
+
+    /// Takes the slot that the task has won, if any.
+    pub fn tried(&mut self, won: Option<u32>) -> Step {
+        self.won = won;
+        match won {
+            Some(_) => Step::Read,
+            None if self.untried.len() > FEW => Step::List,
+            None => self.try_one(&[]),
+        }
+    }
+
+    /// Picks a slot at random, so that tasks which start together rarely collide.
+    fn try_one(&mut self, held: &[u32]) -> Step {
+        let free = (0..self.untried.len()).filter(|at| held.binary_search(&self.untried[*at]).is_err());
+        let free: Vec<usize> = free.collect();
+        let drawn = usize::try_from(self.rng.next() >> 32).unwrap_or_default();
+        match drawn.checked_rem(free.len()) {
+            Some(at) => Step::Try(alloc::vec![self.untried.swap_remove(free[at])]),
+            None if self.waits => Step::Wait,
+            None if self.untried.is_empty() => Step::Full,
+            // On some stores only an attempt finds out that a holder has died.
+            None => Step::Try(core::mem::take(&mut self.untried)),
+        }
+    }
+}

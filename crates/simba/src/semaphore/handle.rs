@@ -1,0 +1,213 @@
+//! The public handles.
+
+use simba_backend::LeaseName;
+use simba_core::semaphore::{MAX_SLOTS, record_name, slot_name};
+use std::{
+    future::{Future, IntoFuture},
+    ops::Deref,
+    pin::Pin,
+    sync::Arc,
+    time::Duration,
+};
+
+use super::search::Slots;
+use crate::{
+    client::Simba,
+    count,
+    election::Term,
+    error::Error,
+    lock::{LockError, LockTerm},
+};
+
+/// A semaphore: at most [`slots`](Self::slots) tasks, on all nodes together, hold a [`Permit`].
+///
+/// The first acquire records the number of slots in the store. A node with another number gets [`Error::SlotsDiffer`], until somebody
+/// calls [`resize`](Self::resize).
+///
+/// ```
+/// use simba::Simba;
+/// use std::time::Duration;
+///
+/// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+/// let simba = Simba::connect("memory:").await?;
+/// let api = simba.semaphore("api", 2)?;
+/// let one = api.acquire().wait(Duration::from_secs(10)).await?;
+/// let two = api.acquire().await?;
+/// assert_eq!(one.slot() + two.slot(), 1);
+/// assert!(api.try_acquire().await?.is_none());
+/// one.release().await?;
+/// # drop(two);
+/// # simba.close().await;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// # })?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug)]
+#[must_use = "a semaphore does nothing until it is acquired"]
+pub struct Semaphore(Slots);
+
+impl Simba {
+    /// Returns a semaphore by its name, without acquiring it. It is independent of a lock or an election with the same name.
+    ///
+    /// # Errors
+    /// [`Error::Name`], [`Error::Slots`], [`Error::Closed`], [`Error::Forked`].
+    pub fn semaphore(&self, name: &str, slots: u32) -> Result<Semaphore, Error> {
+        self.shared().check()?;
+        let name = LeaseName::new(name)?;
+        if !(1..=MAX_SLOTS).contains(&slots) {
+            return Err(Error::Slots { given: slots, most: MAX_SLOTS });
+        }
+        LeaseName::new(&slot_name(name.as_str(), slots - 1))?;
+        let (client, drained) = (self.clone(), Arc::default());
+        Ok(Semaphore(Slots { client, name, count: slots, is_preemptible: false, drained }))
+    }
+}
+
+impl Semaphore {
+    /// Returns the name.
+    #[must_use]
+    pub const fn name(&self) -> &LeaseName {
+        &self.0.name
+    }
+
+    /// Returns the number of slots that this handle expects.
+    #[must_use]
+    pub const fn slots(&self) -> u32 {
+        self.0.count
+    }
+
+    /// Lets a [drain](crate::Builder::drainable) or a step-down revoke the permit, instead of waiting for its release. Use it for work
+    /// that never finishes by itself, and drop the permit when its term is [revoked](Term::revoked).
+    pub const fn preemptible(mut self) -> Self {
+        self.0.is_preemptible = true;
+        self
+    }
+
+    /// Waits for whichever slot is free first, for ever or as long as [`AcquirePermit::wait`] says.
+    pub fn acquire(&self) -> AcquirePermit {
+        AcquirePermit { slots: self.0.clone(), limit: None }
+    }
+
+    /// Tries each slot once. Returns `None` if none is available.
+    ///
+    /// # Errors
+    /// [`Error::SlotsDiffer`], and those of [`Lock::try_acquire`](crate::Lock::try_acquire).
+    ///
+    /// # Cancel safety
+    /// As for [`acquire`](Self::acquire).
+    pub async fn try_acquire(&self) -> Result<Option<Permit>, LockError> {
+        Ok(self.0.try_acquire().await?.map(Permit::new))
+    }
+
+    /// Waits at most `limit` for a permit, runs `work` with its term and slot, and releases it; see [`Lock::with`](crate::Lock::with).
+    ///
+    /// # Errors
+    /// As for [`acquire`](Self::acquire). [`LockError::Lost`] if the permit was lost. Simba then drops the work.
+    pub async fn with<T, F, Fut>(&self, limit: Duration, work: F) -> Result<T, LockError>
+    where
+        F: FnOnce(Term, u32) -> Fut,
+        Fut: Future<Output = T>,
+    {
+        let Permit { slot, held } = self.acquire().wait(limit).await?;
+        held.run(|term| work(term, slot)).await
+    }
+
+    /// Records this handle's number of slots in the store, and returns the number before.
+    ///
+    /// Existing permits stay valid. From now on only nodes with the new number get a permit, and only while fewer than that are held.
+    ///
+    /// # Errors
+    /// [`LockError::TimedOut`] if another resize takes longer than a lease. [`LockError::Lost`], [`LockError::Simba`].
+    ///
+    /// # Cancel safety
+    /// If you drop the future, the number may have changed or not. You can safely repeat the call.
+    pub async fn resize(&self) -> Result<Option<u32>, LockError> {
+        count::resize(&self.0.client, &record_name(self.name().as_str()), self.slots()).await
+    }
+}
+
+/// Acquires a permit when you await it; see [`Semaphore::acquire`].
+///
+/// # Errors
+/// [`Error::SlotsDiffer`], also if the semaphore is resized during the wait. Otherwise as for a [lock](crate::Acquire).
+///
+/// # Cancel safety
+/// Dropping the future leaves all queues. If it has just won a slot, the client releases it in the background.
+#[derive(Clone, Debug)]
+#[must_use = "nothing is asked for until this is awaited"]
+pub struct AcquirePermit {
+    slots: Slots,
+    limit: Option<Duration>,
+}
+
+impl AcquirePermit {
+    /// Limits the whole wait. To try only once, use [`Semaphore::try_acquire`].
+    pub const fn wait(mut self, limit: Duration) -> Self {
+        self.limit = Some(limit);
+        self
+    }
+}
+
+impl IntoFuture for AcquirePermit {
+    type Output = Result<Permit, LockError>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move { self.slots.acquire(self.limit).await.map(Permit::new) })
+    }
+}
+
+/// A slot that you hold. It behaves like a [`LockTerm`]: its term may end by itself, and dropping it releases the slot in the background.
+///
+/// Tokens rise within one slot, and those of different slots do not compare. To fence, keep the highest token for each slot.
+#[derive(Debug)]
+#[must_use = "the permit is released when this is dropped"]
+pub struct Permit {
+    slot: u32,
+    held: LockTerm,
+}
+
+impl Permit {
+    fn new((slot, held): (u32, LockTerm)) -> Self {
+        Self { slot, held }
+    }
+
+    /// Returns the number of the slot, from 0.
+    #[must_use]
+    pub const fn slot(&self) -> u32 {
+        self.slot
+    }
+
+    /// Returns the term, to hand it to other code. The term does not keep the permit.
+    #[must_use]
+    pub fn term(&self) -> &Term {
+        self.held.term()
+    }
+
+    /// Revokes the permit if its work does not call [`Term::progress`] for this long; see
+    /// [`ElectionBuilder::progress_timeout`](crate::ElectionBuilder::progress_timeout).
+    pub fn set_progress_timeout(&self, timeout: Duration) {
+        self.held.request().set_progress_timeout(timeout);
+    }
+
+    /// Returns the lock on the slot's lease, which keeps the permit.
+    pub fn into_lock(self) -> LockTerm {
+        self.held
+    }
+
+    /// Releases the permit, as [`LockTerm::release`] does.
+    ///
+    /// # Errors
+    /// [`LockError::Lost`] if the term had ended before.
+    pub async fn release(self) -> Result<(), LockError> {
+        self.held.release().await
+    }
+}
+
+impl Deref for Permit {
+    type Target = Term;
+
+    fn deref(&self) -> &Term {
+        self.term()
+    }
+}

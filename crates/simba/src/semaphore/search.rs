@@ -1,0 +1,224 @@
+//! Executes the steps of a [`Search`] with locks, and limits its time.
+
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use simba_backend::{Failure, LeaseName};
+use simba_core::{
+    Instant, RevokeReason, SessionStatus,
+    semaphore::{Count, Search, Step, record_name, slot_name},
+};
+use std::{
+    future::pending,
+    hash::{BuildHasher, RandomState},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use super::{record::holders, waiters::Waiter};
+use crate::{
+    client::Simba,
+    count,
+    counters::Outcome,
+    error::Error,
+    lock::{InTheWay, Lock, LockError, LockTerm},
+    wait::lock,
+};
+
+/// How often a task reads the count while another one records it.
+const POLL: Duration = Duration::from_millis(50);
+
+/// A slot, and the lock on its lease.
+type Won = (u32, LockTerm);
+
+/// The slots of a semaphore, as one handle expects them.
+#[derive(Clone, Debug)]
+pub(super) struct Slots {
+    pub(super) client: Simba,
+    pub(super) name: LeaseName,
+    pub(super) count: u32,
+    pub(super) is_preemptible: bool,
+    /// See [`Search::drained`].
+    pub(super) drained: Arc<Mutex<Option<Count>>>,
+}
+
+/// Why a task has no permit yet.
+enum Obstacle {
+    NoReply,
+    Full,
+    Failed(Box<Failure>),
+}
+
+impl Obstacle {
+    /// Returns the error itself if another search cannot help.
+    fn of(error: LockError) -> Result<Self, LockError> {
+        match error {
+            LockError::Simba(Error::Store(failure)) | LockError::TimedOut { failure: Some(failure), .. } => {
+                Ok(Self::Failed(failure))
+            }
+            LockError::TimedOut { .. } | LockError::Lost { .. } => Ok(Self::NoReply),
+            error => Err(error),
+        }
+    }
+}
+
+impl Slots {
+    pub(super) async fn try_acquire(&self) -> Result<Option<Won>, LockError> {
+        let (begun, mut search, mut obstacle) = (self.client.now(), self.search(false), Obstacle::NoReply);
+        match self
+            .within(Some(self.client.timing().lease() * 3), self.run(&mut search, None, &mut obstacle))
+            .await
+        {
+            Some(Ok(won)) => Ok(won),
+            Some(Err(error)) => Err(self.timed_out(begun, Obstacle::of(error)?)),
+            None => Err(self.timed_out(begun, Obstacle::NoReply)),
+        }
+    }
+
+    pub(super) async fn acquire(&self, limit: Option<Duration>) -> Result<Won, LockError> {
+        let (shared, begun, mut obstacle) = (self.client.shared(), self.client.now(), Obstacle::NoReply);
+        let wait = shared.counters.wait(&shared.clock, begun);
+        let searches = async {
+            loop {
+                shared.check()?;
+                let mut search = self.search(true);
+                let waiter = Waiter::new(shared, (self.name.clone(), self.count, self.is_preemptible));
+                obstacle = match self.run(&mut search, Some(waiter), &mut obstacle).await {
+                    Ok(Some(won)) => return Ok::<_, LockError>(won),
+                    Ok(None) => Obstacle::Full,
+                    Err(error) => Obstacle::of(error)?,
+                };
+                shared.rest(search.pause(shared.timing.renew())).await;
+            }
+        };
+        let Some(won) = self.within(limit, searches).await.transpose()? else {
+            wait.end(Outcome::TimedOut);
+            return Err(self.timed_out(begun, obstacle));
+        };
+        wait.end(Outcome::Succeeded);
+        Ok(won)
+    }
+
+    fn search(&self, waits: bool) -> Search {
+        Search::new(self.count, waits, *lock(&self.drained), RandomState::new().hash_one(&self.name))
+    }
+
+    async fn within<T>(&self, limit: Option<Duration>, future: impl Future<Output = T>) -> Option<T> {
+        let Some(limit) = limit else { return Some(future.await) };
+        tokio::select! {
+            biased;
+            value = future => Some(value),
+            () = self.client.shared().sleep(limit) => None,
+        }
+    }
+
+    async fn run(
+        &self,
+        search: &mut Search,
+        mut waiter: Option<Waiter>,
+        obstacle: &mut Obstacle,
+    ) -> Result<Option<Won>, LockError> {
+        if let Some(waiter) = &mut waiter {
+            if waiter.is_behind_others() {
+                *obstacle = Obstacle::Full;
+            }
+            waiter.enter().await;
+        }
+        let (mut step, mut won): (Step, Option<Won>) = (Step::Read, None);
+        loop {
+            step = match step {
+                Step::Read => search.read(self.read().await?),
+                Step::List => search.listed(&self.list().await?),
+                Step::Try(_) if waiter.as_ref().is_some_and(Waiter::is_behind_others) => Step::Wait,
+                Step::Try(slots) => {
+                    won = self.try_slots(slots).await?;
+                    search.tried(won.as_ref().map(|(slot, _)| *slot))
+                }
+                Step::Wait => {
+                    *obstacle = Obstacle::Full;
+                    let Some(waiter) = &waiter else { return Ok(None) };
+                    won = tokio::select! {
+                        biased;
+                        first = waiter.first_free(|slot| self.lock(slot)) => Some(first?),
+                        recorded = self.resized() => return Err(self.differs(recorded)),
+                    };
+                    search.tried(won.as_ref().map(|(slot, _)| *slot))
+                }
+                Step::Admit => break,
+                Step::Full => return Ok(None),
+                Step::Refuse(recorded) => return Err(self.differs(recorded)),
+            };
+            if won.is_some() {
+                waiter = None;
+            }
+        }
+        *lock(&self.drained) = search.drained();
+        match won {
+            Some((_, held)) if !held.is_valid() => {
+                Err(held.lost(held.end_reason().unwrap_or(RevokeReason::DeadlinePassed)))
+            }
+            won => Ok(won),
+        }
+    }
+
+    fn lock(&self, slot: u32) -> Result<Lock, Error> {
+        Ok(self.client.lock(&slot_name(self.name.as_str(), slot))?.slot(self.is_preemptible))
+    }
+
+    async fn read(&self) -> Result<Count, LockError> {
+        loop {
+            match count::settle(&self.client, &record_name(self.name.as_str()), self.count).await? {
+                Some(count) => return Ok(count),
+                None => self.client.shared().rest(POLL).await,
+            }
+        }
+    }
+
+    async fn list(&self) -> Result<Vec<u32>, Error> {
+        let leases = self.client.inspect_unchecked().leases(&record_name(self.name.as_str())).await?;
+        Ok(holders(self.name.as_str(), &leases).into_keys().collect())
+    }
+
+    async fn try_slots(&self, slots: Vec<u32>) -> Result<Option<Won>, LockError> {
+        let attempt = |slot: u32| async move {
+            Ok::<_, LockError>(self.lock(slot)?.try_acquire().await?.map(|held| (slot, held)))
+        };
+        let mut attempts: FuturesUnordered<_> = slots.into_iter().map(attempt).collect();
+        while let Some(result) = attempts.next().await {
+            if let Some(won) = result? {
+                return Ok(Some(won));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the new count after a resize. Otherwise a waiter would learn of it only when a slot is free.
+    async fn resized(&self) -> u32 {
+        while self.client.shared().check().is_ok() {
+            self.client.shared().rest(self.client.timing().lease()).await;
+            if let Some(count) = self.read().await.ok().filter(|count| count.value != self.count) {
+                return count.value;
+            }
+        }
+        pending().await
+    }
+
+    fn differs(&self, recorded: u32) -> LockError {
+        Error::SlotsDiffer { name: self.name.clone(), given: self.count, recorded }.into()
+    }
+
+    fn timed_out(&self, begun: Instant, obstacle: Obstacle) -> LockError {
+        let shared = self.client.shared();
+        let session = shared.session.borrow().clone();
+        let (in_the_way, failure) = match (shared.drained_for_tasks(), obstacle) {
+            (Some(left), _) => (InTheWay::Drain(left), None),
+            (None, Obstacle::Failed(failure)) => (InTheWay::Unknown, Some(failure)),
+            (None, Obstacle::Full) if session.status == SessionStatus::Live => {
+                (InTheWay::Full { slots: self.count }, None)
+            }
+            (None, Obstacle::Full | Obstacle::NoReply) => {
+                (InTheWay::Unknown, session.last_failure.map(Box::new))
+            }
+        };
+        let waited = self.client.now().saturating_since(begun);
+        LockError::TimedOut { name: self.name.clone(), waited, in_the_way, failure }
+    }
+}
