@@ -126,13 +126,20 @@ pub(crate) struct Waiting {
 #[derive(Debug, Default)]
 pub(crate) struct Waiter {
     pub(crate) wait: Wait,
-    /// The token in the last refusal, and when the candidate first saw it.
-    term: Option<(Option<FencingToken>, Instant)>,
+    term: Option<ForeignTerm>,
     /// How many attempts in a row have timed out, or have found another term while notifications arrive.
     setbacks: u8,
     /// How often a single attempt has been repeated for a reserved lease.
     rechecks: u8,
     pub(crate) visits: Visits,
+}
+
+/// The term in the last refusal.
+#[derive(Debug)]
+struct ForeignTerm {
+    token: Option<FencingToken>,
+    /// When the candidate first saw it.
+    since: Instant,
 }
 
 /// What the candidates of one reply share, so that they stay together.
@@ -251,8 +258,8 @@ impl Engine {
         }
         let polls = waiting.knows_store && !notifies;
         let waiter = waiting.waiters.entry(slot).or_default();
-        let has_moved = waiter.term.take_if(|(token, _)| *token != held.token).is_some();
-        let (_, since) = *waiter.term.get_or_insert((held.token, now));
+        let has_moved = waiter.term.take_if(|term| term.token != held.token).is_some();
+        let since = waiter.term.get_or_insert(ForeignTerm { token: held.token, since: now }).since;
         let is_passed = has_moved && waiting.is_watch_running;
         waiter.setbacks = if is_passed { waiter.setbacks.saturating_add(1) } else { 0 };
         let (setbacks, is_admitted) = (waiter.setbacks, waiter.visits.is_admitted(now));

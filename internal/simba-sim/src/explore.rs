@@ -358,8 +358,8 @@ impl State {
 }
 
 /// Hashes what `Debug` writes, piece by piece, by FNV-1a: unoptimised, the standard hasher takes half of all the
-/// time. Fields without influence on the future are left out: the marks, and the generator, since nothing is drawn at
-/// random here.
+/// time. Fields without influence on the future are left out: the marks, the generator, since nothing is drawn at
+/// random here, and the measurements for flow control and polling, which one name on this store never needs.
 struct Digest {
     hash: u64,
     skips: bool,
@@ -368,7 +368,9 @@ struct Digest {
 impl std::fmt::Write for Digest {
     fn write_str(&mut self, piece: &str) -> std::fmt::Result {
         match piece {
-            "rng" | "marks" => self.skips = true,
+            "rng" | "marks" | "window" | "round_trip" | "served" | "since" | "next_backlog_pass" => {
+                self.skips = true
+            }
             ", " => self.skips = false,
             _ => {}
         }
