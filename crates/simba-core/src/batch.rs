@@ -11,8 +11,8 @@
 //!
 //! Two independent lanes would split the tasks into four groups: one under way and one waiting on each. So a call for several leases
 //! holds the other lane back too, and releases go first. Then the groups merge into two. The store works for one while the program works
-//! for the other, and each commit serves twice as many leases. On a distant store the older call goes first instead, so that an acquire
-//! waits for one release at most.
+//! for the other, and each commit serves twice as many leases. On a distant store every call holds the other lane back, and the
+//! older call goes first. So the lanes alternate, and an acquire waits for one release at most.
 //!
 //! A store without commits gains little from larger batches, and is idle while a reply and the next call travel. There a batch may
 //! [overlap](Batches::overlapping) the call before it.
@@ -131,8 +131,7 @@ impl Batches {
     /// The next call to make now. Its id is that of one of its parts; hand the reply to [`answer`](Self::answer).
     pub fn next_call(&mut self, now: Instant) -> Option<Call> {
         let since = |lane: &Lane| lane.waiting.front().map_or(Instant::MAX, |waiting| waiting.since);
-        let is_acquires_turn =
-            self.releases.round_trip >= DISTANT && since(&self.acquires) < since(&self.releases);
+        let is_acquires_turn = self.releases.is_distant() && since(&self.acquires) < since(&self.releases);
         self.ready
             .pop_front()
             .or_else(|| is_acquires_turn.then(|| self.acquires.next_call(now, &self.releases))?)
@@ -234,6 +233,10 @@ impl Lane {
         self.waiting.push_back(Waiting { call, since: now });
     }
 
+    fn is_distant(&self) -> bool {
+        self.round_trip >= DISTANT
+    }
+
     /// How long the newest call holds the next one back.
     fn hold(&self) -> Duration {
         let longest = self.round_trip.saturating_mul(8).max(NEARBY_HOLD);
@@ -258,7 +261,7 @@ impl Lane {
             .last()
             .map_or(since, |newest| newest.sent_at.saturating_add(self.hold()).max(since));
         // A stream of batches on the other lane holds a call back no longer than one of them.
-        let batch = other.under_way.last().filter(|newest| newest.is_batch);
+        let batch = other.under_way.last().filter(|newest| newest.is_batch || other.is_distant());
         Some(batch.map_or(own, |batch| own.max(batch.sent_at.min(since).saturating_add(other.hold()))))
     }
 
