@@ -30,10 +30,11 @@ async fn allocations_per_pair(simba: &Simba, find: Find, tasks: usize) -> f64 {
     (counts.allocations + counts.reallocations) as f64 / PAIRS as f64
 }
 
-#[tokio::test]
+/// Time is paused, so that what the client does once a second does not count.
+#[tokio::test(start_paused = true)]
 async fn a_short_lock_allocates_at_most_15_times() {
     let timing = Timing::builder().lease(LIMIT).build().unwrap();
-    let simba = Simba::builder_from_url("memory:").unwrap().timing(timing).build().unwrap();
+    let simba = Simba::builder_from_url("memory:").unwrap().timing(timing).ambient_runtime().build().unwrap();
     // With assertions on, an engine with up to 16 elections checks itself after each input, which allocates.
     let names = (0..17).map(|number| format!("other-{number}"));
     let _others = simba.lock_all(names).unwrap().acquire().await.unwrap();
