@@ -9,8 +9,9 @@ use std::{
 };
 
 use simba_backend::{DynBackend, Examination, Failure};
-use simba_observed::{Content, Features, Host, Listed, Object, ObjectStore, Observed, Revision};
+use simba_observed::{Change, Content, Features, Host, Listed, Object, ObjectStore, Observed, Revision};
 use simba_tck::backend::{Store, run};
+use tokio::sync::{RwLock, mpsc};
 
 use support::Objects;
 
@@ -18,6 +19,33 @@ use support::Objects;
 struct Memory {
     objects: Arc<Objects>,
     now: Arc<Mutex<Duration>>,
+    watchers: Arc<Mutex<Vec<mpsc::UnboundedSender<String>>>>,
+    /// Requests wait while a test holds it.
+    gate: Arc<RwLock<()>>,
+}
+
+impl Memory {
+    /// Yields before the reply, so that calls interleave and can be dropped halfway.
+    async fn serve<T>(&self, act: impl FnOnce(&Objects) -> T) -> Result<T, Failure> {
+        drop(self.gate.read().await);
+        let reply: T = act(&self.objects);
+        tokio::task::yield_now().await;
+        Ok(reply)
+    }
+
+    async fn write(
+        &self,
+        key: &str,
+        body: Option<&str>,
+        replaces: Option<&Revision>,
+    ) -> Result<Option<Revision>, Failure> {
+        self.serve(|objects| {
+            let written: Revision = objects.write(key, body, |present| present == replaces)?;
+            self.watchers.lock().unwrap().retain(|watcher| watcher.send(key.to_owned()).is_ok());
+            Some(written)
+        })
+        .await
+    }
 }
 
 impl Host for Memory {
@@ -30,7 +58,6 @@ impl Host for Memory {
     }
 }
 
-/// Each request yields, so that calls interleave and can be dropped halfway.
 impl ObjectStore for Memory {
     fn place(&self) -> String {
         "memory".into()
@@ -38,14 +65,12 @@ impl ObjectStore for Memory {
 
     fn features(&self) -> Features {
         let mut features = Features::default();
-        features.keyed_locks = true;
+        (features.watch, features.keyed_locks, features.read_batch) = (true, true, 8);
         features
     }
 
     async fn get(&self, key: &str) -> Result<Option<Object>, Failure> {
-        let found = self.objects.get(key, 0);
-        tokio::task::yield_now().await;
-        Ok(found)
+        self.serve(|objects| objects.get(key, 0)).await
     }
 
     async fn put(
@@ -54,17 +79,28 @@ impl ObjectStore for Memory {
         content: &Content,
         replaces: Option<&Revision>,
     ) -> Result<Option<Revision>, Failure> {
-        let written = self.objects.write(key, Some(&content.body), |present| present == replaces);
-        tokio::task::yield_now().await;
-        Ok(written)
+        self.write(key, Some(&content.body), replaces).await
     }
 
     async fn list(&self, directory: &str) -> Result<Vec<Listed>, Failure> {
-        Ok(self.objects.list(directory))
+        self.serve(|objects| objects.list(directory)).await
     }
 
     async fn delete(&self, key: &str, revision: &Revision) -> Result<bool, Failure> {
-        Ok(self.objects.write(key, None, |present| present == Some(revision)).is_some())
+        Ok(self.write(key, None, Some(revision)).await?.is_some())
+    }
+
+    async fn watch(&self, directories: &[&str], report: &(dyn Fn(Change<'_>) + Send + Sync)) -> Failure {
+        let (watcher, mut keys) = mpsc::unbounded_channel();
+        self.watchers.lock().unwrap().push(watcher);
+        report(Change::Began);
+        loop {
+            let key: String = keys.recv().await.expect("the store keeps the sender");
+            if directories.iter().any(|directory| key.starts_with(&format!("{directory}/"))) {
+                let body: Option<String> = self.objects.get(&key, 0).map(|object| object.body);
+                report(Change::Object { key: &key, body: body.as_deref() });
+            }
+        }
     }
 
     async fn examine(&self) -> Examination {
@@ -83,6 +119,10 @@ impl Store for Memory {
 
     fn reopen(&self) -> bool {
         true
+    }
+
+    fn hold(&self) -> Option<Box<dyn Send>> {
+        Some(Box::new(Arc::clone(&self.gate).try_write_owned().ok()?))
     }
 
     fn exact(&self) -> bool {

@@ -265,8 +265,7 @@ async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Eve
                         let confirmed = tokio::time::sleep(left + keeper.client.timing().lease()).deadline();
                         timeout.as_mut().reset(until.max(confirmed));
                         if !std::mem::replace(&mut is_observing, true) {
-                            let owner = holder.holder.as_ref().map_or("its owner".to_owned(), ToString::to_string);
-                            log::info(format!("waiting {} to confirm that {owner} has stopped renewing {:?}", show(left), name.as_str()));
+                            log::info(unconfirmed(name, &holder, left));
                         }
                         continue;
                     }
@@ -300,6 +299,12 @@ async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Eve
             }
         }
     }
+}
+
+/// Why a run waits although nobody seems to hold the lease.
+fn unconfirmed(name: &LeaseName, held: &Held, left: Duration) -> String {
+    let owner = held.holder.as_ref().map_or_else(|| "its owner".to_owned(), ToString::to_string);
+    format!("waiting {} to confirm that {owner} has stopped renewing {:?}", show(left), name.as_str())
 }
 
 /// Who holds the lease, and how long.

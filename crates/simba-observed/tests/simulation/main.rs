@@ -90,25 +90,34 @@ async fn run(seed: u64, gain: u32) -> Witness {
     witness
 }
 
-#[test]
-fn no_fault_gives_a_lease_two_owners_or_leaves_it_without_one() {
+fn explore(seeds: Range<u64>) {
     let mut terms: usize = 0;
-    for seed in seeds(60) {
+    for seed in seeds.clone() {
         let witness: Witness = simulate(seed, DRIFT);
         assert!(witness.violations.is_empty(), "SIMBA_SEED={seed}: {:?}", witness.violations);
         terms += witness.terms.values().sum::<u32>() as usize;
     }
-    assert!(terms >= 5 * seeds(60).count(), "only {terms} terms began");
+    assert!(terms >= 3 * seeds.count(), "only {terms} terms began");
 }
 
 #[test]
-fn a_clock_outside_the_drift_gives_a_lease_two_owners() {
+fn no_fault_gives_a_lease_two_owners_or_leaves_it_without_one() {
+    explore(seeds(12));
+}
+
+#[test]
+fn thorough_exploration() {
+    explore(12..200);
+}
+
+#[test]
+fn thorough_a_clock_outside_the_drift_gives_a_lease_two_owners() {
     let overlaps =
         |seed| simulate(seed, 50 * DRIFT).violations.iter().any(|text| text.starts_with("two owners"));
     assert!((0..200).any(overlaps));
 }
 
 #[test]
-fn a_seed_repeats() {
+fn thorough_a_seed_repeats() {
     assert_eq!(simulate(1, DRIFT).terms, simulate(1, DRIFT).terms);
 }

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Acquired, Grant, KeepAlive, Outcome, Owned, Released};
+use simba_backend::{Acquired, Expiry, Grant, KeepAlive, Outcome, Owned, Released};
 
 use super::{Case, LEASE, LIMIT, Node, Shared, Store, case, name, owner};
 use crate::{Verdict, ensure};
@@ -103,6 +103,10 @@ async fn a_renewal_and_a_takeover_across_the_instant_of_expiry(store: Shared) ->
         let job = format!("job-{round}");
         let (a, b) = (keeper.again(LEASE).await?, taker.again(LEASE * 3).await?);
         let token = a.win(&job).await?;
+        if b.store.profile().expiry == Expiry::Observed {
+            // The rival counts from here.
+            b.refused(&job).await?;
+        }
         store.advance(LEASE.saturating_sub(MOMENT));
         let (kept, won) = race(&store, &a, &b, &job).await?;
         let at = format!("round {round}: a keep-alive is answered {kept:?}, a takeover {won:?}");
@@ -147,7 +151,9 @@ async fn race(store: &Shared, a: &Node, b: &Node, job: &str) -> Result<Raced, St
         while !gate.load(Ordering::SeqCst) {
             tokio::task::yield_now().await;
         }
-        for _ in 0..TRIES {
+        // With observed expiry each try is several requests.
+        let is_observed = taking.store.profile().expiry == Expiry::Observed;
+        for _ in 0..if is_observed { TRIES / 20 } else { TRIES } {
             if let Outcome::Won { token } = taking.acquire(&job).await? {
                 return Ok::<_, String>(Some(token));
             }

@@ -103,7 +103,8 @@ impl ElectionBuilder {
     }
 
     /// Like [`start`](Self::start), for a caller that stops the election at its first [`Event::Refused`](crate::Event::Refused). It joins no
-    /// queue, and a dead waiter does not cause that refusal.
+    /// queue, and a dead waiter does not cause that refusal. On a store without a clock, ask [`Expiry::awaits`](crate::backend::Expiry::awaits)
+    /// whether a refusal is final.
     ///
     /// # Errors
     /// As for [`start`](Self::start).
