@@ -3,7 +3,10 @@
 use std::process::ExitCode;
 
 use serde::Serialize;
-use simba::schedule::{Run, RunOutcome};
+use simba::{
+    PlannedInstant,
+    schedule::{Run, RunOutcome},
+};
 
 use super::steer::with_schedule;
 use crate::{
@@ -41,7 +44,7 @@ impl<'a> RunJson<'a> {
             scheduled: output::instant(run.scheduled),
             scheduled_ms: run.scheduled.as_millis(),
             started: run.started.map(output::instant),
-            started_ms: run.started.map(simba::PlannedInstant::as_millis),
+            started_ms: run.started.map(PlannedInstant::as_millis),
             duration_ms: run.duration.map(|duration| duration.as_millis()),
             node: run.node.as_ref().map(simba::NodeLabel::as_str),
             token: run.token.to_string(),
@@ -70,10 +73,13 @@ pub(crate) fn history(settings: &Settings, args: &ScheduleArgs, format: Format) 
     }
     let when = history.plan.as_ref().and_then(|plan| plan.pattern.parse().ok());
     let time = |at| when.as_ref().map_or_else(|| output::instant(at), |when| output::local(when, at));
+    let second =
+        |at: PlannedInstant| time(PlannedInstant::from_millis(at.as_millis() / 1_000 * 1_000).unwrap_or(at));
+    let scheduled = |run: &Run| if run.manual { second(run.scheduled) } else { time(run.scheduled) };
     let row = |run: &Run| {
         let cells = [
-            Some(time(run.scheduled)),
-            run.started.map(time),
+            Some(scheduled(run)),
+            run.started.map(second),
             run.duration.map(show),
             run.node.as_ref().map(ToString::to_string),
             Some(run.token.to_string()).filter(|_| run.outcome != RunOutcome::Missed),
@@ -85,7 +91,7 @@ pub(crate) fn history(settings: &Settings, args: &ScheduleArgs, format: Format) 
     output::table(["SCHEDULED", "STARTED", "DURATION", "NODE", "TOKEN", "OUTCOME"], &rows, &[2, 4]);
     for run in &history.runs {
         if let Some(stderr) = &run.stderr {
-            output::line(format!("\nstderr of {} ({}):", time(run.scheduled), outcome(run)));
+            output::line(format!("\nstderr of {} ({}):", scheduled(run), outcome(run)));
             for line in stderr.lines() {
                 output::line(format!("  {}", printable(line)));
             }

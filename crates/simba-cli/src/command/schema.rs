@@ -84,7 +84,9 @@ fn apply(
             return Ok(());
         }
         if found == SchemaState::Present {
-            log::info(format!("the tables of version {version} exist already"));
+            log::info(format!(
+                "the tables of version {version} exist already; installing any missing additions"
+            ));
             if let Err(failure) = store.apply_schema(limit).await {
                 log::warn(format!("cannot install the additions to the schema: {failure}"));
             }

@@ -98,7 +98,7 @@ impl<B: Brand> Drop for Stage<B> {
     fn drop(&mut self) {
         // Without its session, a call that was given up and still runs changes nothing.
         let emptied = "delete from simba_session; delete from simba_lease; delete from simba_fire; \
-                       delete from simba_meta where name = 'store'; \
+                       delete from simba_record; delete from simba_meta where name = 'store'; \
                        update test_clock set us = 0";
         self.ground.sql(&self.database, emptied);
         let mut used = self.ground.used.lock().unwrap_or_else(PoisonError::into_inner);

@@ -115,6 +115,7 @@ impl Drop for Stage {
                 where datname = current_database() and pid <> pg_backend_pid();
             end $$;
             do $$ begin if to_regclass('simba_queue') is not null then truncate simba_queue; end if; end $$;
+            do $$ begin if to_regclass('simba_record') is not null then truncate simba_record; end if; end $$;
             truncate simba_session, simba_lease, simba_fire;
             delete from simba_meta where key = 'store';
             update test_clock set us = 0";
