@@ -16,8 +16,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! **The routes have no login.** They change nothing unless you add an [`Operator`], but show names, hosts and error messages. If others can reach your service, put your
-//! own login before them, as a layer of this router.
+//! **The routes have no login.** They change nothing unless you add an [`Operator`], but show names, hosts and error messages.
+//! If others can reach your service, put your own login before them, as a layer of this router.
 //!
 //! | route | answer |
 //! |---|---|

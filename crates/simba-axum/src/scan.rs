@@ -13,6 +13,7 @@ use simba::{
     keyed::Family,
     presence::{DrainedNode, drained},
     schedule::ScheduleRecord,
+    semaphore::{SemaphoreRecord, slot_of},
 };
 
 use crate::view::{PLACES, is_idle, is_slot};
@@ -30,6 +31,7 @@ pub(crate) struct Scan {
     pub(crate) leases: Vec<LeaseRecord>,
     pub(crate) groups: Vec<GroupRecord>,
     pub(crate) jobs: Vec<ScheduleRecord>,
+    pub(crate) semaphores: Vec<SemaphoreRecord>,
     pub(crate) families: Vec<Family>,
     pub(crate) addresses: BTreeMap<LeaseName, Arc<str>>,
     pub(crate) drained: Vec<DrainedNode>,
@@ -40,14 +42,15 @@ impl Scan {
     pub(crate) fn of(at: Instant, mut leases: Vec<LeaseRecord>) -> Self {
         leases.sort_by(|one, other| one.name.cmp(&other.name));
         let now = PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or(PlannedInstant::MAX);
-        let (groups, jobs, families, addresses, drained) = Default::default();
-        Self { at, now, leases, groups, jobs, families, addresses, drained }
+        let (groups, jobs, semaphores, families, addresses, drained) = Default::default();
+        Self { at, now, leases, groups, jobs, semaphores, families, addresses, drained }
     }
 
     pub(crate) async fn read(store: &Inspector, at: Instant) -> Result<Self, simba::Error> {
         let mut scan = Self::of(at, store.leases("").await?);
         scan.jobs = store.schedules("").await?;
         scan.groups = store.groups(&scan.leases).await?;
+        scan.semaphores = store.semaphores(&scan.leases).await?;
         scan.families = store.families().await?;
         scan.addresses = store.addresses(&scan.leases).await?;
         scan.drained = drained(store, &scan.leases).await?;
@@ -78,7 +81,9 @@ impl Scan {
                 self.groups.iter().any(|known| known.name == group && index < known.partitions)
             })
         });
-        !(is_idle(name) || is_slot(name) || is_partition)
+        let is_permit =
+            slot_of(name).is_some_and(|(name, _)| self.semaphores.iter().any(|known| known.name == name));
+        !(is_idle(name) || is_slot(name) || is_partition || is_permit)
     }
 
     pub(crate) fn plain_leases(&self) -> Vec<&LeaseRecord> {

@@ -184,12 +184,17 @@ pub struct NodeState {
 }
 
 fn sets(scan: &Scan) -> Vec<LockSet> {
+    let semaphores = scan.semaphores.iter().map(|semaphore| LockSet {
+        name: semaphore.name.clone(),
+        kind: "semaphore",
+        counts: format!("{} of {} permits held", semaphore.holders.len(), semaphore.slots),
+    });
     let families = scan.families.iter().map(|family| {
         let longest = family.longest.map(|longest| format!(", the oldest for {}", show(longest)));
         let counts = format!("{} held{}", family.held, longest.unwrap_or_default());
         LockSet { name: family.name.clone(), kind: "keyed locks", counts }
     });
-    families.collect()
+    semaphores.chain(families).collect()
 }
 
 fn nodes(scan: &Scan) -> Vec<NodeState> {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use super::view::{GroupRecord, groups};
 use crate::{
     client::Inspector,
+    count,
     driver::{AdminCall, AdminReply},
     error::Error,
 };
@@ -44,11 +45,8 @@ impl Inspector {
                 Err(error) => return Err(error),
             }
             if let AdminReply::LastClaim(Some(claim)) = self.call(AdminCall::LastClaim(lease)).await? {
-                let (partitions, members, owners) = (
-                    u32::try_from(claim.planned.as_millis() % (1 << 20)).unwrap_or(0),
-                    Vec::new(),
-                    BTreeMap::new(),
-                );
+                let (partitions, members, owners) =
+                    (count::decode(claim.planned).value, Vec::new(), BTreeMap::new());
                 all.push(GroupRecord { name: name.to_owned(), partitions, members, owners });
             }
         }
