@@ -166,6 +166,40 @@ async fn runs_are_counted_by_their_end() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_failing_job_stays_failed_until_another_node_reports_it() {
+    let lab = Lab::new();
+    let start = |simba: &Simba| {
+        let schedule = simba.schedule("nightly", When::every(secs(60)).unwrap()).unwrap();
+        schedule.run((), |_, ()| async { Err::<(), _>("no paper") }).unwrap()
+    };
+    let failed = |simba: &Simba| sample(simba, "simba_job_last_run_failed{name=\"nightly\"}");
+    let leads = |simba: &Simba| sample(simba, "simba_leader{name=\"nightly\"}") == 1.0;
+    let overdue = |simba: &Simba| sample(simba, "simba_run_overdue_seconds{name=\"nightly\"}");
+    let a = lab.node("a");
+    let _on_a = start(&a);
+    lab.run_until("a run has failed", || failed(&a) == 1.0).await;
+    // After its third failure the lone node steps down, and leads again.
+    let mut has_stepped_down = false;
+    for second in 1..150 {
+        lab.run_for(secs(1)).await;
+        has_stepped_down |= !leads(&a);
+        assert!(failed(&a) == 1.0 && overdue(&a) >= f64::from(second), "after {second} s: {}", a.metrics());
+    }
+    assert!(has_stepped_down);
+    let b = lab.node("b");
+    let _on_b = start(&b);
+    for _ in 0..600 {
+        if leads(&b) {
+            break;
+        }
+        lab.run_for(secs(1)).await;
+    }
+    lab.run_for(secs(11)).await;
+    assert_eq!((failed(&a), overdue(&a), failed(&b)), (0.0, 0.0, 1.0));
+    assert!(overdue(&b) > 400.0, "since the first failure");
+}
+
+#[tokio::test(start_paused = true)]
 async fn waits_for_locks_are_counted_by_their_end() {
     let lab = Lab::new();
     let simba = lab.node("a");
@@ -202,12 +236,16 @@ async fn rules_dashboard_and_manual_name_the_metrics_that_exist() {
         let path = format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"));
         std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"))
     };
+    let source = read("crates/simba-axum/src/metrics.rs");
+    let of_serve = names(&source);
     for path in ["monitoring/alerts.yml", "monitoring/dashboard.json"] {
         let file = read(path);
+        let file = file.replace("(store_)?", "") + &file.replace("(store_)?", "store_");
         let unknown = names(&file).into_iter().map(|name| {
             ["_bucket", "_sum", "_count"].iter().find_map(|end| name.strip_suffix(end)).unwrap_or(name)
         });
-        let unknown: Vec<_> = unknown.filter(|name| !families.contains(name)).collect();
+        let unknown: Vec<_> =
+            unknown.filter(|name| !families.contains(name) && !of_serve.contains(name)).collect();
         assert!(unknown.is_empty(), "{path} has {unknown:?}");
     }
     let manual = read("docs/monitoring.md");
