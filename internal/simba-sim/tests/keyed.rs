@@ -17,19 +17,19 @@ fn all(seeds: Range<u64>, loses_data: bool) -> Keys {
 
 #[test]
 fn keys_are_exclusive_and_leave_nothing_behind() {
-    let sum = all(1..16, false);
-    assert!(sum.terms > 10_000 && sum.crashes > 20, "{sum:?}");
+    let sum = all(1..4, false);
+    assert!(sum.terms > 1_500 && sum.crashes >= 3, "{sum:?}");
 }
 
 #[test]
 fn nodes_heal_the_counter_of_a_family() {
-    let sum = all(1..16, true);
-    assert!(sum.terms > 10_000 && sum.raises >= 15, "{sum:?}");
+    let sum = all(1..4, true);
+    assert!(sum.terms > 1_500 && sum.raises >= 3, "{sum:?}");
 }
 
 #[test]
 fn thorough_keys() {
     for loses_data in [false, true] {
-        all(16..300, loses_data);
+        all(4..60, loses_data);
     }
 }

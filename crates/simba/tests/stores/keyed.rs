@@ -169,8 +169,9 @@ fn roles_and_fenced_transactions_on_mariadb() {
     wait(async {
         let owner = node(&url, steady());
         owner.ready(LONG).await.unwrap();
-        // Other additions may be missing too.
-        base.iter().filter(|line| !line.starts_with("--")).for_each(|line| drop(server.sql("leases", line)));
+        // The records are missing too.
+        let base: Vec<&str> = base.into_iter().filter(|line| !line.contains("record")).collect();
+        assert_eq!(server.sql("leases", &base.join("\n")), "");
         let grant = || assert_eq!(server.sql("leases", &keyed.join("\n")), "");
         a_restricted_role_is_told_what_to_do(&url, &url.replace("simba:simba", "app:app"), grant).await;
 
