@@ -115,6 +115,11 @@ impl Layout {
         format!("{}{}h/{name}", self.0, space(name.as_str()))
     }
 
+    /// All `kh/NAME`.
+    pub(crate) fn keyed_holders(&self) -> String {
+        format!("{}{}h/", self.0, space(LeaseName::KEYED))
+    }
+
     /// All `h/NAME`.
     pub(crate) fn holders(&self) -> String {
         format!("{}h/", self.0)

@@ -207,6 +207,11 @@ impl QueueKeys {
         !state.has_queued || state.has_none
     }
 
+    /// Whether a session has ever waited without a place. Only then does this process want to hear of every keyed lock.
+    pub(crate) fn overflows(&self) -> bool {
+        self.state().has_none
+    }
+
     /// Whether a session of this process has a place in the queue of a lease.
     pub(crate) fn has(&self, name: &LeaseName) -> bool {
         self.state().sessions.values().any(|places| places.get(name).is_some_and(|place| place.joined > 0))

@@ -125,7 +125,7 @@ async fn report(context: &Context, client: &Client, watches: &Watches, sink: &Hi
     let (deletions, mut deleted) = mpsc::unbounded_channel();
     // A member sends signs of life only on a stream with a watch.
     let _quiet = watches.open(&layout.nothing(), Vec::new(), &deletions).await;
-    let (mut all, mut has_begun) = (None, false);
+    let (mut all, mut keys, mut has_begun) = (None, None, false);
     let (mut changes, mut followers) = (places.changes(), Followers::default());
     let follower = |place| Follower {
         place,
@@ -141,6 +141,11 @@ async fn report(context: &Context, client: &Client, watches: &Watches, sink: &Hi
             all = None;
         } else if all.is_none() {
             all = Some(watches.open(&layout.holders(), behind(&layout.holders()), &deletions).await);
+            has_begun = false;
+        }
+        if keys.is_none() && places.overflows() {
+            let holders = layout.keyed_holders();
+            keys = Some(watches.open(&holders, behind(&holders), &deletions).await);
             has_begun = false;
         }
         if !has_begun {
@@ -168,7 +173,7 @@ fn notify(context: &Context, freed: &[KeyValue], sink: &HintSink) {
         return;
     }
     for key in freed {
-        match name(key, &context.layout.holders()) {
+        match name(key, &context.layout.holders()).or_else(|_| name(key, &context.layout.keyed_holders())) {
             // It is called when it is its turn.
             Ok(name) if context.places.has(&name) => {}
             Ok(name) => sink.send(Hint::Freed(name)),

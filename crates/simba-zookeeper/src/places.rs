@@ -180,6 +180,11 @@ impl QueueNodes {
         !state.has_queued || state.has_none
     }
 
+    /// Whether a session has ever waited without a place. Only then does this process want to hear of every keyed lock.
+    pub(crate) fn overflows(&self) -> bool {
+        self.state().has_none
+    }
+
     /// Whether a session of this process has a place in the queue of a lease.
     pub(crate) fn has(&self, name: &LeaseName) -> bool {
         self.state().places.values().any(|places| places.contains_key(name))

@@ -55,7 +55,7 @@ async fn listen(
     if config.create {
         connection.folders(deadline).await?;
     }
-    let (mut all, mut has_begun) = (None, false);
+    let (mut all, mut keys, mut has_begun) = (None, None, false);
     let (mut changes, mut followers) = (places.changes(), Followers::default());
     let follower = |place| {
         let follower = Follower {
@@ -76,6 +76,11 @@ async fn listen(
             all = Some(connection.watch(&layout.all_held(), Deadline::after(BEGIN)).await?);
             has_begun = false;
         }
+        if keys.is_none() && places.overflows() {
+            let [_, held] = layout.keyed_folders();
+            keys = Some(connection.watch(&held, Deadline::after(BEGIN)).await?);
+            has_begun = false;
+        }
         if !has_begun {
             // Nobody has heard of earlier releases.
             sink.send(Hint::Missed);
@@ -86,6 +91,11 @@ async fn listen(
             tokio::select! {
                 _ = changes.changed() => break,
                 event = next(&mut all) => {
+                    if !report(&event, free, places, sink) {
+                        return Ok(());
+                    }
+                }
+                event = next(&mut keys) => {
                     if !report(&event, free, places, sink) {
                         return Ok(());
                     }

@@ -45,6 +45,30 @@ fn waiters_follow_each_other(url: &str) {
     });
 }
 
+/// On etcd and ZooKeeper a node has places in fewer queues than this.
+fn a_node_waits_for_many_keys(url: &str) {
+    let (owner, waiter) = (node(url, dormant()), node(url, dormant()));
+    let keys = || (0..70).map(|key: u8| [key]);
+    wait(async {
+        let held = owner.keyed_lock_all("many", keys()).unwrap().acquire().await.unwrap();
+        let (mut events, mut tasks) = (waiter.events(), tokio::task::JoinSet::new());
+        for key in keys() {
+            let lock = waiter.keyed_lock("many", key).unwrap();
+            tasks.spawn(async move { lock.acquire().await.unwrap() });
+        }
+        let mut refused = std::collections::BTreeSet::new();
+        while refused.len() < tasks.len() {
+            if let Event::Refused { name, .. } = events.next().await.unwrap() {
+                refused.insert(name);
+            }
+        }
+        held.release().await.unwrap();
+        drop(tasks.join_all().await);
+        owner.close().await;
+        waiter.close().await;
+    });
+}
+
 /// The node has never seen the second key, whose resource has a high token all the same.
 fn a_family_heals<S: Stage>(store: &mut S, lose_everything: impl Fn(&mut S)) {
     let lost = Arc::new(AtomicBool::new(false));
@@ -73,6 +97,7 @@ macro_rules! on {
             use crate::stage::{Server, $stage};
             let mut store = $stage::start();
             waiters_follow_each_other(&store.url());
+            a_node_waits_for_many_keys(&store.url());
             a_family_heals(&mut store, |server| {
                 server.process().kill();
                 server.start_empty();
