@@ -138,6 +138,9 @@ mod tests {
             assert!(example.len() <= 80, "{example} does not fit a terminal");
             Cli::try_parse_from(words(example)).unwrap_or_else(|error| panic!("{example}: {error}"));
         }
+        let words = path.split(' ').chain(["--help"]);
+        let help = with_examples().term_width(80).try_get_matches_from(words).expect_err(path).to_string();
+        assert_eq!(help.lines().find(|line| line.chars().count() > 80), None, "{path} --help");
         for inner in command.get_subcommands().filter(|inner| !inner.is_hide_set()) {
             check_examples(inner, &format!("{path} {}", inner.get_name()));
         }

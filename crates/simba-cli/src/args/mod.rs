@@ -46,6 +46,7 @@ pub(crate) enum Command {
     ///
     /// The leader claims each scheduled time in the store before the run. So at most one host runs it, even if the leader dies. A
     /// command that fails stops neither the schedule nor the leadership.
+    #[command(override_usage = "simba every [OPTIONS] <NAME> <--every|--cron|--after> [-- <COMMAND>...]")]
     Every(EveryArgs),
     /// List schedules with their last and next runs.
     Jobs(JobsArgs),
@@ -243,6 +244,7 @@ pub(crate) enum OnLoss {
 }
 
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("keyed_or_advertised").args(["key", "advertise"]))]
 pub(crate) struct RunArgs {
     /// The lease.
     pub(crate) name: LeaseName,
@@ -254,7 +256,7 @@ pub(crate) struct RunArgs {
     /// Let this many commands run at once. NAME is then a semaphore, independent of the lease with that name.
     ///
     /// The command gets its slot in SIMBA_SLOT. All hosts must give the same number; `simba resize` changes it.
-    #[arg(long, value_name = "COUNT", value_parser = slots(), conflicts_with = "key")]
+    #[arg(long, value_name = "COUNT", value_parser = slots(), conflicts_with_all = ["key", "advertise"])]
     pub(crate) slots: Option<u32>,
     /// Hold the lease at least this long, even if the command exits sooner.
     ///
@@ -341,7 +343,7 @@ pub(crate) struct LeadArgs {
     /// The lease.
     pub(crate) name: LeaseName,
     /// Let this many hosts lead at once, each with its slot in SIMBA_SLOT. NAME is then a semaphore, as with `simba run --slots`.
-    #[arg(long, value_name = "COUNT", value_parser = slots())]
+    #[arg(long, value_name = "COUNT", value_parser = slots(), conflicts_with = "advertise")]
     pub(crate) slots: Option<u32>,
     /// What to do when the command exits.
     #[arg(long, value_enum, default_value_t, value_name = "WHAT")]

@@ -191,6 +191,8 @@ fn the_leaders_address_follows_the_lease() {
     until("the second address", || (advertised().out == "http://b:80\n").then_some(()));
     let lease = stage.run(&["who", "api", "--json"]).json();
     assert_eq!((&lease["token"], &lease["address"]), (&"2".into(), &"http://b:80".into()));
+    let served = || get(&address(&second), "/api/v1/leases/api", "");
+    until("the address in the API", || served().contains("\"address\":\"http://b:80\"").then_some(()));
     second.end();
 
     let silent = stage.spawn(&["lead", "api", "--", "sleep", "60"]);
@@ -199,4 +201,8 @@ fn the_leaders_address_follows_the_lease() {
     assert_eq!((none.code, &*none.out, none.err.contains("--advertise")), (Some(1), "", true), "{none:?}");
     silent.end();
     assert_eq!(lead("two words").wait().code, Some(64));
+    for without_address in ["--key=a", "--slots=2"] {
+        let refused = stage.run(&["run", "api", without_address, "--advertise=http://a:80", "--", "true"]);
+        assert_eq!(refused.code, Some(64), "{refused:?}");
+    }
 }

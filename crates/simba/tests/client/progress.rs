@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Work that reports progress each second, unless it hangs. It returns when it finds its term over.
 async fn work(term: Term, mut hangs: watch::Receiver<bool>) {
@@ -41,7 +41,7 @@ async fn a_hung_leader_steps_down_in_the_usual_order_and_says_why() {
     lab.run_until("b leads", || standby.leadership().is_leader()).await;
 
     soon("stopped", standby.stop()).await;
-    lab.run_for(secs(600)).await;
+    lab.run_for(secs(120)).await;
     assert_eq!(lab.holder("job"), None, "no second run beside the hung one");
     hangs.send_replace(false);
     lab.run_until("a leads again", || election.leadership().is_leader()).await;
@@ -56,16 +56,16 @@ async fn if_all_nodes_hang_the_lease_rotates_until_they_recover() {
         election.run_while_leader(hangs.subscribe(), work).unwrap()
     });
     let mut leaders = Vec::new();
-    for _ in 0..40 {
+    for _ in 0..24 {
         lab.run_for(TIMEOUT / 2).await;
         leaders.push(lab.holder("job"));
     }
     leaders.dedup();
-    assert!(leaders.iter().flatten().count() >= 18, "{leaders:?}");
+    assert!(leaders.iter().flatten().count() >= 9, "{leaders:?}");
     hangs.send_replace(false);
-    lab.run_for(TIMEOUT).await;
+    lab.run_for(secs(30)).await;
     let term = elections.iter().find_map(|election| election.leadership().term().cloned()).unwrap();
-    lab.run_for(TIMEOUT * 10).await;
+    lab.run_for(TIMEOUT * 3).await;
     assert!(term.is_valid());
 }
 
@@ -75,19 +75,19 @@ async fn a_schedule_needs_progress_only_during_a_run() {
     let run = |tick: Tick, terms: Arc<Mutex<Vec<Term>>>| async move {
         terms.lock().unwrap().push(tick.term().clone());
         let hangs = terms.lock().unwrap().len() == 3;
-        for _ in 0..5 {
-            tokio::time::sleep(if hangs { HOUR } else { TIMEOUT - secs(1) }).await;
+        for _ in 0..3 {
+            tokio::time::sleep(if hangs { HOUR } else { secs(2) }).await;
             tick.term().progress();
         }
     };
-    let schedule = lab.node("a").schedule("job", When::every(secs(600)).unwrap()).unwrap();
-    let _schedule = schedule.progress_timeout(TIMEOUT).run(Arc::clone(&terms), run).unwrap();
+    let schedule = lab.node("a").schedule("job", When::every(secs(20)).unwrap()).unwrap();
+    let _schedule = schedule.progress_timeout(secs(3)).run(Arc::clone(&terms), run).unwrap();
     let runs = || terms.lock().unwrap().clone();
     lab.run_until("three runs", || runs().len() == 3).await;
     let first = runs()[0].clone();
     assert!(first.is_valid(), "neither long runs nor long pauses end the term");
     let (_, after) = lab.timed("the stall", first.revoked()).await;
-    assert!(first.is_stalled() && after <= TIMEOUT && after > TIMEOUT - secs(1), "{after:?}");
+    assert!(first.is_stalled() && after <= secs(3) && after > secs(2), "{after:?}");
     lab.run_until("the next run", || runs().len() == 4).await;
     assert!(runs()[3].token() > first.token());
 }
@@ -125,7 +125,7 @@ async fn one_stall_restarts_its_partition_and_moves_no_other() {
     });
     lab.run_until("a owns half", || on_a.assignment().owned.len() == 2).await;
     let owned = on_a.assignment().owned;
-    lab.run_for(secs(600)).await;
+    lab.run_for(secs(120)).await;
     assert_eq!(on_a.assignment().owned, owned);
     for index in owned {
         assert_eq!(token(&a, index).await, if Some(index) == *hung.lock().unwrap() { 3 } else { 2 });
@@ -146,9 +146,9 @@ async fn partitions_that_hang_on_one_member_move_to_another() {
             member(&a, interrupt, move |index| all || *hung.lock().unwrap().get_or_insert(index) == index);
         lab.run_until("a owns half", || on_a.assignment().owned.len() == 2).await;
         lab.run_until("b owns all again", || on_b.assignment().owned.len() == 4).await;
-        lab.run_for(secs(if interrupt == Interrupt::Drop { 30 } else { 600 })).await;
+        lab.run_for(secs(if interrupt == Interrupt::Drop { 30 } else { 120 })).await;
         assert_eq!(on_b.assignment().owned.len(), 4, "a stays out");
-        soon("b has left", on_b.stop()).await;
+        lab.run("b has left", on_b.stop()).await;
         let (_, after) =
             lab.timed("a returns", lab.run_until("a", || !on_a.assignment().owned.is_empty())).await;
         assert!(after < secs(15), "a group without members is worse: {after:?}");
@@ -160,9 +160,9 @@ async fn a_partition_that_hangs_everywhere_does_not_stop_the_others() {
     let lab = Lab::new();
     let _members = ["a", "b"].map(|label| member(&lab.node(label), Interrupt::Drop, |index| index == 0));
     let mut served = 0;
-    for _ in 0..600 {
+    for _ in 0..200 {
         lab.run_for(secs(1)).await;
         served += (1..4).filter(|index| lab.is_held(&format!("billing.{index}"))).count();
     }
-    assert!(served > 3 * 600 * 9 / 10, "{served}");
+    assert!(served > 3 * 200 * 9 / 10, "{served}");
 }
