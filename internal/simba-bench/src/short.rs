@@ -40,7 +40,7 @@ pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
     let runtime = runtime()?;
     let client = Simba::builder_from_url(&stage.url())?.build()?;
-    let mut loads: Vec<(&str, Peer)> = vec![("**Simba**", awaited(&client, Lock::acquire)?)];
+    let mut loads: Vec<(&str, Peer)> = vec![("**Simba**", awaited(locks(&client, false)?, Lock::acquire))];
     loads.extend(others(&runtime, stage, &client)?);
     // The first round creates the names, and does not count.
     let mut rounds: Vec<[Round; ROUNDS + 1]> = vec![Default::default(); loads.len()];
@@ -66,14 +66,19 @@ fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
 /// The peers and the floors on a store.
 fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'static str, Peer)>> {
     let url: String = stage.url();
-    let limited =
-        || awaited(client, |lock| lock.acquire().wait(LIMIT)).map(|load| ("Simba, with a time limit", load));
+    let limited = |is_keyed: bool| -> Result<Peer> {
+        Ok(awaited(locks(client, is_keyed)?, |lock| lock.acquire().wait(LIMIT)))
+    };
+    let (named, keyed) =
+        (("Simba, with a time limit", limited(false)?), ("Simba, keyed, with a time limit", limited(true)?));
     let mut others: Vec<(&str, Peer)> = match stage {
-        Stage::Memory => return Ok(vec![limited()?]),
+        Stage::Memory => return Ok(vec![named, keyed]),
         Stage::Sqlite(_) => Vec::new(),
         Stage::Redis(_) => vec![
-            limited()?,
-            ("Simba, with a time limit, guard dropped", dropped(client)?),
+            named,
+            keyed,
+            ("Simba, with a time limit, guard dropped", dropped(locks(client, false)?)),
+            ("Simba, keyed, with a time limit, guard dropped", dropped(locks(client, true)?)),
             ("rslock", Program::rslock(&url)?.pairs()),
             ("floor, plain locks through a thread of their own", floors::redis_locks(&url)?),
         ],
@@ -95,25 +100,31 @@ fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'sta
     Ok(others)
 }
 
-fn locks(client: &Simba, count: usize) -> Result<Arc<[Lock]>> {
-    (0..count).map(|number| Ok(client.lock(&format!("short-{number}"))?)).collect()
+fn locks(client: &Simba, is_keyed: bool) -> Result<Arc<[Lock]>> {
+    let lock = |number: usize| {
+        if is_keyed {
+            client.keyed_lock("short", number.to_string())
+        } else {
+            client.lock(&format!("short-{number}"))
+        }
+    };
+    (0..4 * TASKS[3]).map(|number| Ok(lock(number)?)).collect()
 }
 
-fn awaited(client: &Simba, acquire: fn(&Lock) -> Acquire) -> Result<Peer> {
-    let locks = locks(client, TASKS[3])?;
+fn awaited(locks: Arc<[Lock]>, acquire: fn(&Lock) -> Acquire) -> Peer {
     let pair = move |task: usize| {
         let acquire = acquire(&locks[task]);
         async { acquire.await.expect("the name is free").release().await.expect("it is held") }
     };
-    Ok(Box::new(move |runtime, tasks| runtime.block_on(pairs(tasks, pair.clone()))))
+    Box::new(move |runtime, tasks| runtime.block_on(pairs(tasks, pair.clone())))
 }
 
 /// Each pair takes the next name, because the same one would wait for its release.
-fn dropped(client: &Simba) -> Result<Peer> {
-    let (locks, next) = (locks(client, 4 * TASKS[3])?, Arc::new(AtomicUsize::new(0)));
+fn dropped(locks: Arc<[Lock]>) -> Peer {
+    let next = Arc::new(AtomicUsize::new(0));
     let pair = move |_: usize| {
         let acquire = locks[next.fetch_add(1, Ordering::Relaxed) % locks.len()].acquire().wait(LIMIT);
         async { drop(acquire.await.expect("the name is free")) }
     };
-    Ok(Box::new(move |runtime, tasks| runtime.block_on(pairs(tasks, pair.clone()))))
+    Box::new(move |runtime, tasks| runtime.block_on(pairs(tasks, pair.clone())))
 }
