@@ -21,11 +21,11 @@ where
     i64: Type<DB>,
 {
     fn type_info() -> DB::TypeInfo {
-        i64::type_info()
+        <i64 as Type<DB>>::type_info()
     }
 
     fn compatible(column: &DB::TypeInfo) -> bool {
-        i64::compatible(column)
+        <i64 as Type<DB>>::compatible(column)
     }
 }
 
@@ -34,7 +34,7 @@ where
     i64: Encode<'q, DB>,
 {
     fn encode_by_ref(&self, buffer: &mut DB::ArgumentBuffer) -> Result<IsNull, BoxDynError> {
-        self.0.as_i64().encode(buffer)
+        <i64 as Encode<'q, DB>>::encode(self.0.as_i64(), buffer)
     }
 }
 
@@ -43,6 +43,6 @@ where
     i64: Decode<'r, DB>,
 {
     fn decode(value: DB::ValueRef<'r>) -> Result<Self, BoxDynError> {
-        Ok(Self(FencingToken::from_i64(i64::decode(value)?).ok_or(TokenError)?))
+        Ok(Self(FencingToken::from_i64(<i64 as Decode<'r, DB>>::decode(value)?).ok_or(TokenError)?))
     }
 }
