@@ -83,7 +83,8 @@ local function sweep(at_once)
   if not left or not at_once and left > 0 and left <= pause then
     return
   end
-  redis.call('HSET', KEYED, '=sweep', string.format('%.0f', now + pause))
+  -- So long a value makes Redis keep a hash table, instead of a list that it scans for each key.
+  redis.call('HSET', KEYED, '=sweep', string.format('%065.0f', now + pause))
   local names, is_over, gone = redis.call('HKEYS', KEYED), {}, {}
   for i, term in ipairs(read(KEYED, names)) do
     if string.find(names[i], '^~.*=') then
