@@ -146,7 +146,6 @@ impl Plan {
         env.extend([
             ("SIMBA_LEASE", Some(term.name().to_string())),
             ("SIMBA_TOKEN", Some(term.token().to_string())),
-            ("SIMBA_SLOT", simba::semaphore::slot_of(term.name()).map(|(_, slot)| slot.to_string())),
             ("SIMBA_NODE", Some(client.node().to_string())),
             ("SIMBA_NAMESPACE", Some(namespace)),
             ("SIMBA_SESSION", Some(session)),
@@ -154,6 +153,9 @@ impl Plan {
             (sd_notify::SOCKET, None),
             (PAGE_PASSWORD, None),
         ]);
+        env.extend(
+            simba::semaphore::slot_of(term.name()).map(|(_, slot)| ("SIMBA_SLOT", Some(slot.to_string()))),
+        );
         env.extend(watchdog::VARIABLES.map(|name| (name, None)));
         CommandSpec {
             command: self.command.clone(),

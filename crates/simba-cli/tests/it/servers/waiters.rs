@@ -85,7 +85,7 @@ fn zookeeper() {
 
 /// It has no queues.
 #[test]
-fn mariadb() {
+fn thorough_mariadb() {
     a_semaphore_limits_commands(&mut Console::new(&<MariaDb as Server>::start(), 1));
 }
 
