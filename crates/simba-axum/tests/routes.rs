@@ -296,9 +296,10 @@ async fn an_action_needs_an_operator_on_the_same_site() -> Tested {
     assert_eq!(post(&operator, "other/run", "", own).await, 404);
     assert_eq!(pause().await, None);
 
-    assert_eq!(post(&operator, "nightly/pause", r#"{"for":"2h","reason":"<i>"}"#, own).await, 200);
+    assert_eq!(post(&operator, "nightly/pause", r#"{"for":"2h"}"#, own).await, 200);
     let paused = pause().await.expect("a pause");
     assert_eq!((paused.by.as_deref(), paused.until.is_some()), (Some("ada"), true));
+    assert_eq!(post(&operator, "nightly/pause", r#"{"reason":"<i>"}"#, own).await, 200);
     let page = get(&operator, "/ops/simba?job=nightly").await.text;
     assert!(page.contains("data-action=\"resume\"") && page.contains("&lt;i&gt;, by ada"), "{page}");
     assert_eq!(post(&operator, "nightly/resume", "", ("sec-fetch-site", "same-origin")).await, 200);

@@ -45,7 +45,7 @@ impl Fleet {
         };
         let row = |text: &str| {
             let row =
-                text.lines().find_map(|line| line.trim_start().strip_prefix("job ")).unwrap_or_default();
+                text.lines().rev().find_map(|line| line.trim_start().strip_prefix("job ")).unwrap_or_default();
             (word(row).unwrap_or_default().to_owned(), row.contains("failed"))
         };
         let metrics = |text: String, prefix: &str| {
@@ -68,15 +68,15 @@ impl Fleet {
     }
 
     fn until_all_show(&mut self, state: &str, has_failed: bool) {
-        let mut seen = Default::default();
-        for _ in 0..200 {
-            seen = self.views();
+        let start = now_ns();
+        loop {
+            let seen = self.views();
             if seen.iter().all(|view| (view.0.as_str(), view.1) == (state, has_failed)) {
                 return;
             }
+            assert!(now_ns() - start < 90_000_000_000, "the views never agreed on {state}: {seen:?}");
             sleep(Duration::from_millis(300));
         }
-        panic!("the views never agreed on {state}: {seen:?}");
     }
 }
 
