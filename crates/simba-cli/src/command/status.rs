@@ -71,7 +71,8 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
     let id = found.and_then(|found| found.id()).map_or_else(String::new, |id| format!("; store {id}"));
     log::info(format!("{}: {}{id}", hide_in_url(&settings.url), summary(held, records.len() - held)));
     if held < records.len()
-        && store::open_unchecked(settings, store::Open::Check)?.profile().expiry == Expiry::Observed
+        && store::open_unchecked(settings, store::Open::Existing)
+            .is_ok_and(|store| store.profile().expiry == Expiry::Observed)
     {
         log::info(
             "a lease counts as free if timestamps say that its owner has stopped renewing; `simba who NAME` says if that is unconfirmed",
