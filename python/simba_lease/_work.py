@@ -60,7 +60,7 @@ def _reported(client: object, call: _native.Call) -> Iterator[Term]:
     except BaseException as error:
         text = traceback.format_exception_only(error)[0].strip()
         call.finish(text.encode(errors="backslashreplace").decode())
-        if term.is_valid or not isinstance(error, Lost | asyncio.CancelledError):
+        if term.is_valid or not isinstance(error, Lost | Closed | asyncio.CancelledError):
             logger.error("the work of %r failed", term.name, exc_info=error)
         if not isinstance(error, Exception):
             raise

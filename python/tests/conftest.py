@@ -74,6 +74,11 @@ def command(url):
 
 
 @pytest.fixture
+def revoke(command):
+    return lambda term: command("force-release", term.name, "--token", str(term.token), "--yes")
+
+
+@pytest.fixture
 def spawn(url, name, tmp_path):
     """Starts a program in a process group of its own, which is killed after the test."""
     processes = []

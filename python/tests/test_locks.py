@@ -75,9 +75,9 @@ def test_a_semaphore_admits_its_slots_and_refuses_another_count(connect, name):
         assert permit.is_valid
 
 
-def test_a_loss_ends_a_sleep_and_the_block_raises(connect, command, name):
+def test_a_loss_ends_a_sleep_and_the_block_raises(connect, revoke, name):
     with pytest.raises(simba.Lost) as lost, connect("a").lock(name) as term:
-        threading.Thread(target=command, args=["force-release", name, "--yes"]).start()
+        threading.Thread(target=revoke, args=[term]).start()
         with pytest.raises(simba.Lost):
             term.sleep(3600)
         with pytest.raises(simba.Lost):
@@ -93,12 +93,12 @@ def test_a_close_inside_the_block_does_not_wait_for_it(connect, name):
             pass
 
 
-def test_a_loss_cancels_an_async_block_and_no_other(url, command, name):
+def test_a_loss_cancels_an_async_block_and_no_other(url, revoke, name):
     async def main():
         async with simba.AsyncClient(url, **TIMING) as client, client.lock(name, key=1) as outer:
             with pytest.raises(simba.Lost):
-                async with client.lock(name):
-                    await asyncio.to_thread(command, "force-release", name, "--yes")
+                async with client.lock(name) as inner:
+                    await asyncio.to_thread(revoke, inner)
                     await asyncio.Event().wait()
             await asyncio.sleep(0.01)
             assert outer.is_valid and asyncio.current_task().cancelling() == 0
@@ -119,16 +119,16 @@ def test_cancellation_at_any_await_leaks_no_lock(url, connect, name):
         class Stepped:
             def __await__(self):
                 inner = use().__await__()
-                for step in count():
-                    try:
+                with suppress(StopIteration):
+                    for _ in range(point):
+                        yield inner.send(None)
+                    inner.send(None)
+                    # Long enough for the store to grant what nobody will take.
+                    time.sleep(0.02)
+                    waiting = inner.throw(asyncio.CancelledError())
+                    while True:
+                        yield waiting
                         waiting = inner.send(None)
-                    except StopIteration:
-                        return
-                    if step == point:
-                        # Long enough for the store to grant what nobody will take.
-                        time.sleep(0.02)
-                        inner.throw(asyncio.CancelledError())
-                    yield waiting
 
         try:
             await Stepped()
@@ -144,9 +144,8 @@ def test_cancellation_at_any_await_leaks_no_lock(url, connect, name):
         async with simba.AsyncClient(url, **TIMING) as client:
             await client.ready(PATIENCE)
             for point in count():
-                with suppress(StopIteration):
-                    if not await cancelled_at(client, point):
-                        break
+                if not await cancelled_at(client, point):
+                    break
                 with other.lock(name, wait=PATIENCE):
                     pass
 

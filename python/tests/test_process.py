@@ -160,7 +160,7 @@ def test_an_exit_amid_work_is_clean_and_frees_the_leases(script, connect, name):
     code = """
         import logging, threading
         logging.basicConfig(level=logging.DEBUG, filename=os.devnull)
-        client, working = simba.Client(lease=3600), threading.Semaphore(0)
+        client, working = simba.Client(lease=3600, renew=0.2), threading.Semaphore(0)
 
         def work(partition):
             working.release()

@@ -124,9 +124,8 @@ def test_gunicorn_runs_each_tick_once_while_workers_are_killed(notes, spawn, lis
 
 
 def test_fastapi_locks_each_account(notes, spawn, listener, connect):
-    server = spawn(
-        BIN / "uvicorn", f"--fd={listener.fileno()}", "fastapi_app:app", pass_fds=[listener.fileno()]
-    )
+    app = Path("fastapi_app.py").stem + ":app"
+    server = spawn(BIN / "uvicorn", f"--fd={listener.fileno()}", app, pass_fds=[listener.fileno()])
     with connect("other").lock("account", key="ada"):
         assert post(listener, "/accounts/bob/charge") == 200
         assert post(listener, "/accounts/ada/charge") == 409

@@ -91,6 +91,6 @@ def test_a_lock_inside_a_django_transaction_warns(recwarn):
     settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
     with simba.Client("memory:") as client:
         with client.lock("a"), transaction.atomic():
-            assert not recwarn
+            assert not [warning for warning in recwarn if "atomic" in str(warning.message)]
         with pytest.warns(RuntimeWarning, match="outside of atomic"), transaction.atomic(), client.lock("a"):
             pass

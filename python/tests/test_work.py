@@ -46,11 +46,11 @@ def test_failed_work_steps_down_and_logs_its_traceback(connect, name, caplog):
     assert any(record.exc_info and record.exc_info[0] is OSError for record in caplog.records)
 
 
-def test_a_lost_leader_stands_by_again(connect, command, name):
+def test_a_lost_leader_stands_by_again(connect, revoke, name):
     terms = queue.Queue()
     connect("a").lead(name, report_to(terms, "a"))
     _, lost = terms.get(timeout=PATIENCE)
-    command("force-release", name, "--yes")
+    revoke(lost)
     assert terms.get(timeout=PATIENCE)[1].token > lost.token and lost.end_reason == "taken_over"
 
 
@@ -118,7 +118,7 @@ def test_members_share_the_partitions(connect, name):
     until(lambda: owners() == [(index, "b") for index in range(4)])
 
 
-def test_async_leadership_is_cancelled_by_a_loss_and_by_its_caller(url, command, name):
+def test_async_leadership_is_cancelled_by_a_loss_and_by_its_caller(url, revoke, name):
     async def main():
         terms, cleaned = asyncio.Queue(), []
 
@@ -133,7 +133,7 @@ def test_async_leadership_is_cancelled_by_a_loss_and_by_its_caller(url, command,
         async with simba.AsyncClient(url, **TIMING) as client:
             leading = asyncio.create_task(client.lead(name, work))
             first = await terms.get()
-            await asyncio.to_thread(command, "force-release", name, "--yes")
+            await asyncio.to_thread(revoke, first)
             second = await terms.get()
             assert cleaned == [first.token]
             leading.cancel()
