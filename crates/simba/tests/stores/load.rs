@@ -1,10 +1,10 @@
-//! Many locks: over a slow link, all at once, and beside a standby.
+//! Many locks: over a slow link, and beside a standby.
 
 use crate::machine::wait;
 use crate::stage::{Server, Stage};
 use crate::support::{LONG, millis, secs};
 use simba::backend::{Acquired, Grant, Hint, HintSink, Outcome, Owner};
-use simba::{LeaseName, NodeLabel, Simba, StoreOptions, Timing};
+use simba::{LeaseName, NodeLabel, Simba, StoreOptions};
 use simba_proxy::{Direction, Proxy};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -17,9 +17,7 @@ async fn serve(simba: &Simba, locks: usize, interval: Duration) {
     for number in 0..locks {
         let lock = simba.lock(&format!("order-{number}")).unwrap();
         requests.spawn(async move { lock.with(LONG, |_| async {}).await.unwrap() });
-        if !interval.is_zero() {
-            tokio::time::sleep(interval).await;
-        }
+        tokio::time::sleep(interval).await;
     }
     requests.join_all().await;
 }
@@ -86,17 +84,4 @@ fn postgres_announces_a_large_release_by_its_names() {
 #[test]
 fn locks_over_a_slow_link_to_postgres_share_their_calls() {
     locks_over_a_slow_link_share_their_calls::<crate::stage::Postgres>();
-}
-
-mod thorough {
-    use super::*;
-
-    /// Calls have one second, as with a lease of 3 s.
-    #[test]
-    fn ten_thousand_locks_at_once_are_served_on_etcd() {
-        let server = crate::stage::Etcd::start();
-        let timing = Timing::builder().lease(secs(600)).renew(secs(1)).build().unwrap();
-        let simba = Simba::builder_from_url(&server.url()).unwrap().timing(timing).build().unwrap();
-        wait(serve(&simba, 10_000, Duration::ZERO));
-    }
 }

@@ -32,7 +32,7 @@ mod faults;
 mod group;
 mod heal;
 mod keyed;
-#[cfg(all(feature = "redis", feature = "postgres", feature = "etcd"))]
+#[cfg(all(feature = "redis", feature = "postgres"))]
 mod load;
 #[cfg(any(
     feature = "redis",

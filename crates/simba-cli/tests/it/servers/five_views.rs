@@ -44,8 +44,11 @@ impl Fleet {
             STATES.into_iter().find(|state| text.trim_start().starts_with(&state.replace('_', " ")))
         };
         let row = |text: &str| {
-            let row =
-                text.lines().rev().find_map(|line| line.trim_start().strip_prefix("job ")).unwrap_or_default();
+            let row = text
+                .lines()
+                .rev()
+                .find_map(|line| line.trim_start().strip_prefix("job "))
+                .unwrap_or_default();
             (word(row).unwrap_or_default().to_owned(), row.contains("failed"))
         };
         let metrics = |text: String, prefix: &str| {
