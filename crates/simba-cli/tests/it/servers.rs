@@ -350,6 +350,17 @@ fn missing_tables_are_told_by_name(server: &Postgres, number: u32) {
     assert_eq!(server.sql(&format!("leases{number}"), user), "");
     let mut console = Console::at(<Postgres as Server>::url(server.port(), number, "bob:canary-b"));
     console.expect(&["run", "job", "--", "true"], 77, "simba schema apply");
+    console.expect(&["doctor"], 69, "simba schema apply");
+}
+
+fn an_advertised_address<S: Server>(server: &S, number: u32) {
+    let mut console = Console::new(server, number);
+    let leader = console.spawn(&["lead", "api", LONG_LEASE, "--advertise=http://a:80", "--", "sleep", "600"]);
+    let leader = leader
+        .until("the address", || console.run(&["who", "api", "--field=address"]).out == "http://a:80\n");
+    leader.end();
+    let _silent = console.holder("api");
+    assert_eq!(console.run(&["who", "api", "--json"]).json().get("address"), None, "it was another term's");
 }
 
 /// Characters that mean something to a store stand for themselves.
@@ -368,6 +379,7 @@ fn the_verbs_work_on<S: Server>() -> S {
     the_tables(&server, 1);
     an_incident(&server, 2);
     hostile_input(&server, 3);
+    an_advertised_address(&server, 9);
     if S::REFUSES {
         nobody_enters(&server, 4);
     }
