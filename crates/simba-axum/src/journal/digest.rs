@@ -15,7 +15,7 @@ use super::entry::{Entry, Level, Note};
 /// The entries in each list.
 const KEPT: usize = 20;
 
-/// The most lost terms, and the most other ends, in a view.
+/// The most entries that a view takes from each list of ends.
 const SHOWN_ENDS: usize = 8;
 
 /// Events are merged within this time. The sessions of a node's processes expire one after another.
@@ -72,6 +72,8 @@ fn is_loss(note: &Note) -> bool {
 #[derive(Debug, Default)]
 pub(crate) struct Digest {
     pub(crate) losses: VecDeque<Merged>,
+    /// Ends that may have been losses: the scans were too far apart to tell.
+    unclear: VecDeque<Merged>,
     releases: VecDeque<Merged>,
     others: VecDeque<Merged>,
 }
@@ -80,6 +82,7 @@ impl Digest {
     pub(super) fn add(&mut self, entry: &Arc<Entry>) {
         let list = match &entry.note {
             note if is_loss(note) => &mut self.losses,
+            note if note.is_end() && note.level == Level::Warning => &mut self.unclear,
             note if note.is_end() => &mut self.releases,
             _ => &mut self.others,
         };
@@ -97,7 +100,7 @@ impl Digest {
 
     /// Why the last terms ended, the latest first.
     pub(crate) fn ends(&self) -> Vec<Arc<Entry>> {
-        let lists = [&self.losses, &self.releases].into_iter();
+        let lists = [&self.losses, &self.unclear, &self.releases].into_iter();
         let mut ends: Vec<_> =
             lists.flat_map(|list| list.iter().take(SHOWN_ENDS)).map(Merged::entry).collect();
         ends.sort_by_key(|entry| Reverse(entry.at));

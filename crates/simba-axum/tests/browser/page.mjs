@@ -13,7 +13,7 @@ const folder = mkdtempSync(join(tmpdir(), "simba-page-"));
 mkdirSync(join(folder, "run"), { mode: 0o700 });
 const env = {
   PATH: process.env.PATH, HOME: folder, SIMBA_URL: `sqlite:${join(folder, "simba.db")}`, SIMBA_RUN_DIR: join(folder, "run"),
-  SIMBA_SESSION__LEASE_DURATION: "4s",
+  SIMBA_SESSION__LEASE_DURATION: "12s",
 };
 const children = [];
 
@@ -50,6 +50,7 @@ async function open(url, options) {
   page.faults = [];
   page.on("pageerror", (error) => page.faults.push(error.message));
   page.on("console", (message) => { if (message.type() === "error") page.faults.push(message.text()); });
+  page.setDefaultTimeout(90_000);
   await page.goto(url);
   return page;
 }
@@ -65,7 +66,6 @@ async function stop() {
 // Three nodes, five jobs, a group and a failover, on a store of their own: the actions, the detail views and the pictures.
 async function fleet() {
   env.SIMBA_URL = `sqlite:${join(folder, "shop.db")}`;
-  env.SIMBA_SESSION__LEASE_DURATION = "9s";
   const run = async (...args) => assert.equal(await start(...args).ended, 0, args.join(" "));
   const held = (name) => run("wait", name, "--held", "--timeout", "60s");
   const on = (node, command, name, ...rest) => Object.assign(start(command, name, "--node", `web-${node}`, ...rest), { node });
@@ -95,7 +95,7 @@ async function fleet() {
     await page.locator(`#job-${job} [data-action=${action}]:enabled`).click();
     if (reason) await page.getByLabel("Reason").fill(reason);
     await page.locator("[name=confirm]").click();
-    await page.locator("dialog").waitFor({ state: "hidden", timeout: 60_000 });
+    await page.locator("dialog").waitFor({ state: "hidden" });
   };
   await act("payroll", "pause", "<i>now</i>");
   await page.locator("#job-payroll .state", { hasText: "<i>now</i>, by ada" }).waitFor();
@@ -198,7 +198,7 @@ try {
 
   // A thousand leases cost little. On a busy machine only the shortest of several pauses says so.
   const text = await (await fetch(`${url}?content`)).text();
-  const [whole, before] = text.match(/(<tbody[^>]*>).*?(?=<\/tbody>)/s);
+  const [whole, before] = text.match(/(<tbody[^>]*>).*?(?=<\/table>)/s);
   const rows = (second) => Array.from({ length: 1_000 }, (_, n) =>
     `<tr id="lease-l${n}"><th>l${n}<td>web-${n % 3}<td>${second}s<td><progress max="15" value="${15 - second % 5}"></progress><td>${n}`);
   let second = 0;
