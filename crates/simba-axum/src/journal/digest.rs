@@ -18,8 +18,11 @@ const KEPT: usize = 20;
 /// The most entries that a view takes from each list of ends.
 const SHOWN_ENDS: usize = 8;
 
-/// Events are merged within this time. The sessions of a node's processes expire one after another.
-const WINDOW: Duration = Duration::from_secs(30);
+/// Events are merged within this time.
+const WINDOW: Duration = Duration::from_secs(3);
+
+/// The same for expired sessions: those of a node's processes expire one after another.
+const EXPIRY_WINDOW: Duration = Duration::from_secs(30);
 
 /// The most lease names that an entry keeps. It only counts the others.
 const MOST_NAMES: usize = 1_000;
@@ -37,8 +40,9 @@ impl Merged {
     fn accepts(&self, entry: &Entry) -> bool {
         let (known, new) = (&self.latest.note, &entry.note);
         let Some(lease) = new.lease.as_ref().filter(|_| known.lease.is_some()) else { return false };
+        let window = if new.is_end() && new.level != Level::Info { EXPIRY_WINDOW } else { WINDOW };
         (known.event, known.level, &known.node) == (new.event, new.level, &new.node)
-            && entry.at.saturating_since(self.first) <= WINDOW
+            && entry.at.saturating_since(self.first) <= window
             // A second loss of the same lease is another incident.
             && if is_loss(new) { !self.leases.contains(lease) } else { known.text == new.text }
     }

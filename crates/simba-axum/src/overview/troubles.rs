@@ -64,6 +64,10 @@ pub(super) fn troubles(scan: &Scan, jobs: &[JobState], journal: &Journal) -> Vec
 fn problem(job: &JobState) -> Option<String> {
     let failure = job.runs().iter().find(|run| run.outcome.is_failure()).map(outcome_in_words);
     let text = match job.status.state {
+        // Its hosts may only have stepped down after the failures.
+        State::NoLeader if job.status.failures > 0 => {
+            "has no leader, and its last run did not succeed".to_owned()
+        }
         State::NoLeader => format!("runs on no host; start one, or run `simba retire {}`", job.name),
         State::Failing => format!("is failing: {}", failure.as_deref().unwrap_or("see its history")),
         State::Overdue if job.status.is_running => "runs much longer than usual".to_owned(),

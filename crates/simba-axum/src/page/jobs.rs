@@ -94,7 +94,9 @@ impl Page<'_> {
             html.cell("lasted").text(duration(run)).cell("owner");
             run.node.iter().for_each(|node| self.nodes().label(html, node.as_str()));
             html.cell("token").text(run.token);
-            for text in [&run.error, &run.stderr].into_iter().flatten() {
+            let repeats_code =
+                |error: &str| run.exit_code.is_some_and(|code| error == format!("ended with code {code}"));
+            for text in run.error.iter().filter(|error| !repeats_code(error)).chain(&run.stderr) {
                 html.cell("output").element("<pre>", text, "</pre>");
             }
         }
@@ -137,14 +139,14 @@ fn last_run(html: &mut Html, job: &JobState) {
             show(last.ago),
             " ago</small>",
         ),
-        None => html.raw("<span class='none'>none yet</span>"),
+        None => html.raw("<span class='none'>none</span>"),
     };
 }
 
 fn next_run(html: &mut Html, job: &JobState) {
     match &job.next {
         Some(next) => html.element("in ", show(next.in_time), "").element("<small>", &next.time, "</small>"),
-        None => html.raw("<span class='none'>none planned</span>"),
+        None => html.raw("<span class='none'>none</span>"),
     };
 }
 
