@@ -44,7 +44,7 @@ pub(super) fn troubles(scan: &Scan, jobs: &[JobState], journal: &Journal) -> Vec
         let text = match free {
             0 => continue,
             _ if group.members.is_empty() => {
-                format!("has no member; start one, or run `simba retire {}`", group.name)
+                format!("has no member; {}", advice(scan, &group.name))
             }
             _ => format!("has no owner for {free} of {} partitions", group.partitions),
         };
@@ -55,20 +55,28 @@ pub(super) fn troubles(scan: &Scan, jobs: &[JobState], journal: &Journal) -> Vec
             let (node, pattern) = (&other.held.owner.node, pattern(&other.pattern));
             format!("has another pattern on {node}, {pattern}, which does nothing until that node leads")
         });
-        let texts = problem(job).into_iter().chain(others);
+        let texts = problem(scan, job).into_iter().chain(others);
         all.extend(texts.map(|text| Trouble { name: job.name.to_string(), text, subject: Subject::Job }));
     }
     all
 }
 
-fn problem(job: &JobState) -> Option<String> {
+/// What to do about a job or group that has no host.
+fn advice(scan: &Scan, name: &str) -> String {
+    match scan.drained.first() {
+        Some(drained) => format!("{} is drained", drained.owner.node),
+        None => format!("start one, or run `simba retire {name}`"),
+    }
+}
+
+fn problem(scan: &Scan, job: &JobState) -> Option<String> {
     let failure = job.runs().iter().find(|run| run.outcome.is_failure()).map(outcome_in_words);
     let text = match job.status.state {
         // Its hosts may only have stepped down after the failures.
         State::NoLeader if job.status.failures > 0 => {
             "has no leader, and its last run did not succeed".to_owned()
         }
-        State::NoLeader => format!("runs on no host; start one, or run `simba retire {}`", job.name),
+        State::NoLeader => format!("runs on no host; {}", advice(scan, job.name.as_str())),
         State::Failing => format!("is failing: {}", failure.as_deref().unwrap_or("see its history")),
         State::Overdue if job.status.is_running => "runs much longer than usual".to_owned(),
         State::Overdue => "has not run".to_owned(),

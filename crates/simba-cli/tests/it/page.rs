@@ -206,3 +206,17 @@ fn the_leaders_address_follows_the_lease() {
         assert_eq!(refused.code, Some(64), "{refused:?}");
     }
 }
+
+#[test]
+fn a_drained_host_is_visible_in_every_view() {
+    let stage = Stage::new();
+    let host = stage.spawn(&["every", "job", "--every=1h", "--node=web-7", "--listen=0", "--", "true"]);
+    stage.until_held("job");
+    assert_eq!(stage.run(&["drain", "--for=1h"]).code, Some(0));
+    until("the drain", || stage.run(&["jobs"]).out.contains("web-7 is drained until").then_some(()));
+    let top = stage.run(&["top"]).out;
+    assert!(top.contains("web-7 drained for"), "{top}");
+    let page = get(&address(&host), "/", "");
+    assert!(page.contains(">drained for "), "{page}");
+    host.end();
+}
