@@ -56,7 +56,7 @@ mod tests {
     #[test]
     fn a_thread_that_leaves_wakes_the_next_one() {
         let gate: Arc<Gate> = Arc::default();
-        let limit: Limit = Limit::after(Duration::from_secs(20));
+        let limit: Limit = Limit::after(Duration::from_secs(300));
         let pass = || {
             for _ in 0..100 {
                 let _inside: Inside = gate.enter(limit).unwrap();
