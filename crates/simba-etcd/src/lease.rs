@@ -19,7 +19,7 @@ use crate::{
     keyed::{self, Family},
     layout::{CHUNK, Layout},
     owners::{OwnerSession, owners},
-    places::{Asking, Right},
+    places::{Asking, Place, Right},
     queue::{Kept, Manner, Refusal, is_open, refusal},
     records::{LastTerm, Parsed, read_era, token, write_era},
     rpc::{
@@ -268,10 +268,16 @@ async fn attempt<'a>(
             let attempt =
                 read_attempt([lease, carrier], era_after(*last, *family), judged, refusal, revision)?;
             let attempt = attempt.or(family.map(|_| Attempt::Changed)).ok_or("nobody holds what is held")?;
-            if let Attempt::Won { .. } = attempt {
-                context.places.leave(lease, name);
-            } else {
-                context.places.refused(lease, name, asking, joined);
+            match attempt {
+                Attempt::Won { .. } => context.places.leave(lease, name),
+                // The session needs its turn for the second round.
+                Attempt::Abandoned(_) => {}
+                Attempt::Held { .. } | Attempt::Kept { .. } | Attempt::Changed => {
+                    context.places.refused(lease, name, asking, joined)
+                }
+            }
+            if let (Attempt::Kept { .. }, Some(joined)) = (&attempt, joined) {
+                context.places.kept(&Place { session: lease, name: (*name).clone(), joined }, revision);
             }
             attempts.push((*name, attempt));
         }

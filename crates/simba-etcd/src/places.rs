@@ -34,6 +34,8 @@ struct Memory {
     joined: i64,
     turn: Option<Reservation>,
     neighbour: Option<Neighbour>,
+    /// A revision at which the lease was free, and kept for others.
+    kept_at: Option<i64>,
 }
 
 /// The place before a session's own. While it exists, that session is not the first.
@@ -168,6 +170,26 @@ impl QueueKeys {
         self.update(place, |memory| {
             memory.turn = Some(Reservation { free_at, begins: Deadline::after(wait), passes })
         });
+    }
+
+    /// The session of this place was refused a lease that was free at this revision.
+    pub(crate) fn kept(&self, place: &Place, free_at: i64) {
+        self.update(place, |memory| memory.kept_at = Some(free_at));
+        self.changed.send_replace(());
+    }
+
+    /// Waits for such a refusal, and returns its revision.
+    pub(crate) async fn next_kept(&self, place: &Place) -> i64 {
+        let mut changes = self.changes();
+        loop {
+            let mut free_at: Option<i64> = None;
+            self.update(place, |memory| free_at = memory.kept_at.take());
+            if let Some(free_at) = free_at {
+                return free_at;
+            }
+            // The sender is a field of `self`.
+            changes.changed().await.ok();
+        }
     }
 
     pub(crate) fn stands_behind(&self, place: &Place, neighbour: Option<Neighbour>) {

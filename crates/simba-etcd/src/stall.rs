@@ -22,11 +22,15 @@ impl Follower {
     pub(crate) async fn end_stalls(self, ahead: usize) -> Result<Infallible, Status> {
         let (name, joined) = (&self.place.name, self.place.joined);
         let pass = |free_at| pass_first(self.client.clone(), &self.layout, name, joined, free_at);
-        end_stalls(ahead, || self.freed(), pass).await
+        end_stalls(ahead, || self.freed(ahead), pass).await
     }
 
     /// Waits until the lease is free, and returns that revision.
-    async fn freed(&self) -> Result<i64, Status> {
+    async fn freed(&self, ahead: usize) -> Result<i64, Status> {
+        if ahead < 2 {
+            // The second session acts on a release. But it loses that turn if the guard of a crashed owner still lasts.
+            return Ok(self.places.next_kept(&self.place).await);
+        }
         let holder: String = self.layout.holder(&self.place.name);
         let (deletions, mut deleted) = mpsc::unbounded_channel();
         let _watch = self.watches.open(&holder, Vec::new(), &deletions).await;

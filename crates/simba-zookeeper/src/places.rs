@@ -195,8 +195,8 @@ impl QueueNodes {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_free_lease_is_kept_for_those_who_wait() {
+    #[tokio::test(start_paused = true)]
+    async fn a_free_lease_is_kept_for_those_who_wait() {
         let (places, name) = (QueueNodes::default(), LeaseName::new("a").unwrap());
         let place = |session| Place { session, name: name.clone(), path: String::new() };
         let may_take = |session, version, waiting| places.may_take(session, &name, version, waiting);

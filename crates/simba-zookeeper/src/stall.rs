@@ -19,7 +19,8 @@ impl Follower {
         let queue: String = self.layout.lease(&self.place.name);
         let pass =
             |version| pass_first(&self.connection, &queue, &self.place.path, version, Deadline::after(STEP));
-        end_stalls(ahead, || self.freed(&queue), pass).await
+        // The second session acts on a release, and keeps its right until a term begins.
+        end_stalls(if ahead < 2 { 0 } else { ahead }, || self.freed(&queue), pass).await
     }
 
     /// Waits until the lease is free, and returns a version that it had no later than that.

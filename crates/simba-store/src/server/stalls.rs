@@ -35,7 +35,7 @@ pub async fn end_stalls<V: Copy, E, F: Future<Output = Result<V, E>>, P: Future<
     freed: impl Fn() -> F,
     pass_first: impl Fn(V) -> P,
 ) -> Result<Infallible, E> {
-    if ahead < 2 {
+    if ahead == 0 {
         return pending().await;
     }
     let longest_ms: u64 = 25 * ahead.clamp(12, 200) as u64;
