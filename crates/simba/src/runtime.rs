@@ -42,6 +42,20 @@ pub(crate) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> Result<(
     thread.map(drop).map_err(|error| refused(&error))
 }
 
+/// Sleeps on the caller's runtime, or else on a thread that ends with the future.
+pub(crate) async fn sleep_without_client(time: Duration) {
+    if Handle::try_current().is_ok() {
+        return tokio::time::sleep(time).await;
+    }
+    let (done, over) = tokio::sync::oneshot::channel::<()>();
+    let (_waiting, dropped) = std::sync::mpsc::channel::<()>();
+    std::thread::spawn(move || {
+        let _ended = dropped.recv_timeout(time);
+        drop(done);
+    });
+    drop(over.await);
+}
+
 fn refused(error: &io::Error) -> Error {
     let advice = if error.kind() == io::ErrorKind::WouldBlock {
         "; raise the limit of processes (ulimit -u, TasksMax= of systemd, or that of the container)"

@@ -100,7 +100,6 @@ impl Access<'_> {
 
     fn start(&mut self, id: RequestId) -> Result<(), Error> {
         let (shared, table) = (self.shared, &mut *self.table);
-        shared.check()?;
         let request = table.requests.get_mut(&id).ok_or(Error::Closed)?;
         if lock(&shared.names).contains_key(&request.name) {
             return Err(Error::AlreadyStarted(request.name.clone()));
@@ -127,6 +126,7 @@ impl Access<'_> {
     }
 
     fn progress(&mut self, id: RequestId, begun: Instant) -> Poll<Result<Outcome, Error>> {
+        self.shared.check()?;
         let request = self.table.requests.get_mut(&id).ok_or(Error::Closed)?;
         // A term that has ended already is skipped, and the engine competes again.
         if let Some(term) = request.term.as_ref().filter(|term| self.shared.terms.enter(term)) {

@@ -235,6 +235,13 @@ impl Locks {
         next
     }
 
+    /// Lets the callers that wait for a lock see that the client is closing. The close may be waiting for their work.
+    pub(super) fn wake_waiting(&self) {
+        let table = &mut *self.table();
+        let waiting = table.requests.values_mut().filter(|request| request.state == State::Waiting);
+        table.woken.extend(waiting.filter_map(|request| request.waker.take()));
+    }
+
     /// Ends all requests, because the client has closed.
     pub(super) fn close(&self) {
         let closed = Table { is_closed: true, ..Table::default() };

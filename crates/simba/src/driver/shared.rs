@@ -77,6 +77,9 @@ pub(crate) struct Session {
 }
 
 impl Shared {
+    /// The id behind the terms of `testing::term`, whose driver never runs. No real client gets this far.
+    pub(crate) const NO_CLIENT: u64 = u64::MAX;
+
     /// Hands an input to the driver. Without a driver it is dropped, which ends every wait for it. So it is in a child that was
     /// forked from the client's process: a child does nothing to its parent's session.
     pub(crate) fn send(&self, input: Input) {

@@ -320,6 +320,7 @@ impl Driver {
             Input::Close => {
                 let ticket = self.engine(|engine, now| engine.close(now));
                 self.tickets.insert(ticket, Waiting::Close);
+                self.shared.locks.wake_waiting();
             }
             Input::Reply { id, result } => {
                 self.batches.answer_into(self.shared.clock.now(), id, result, &mut self.answers);

@@ -122,9 +122,16 @@ impl Term {
     pub async fn sleep(&self, time: Duration) -> Result<(), TermExpired> {
         self.ensure_valid(Duration::ZERO)?;
         let shared = &self.shared;
-        // Only `rest` follows a clock that a test moves. It keeps its timer until the end, even if nobody waits for it.
-        let slept =
-            async { if shared.clock.is_real() { shared.sleep(time).await } else { shared.rest(time).await } };
+        let slept = async {
+            if shared.id == Shared::NO_CLIENT {
+                runtime::sleep_without_client(time).await;
+            } else if shared.clock.is_real() {
+                shared.sleep(time).await;
+            } else {
+                // Only this follows a clock that a test moves. It keeps its timer until the end, even if nobody waits for it.
+                shared.rest(time).await;
+            }
+        };
         tokio::select! {
             biased;
             _ = self.revoked() => {}

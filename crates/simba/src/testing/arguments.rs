@@ -19,15 +19,13 @@ use std::{
 use crate::{
     client::process,
     clock::{BootClock, ClientClock, Clock},
-    driver::{Driver, Parts},
+    driver::{Driver, Parts, Shared},
     election::Term,
     group::Partition,
     schedule::Tick,
     wait::lock,
 };
 
-/// The id of the client that these terms seem to have. No real client gets this far.
-const NO_CLIENT: u64 = u64::MAX;
 /// Longer than a test takes, also in a debugger.
 const LEASE: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -35,6 +33,8 @@ const LEASE: Duration = Duration::from_secs(365 * 24 * 3600);
 ///
 /// The lease is named `test`. Each term has a higher token than those made before it in this process, so that a test can show that your
 /// resource refuses the older one. [`lose`] ends it.
+///
+/// Within a tokio runtime, its [`sleep`](Term::sleep) uses the timers of that runtime, so a test can pause the time.
 ///
 /// ```
 /// use simba::{Term, TermExpired, testing};
@@ -61,7 +61,7 @@ pub fn term() -> Term {
     let store = MemoryBackend::new(|| BootClock.now().as_nanos());
     let timing = Timing::builder().lease(LEASE).build().unwrap_or_default();
     let (shared, driver) = Driver::new(Parts {
-        id: NO_CLIENT,
+        id: Shared::NO_CLIENT,
         owner: process(NodeLabel::sanitized("test")),
         timing,
         clock: ClientClock::Boot,
@@ -112,7 +112,8 @@ fn elect(engine: &mut Engine, mut now: Instant, token: FencingToken) -> simba_co
 pub fn lose(term: &Term) {
     let shared = term.shared();
     assert_eq!(
-        shared.id, NO_CLIENT,
+        shared.id,
+        Shared::NO_CLIENT,
         "only a term of `testing::term` can be lost by hand; use a `Cluster` for others"
     );
     {

@@ -43,6 +43,23 @@ fn a_thread_that_sleeps_on_a_term_wakes_up_at_its_end() {
     assert_eq!(term.sleep_blocking(Duration::ZERO), Err(error));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_term_made_by_hand_sleeps_with_and_without_a_runtime() {
+    let (term, begun) = (testing::term(), tokio::time::Instant::now());
+    tokio::time::timeout(HOUR, term.sleep(secs(60))).await.unwrap().unwrap();
+    assert_eq!(begun.elapsed(), secs(60));
+    let (tell, told) = mpsc::channel();
+    let sleeper = term.clone();
+    thread::spawn(move || {
+        for time in [millis(5), HOUR] {
+            tell.send(simba::blocking::wait(sleeper.sleep(time)).unwrap().is_ok()).unwrap();
+        }
+    });
+    assert_eq!(told.recv_timeout(LONG), Ok(true));
+    testing::lose(&term);
+    assert_eq!(told.recv_timeout(LONG), Ok(false));
+}
+
 #[test]
 fn ticks_and_partitions_are_as_asked_for() {
     let planned = UNIX_EPOCH + secs(1_764_547_200);
