@@ -100,11 +100,12 @@ pub(crate) fn examine_schema(
     Some(Examination::failed(text, advice))
 }
 
-/// The examination of a server on which the first session can create the tables.
-pub(crate) fn examine_unborn(at: &str) -> Examination {
+/// The examination of a server on which the first session can create the tables. `split` says if the URL has several primaries.
+pub(crate) fn examine_unborn(at: &str, split: Option<Finding>) -> Examination {
     let text = format!("{at} reachable; the tables of Simba are missing, and this user may create them");
     let advice = "the first `simba run` creates them, as does `simba schema apply`; then run the doctor again for all checks";
-    Examination { findings: vec![Finding::new(Level::Note, text, advice)], tokens: None }
+    let findings = std::iter::once(Finding::new(Level::Note, text, advice)).chain(split).collect();
+    Examination { findings, tokens: None }
 }
 
 /// The first findings about a server that works.

@@ -20,9 +20,8 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
     let shown = slot.connector().config.shown();
     let deadline = Deadline::after(limit);
     let found = find_schema(slot, deadline.left()).await;
-    if found == Ok(SchemaState::Missing) && slot.connector().config.create && may_create(slot, deadline).await
-    {
-        return examine_unborn(&shown);
+    if found == Ok(SchemaState::Missing) && may_create(slot, deadline).await {
+        return examine_unborn(&shown, split(slot.connector(), Need::All, deadline.left()).await);
     }
     if let Some(failed) = examine_schema(&shown, found, schema::VERSION, "run `simba schema apply`") {
         return failed;

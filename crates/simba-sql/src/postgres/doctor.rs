@@ -29,8 +29,9 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
     let config = slot.connector().config();
     let deadline = Deadline::after(limit);
     let found = find_schema(&slot.connector().logins, deadline.left()).await;
-    if found == Ok(SchemaState::Missing) && config.create && may_create(slot, deadline).await == Some(true) {
-        return examine_unborn(&config.shown());
+    if found == Ok(SchemaState::Missing) && may_create(slot, deadline).await == Some(true) {
+        let split = split(&slot.connector().logins, Need::All, deadline.left()).await;
+        return examine_unborn(&config.shown(), split);
     }
     let advice = "run `simba schema apply`, or check the user's search_path";
     if let Some(failed) = examine_schema(&config.shown(), found, schema::VERSION, advice) {
