@@ -79,13 +79,15 @@ impl Wake for Wakeup {
 
 type Pending = Pin<Box<dyn Future<Output = PyResult<Py<PyAny>>> + Send>>;
 
+/// The future, and its waker from the first poll on.
+type Running = (Pending, Option<Waker>);
+
 /// A future of the library. It runs only inside [`poll`](Self::poll).
 #[pyclass(frozen, generic, module = "simba_lease._native")]
 pub(crate) struct Operation {
     #[pyo3(get)]
     id: u64,
-    /// The future, and its waker from the first poll on.
-    state: Local<Mutex<Option<(Pending, Option<Waker>)>>>,
+    state: Local<Mutex<Option<Running>>>,
 }
 
 impl Operation {

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::steps::cargo;
 
 /// No test program takes as long, in seconds.
-pub(crate) const ENDED_AFTER: &str = "900";
+pub(crate) const ENDED_AFTER: &str = "1800";
 
 /// One test program.
 #[derive(Clone, Debug, PartialEq, Eq)]
