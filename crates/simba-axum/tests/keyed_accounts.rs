@@ -1,4 +1,5 @@
 //! The example with a keyed lock per request: neither the store nor the process grows with the number of keys.
+#![expect(clippy::print_stdout, reason = "the sizes are the result of the long runs")]
 
 #[expect(dead_code, reason = "the tests call the routes without the server of `main`")]
 #[path = "../examples/keyed_accounts.rs"]

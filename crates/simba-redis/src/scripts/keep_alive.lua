@@ -7,10 +7,13 @@ if not mine then
 end
 redis.call('HSET', mine, 'life', string.format('%.0f', now + lease) .. string.sub(life, 17), 'ren', now)
 redis.call('PEXPIRE', mine, math.floor(lease / 1000) + 60000)
-sweep(false)
 -- Another stamp means that records were lost, by an eviction or by hand, so others may own the session's leases.
 local terms = P .. 'terms'
-local whole = redis.call('HGET', terms, '') == redis.call('HGET', mine, 'seen')
+local stamp, has_families = unpack(redis.call('HMGET', terms, '', '=keyed'))
+if has_families then
+  sweep(false)
+end
+local whole = stamp == redis.call('HGET', mine, 'seen')
 if whole and version == tonumber(ARGV[2]) then
   return { lease }
 end

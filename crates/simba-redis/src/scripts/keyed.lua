@@ -2,6 +2,8 @@
 --
 --   <prefix>keyed  hash  `~FAMILY=KEY`: the term of a held key, as in `terms`. `~FAMILY`: the family's last token, in the same form.
 --                        `=sweep`: when to look for the keys of dead sessions again
+--
+-- The field `=keyed` of `terms` says that there are families. Without it a keep-alive does not look at this hash.
 local KEYED = P .. 'keyed'
 
 local function terms_of(name)
@@ -29,6 +31,7 @@ local function counter(counters, name)
   if not counters[family] then
     local record = redis.call('HGET', KEYED, family)
     if not record then
+      redis.call('HSET', P .. 'terms', '=keyed', 1)
       -- The family is new, or the hash was lost. Another stamp tells the owners of its keys to compare.
       redis.call('HSETNX', P .. 'terms', '', now)
       redis.call('HINCRBY', P .. 'terms', '', 1)

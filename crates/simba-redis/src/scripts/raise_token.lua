@@ -7,7 +7,9 @@ if not term then
   if #floor > #new or #floor == #new and floor > new then
     new = floor
   end
-  if not is_keyed(name) then
+  if is_keyed(name) then
+    redis.call('HSET', P .. 'terms', '=keyed', 1)
+  else
     redis.call('ZADD', P .. 'n', 0, name)
   end
   redis.call('HSET', terms, name, string.rep('0', 32) .. ' ' .. new)

@@ -12,7 +12,7 @@ pub(crate) const ALL: &[&Addition] = &[&KEYED, &RECORDS];
 
 pub(crate) const KEYED: Addition = Addition {
     feature: "keyed locks",
-    find: "select value from simba_meta where key = 'keyed_locks' and has_table_privilege('simba_lease', 'delete') \
+    find: "select value from simba_meta where key = 'keyed_locks' \
            and has_sequence_privilege(to_regclass('simba_keyed_token'), 'usage') \
            and has_function_privilege(to_regproc('simba_keyed_acquire'), 'execute')",
     sql: include_str!("keyed.sql"),

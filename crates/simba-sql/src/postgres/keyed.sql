@@ -9,8 +9,9 @@
 
 create sequence if not exists simba_keyed_token cache 1;
 
--- Deletes the rows of those keys that are free. A row that a fenced transaction has locked stays until a later sweep.
-create or replace function simba_keyed_delete(p_names text[]) returns void language plpgsql as $$
+-- Deletes the rows of those keys that are free. A row that a fenced transaction has locked stays until a later sweep. It runs with
+-- the privileges of its owner, so that no other role needs to delete from `simba_lease`, which would reset the tokens of named leases.
+create or replace function simba_keyed_delete(p_names text[]) returns void language plpgsql security definer as $$
 begin
     delete from simba_lease where ctid = any(array(
         select f.ctid from unnest(p_names) as g (name), lateral (
@@ -146,17 +147,24 @@ begin
     end if;
 end $$;
 
--- Whoever may use the sessions may use keyed locks.
+-- Whoever may use the sessions may use keyed locks. No caller may put tables of its own into the search path of `simba_keyed_delete`.
 do $$
 declare
     grantee text;
 begin
+    if not has_table_privilege('simba_lease', 'delete') then
+        raise exception 'only the owner of simba_lease can add keyed locks' using errcode = '42501';
+    end if;
+    execute format(
+        'alter function simba_keyed_delete set search_path = %s, pg_temp',
+        (select relnamespace::regnamespace from pg_class where oid = 'simba_lease'::regclass)
+    );
     for grantee in
         select distinct case a.grantee when 0 then 'public' else a.grantee::regrole::text end
         from pg_class c, aclexplode(coalesce(c.relacl, acldefault('r', c.relowner))) a
         where c.oid = 'simba_session'::regclass and a.privilege_type = 'DELETE'
     loop
-        execute format('grant delete on simba_lease to %1$s; grant usage on sequence simba_keyed_token to %1$s', grantee);
+        execute format('grant usage on sequence simba_keyed_token to %s', grantee);
     end loop;
 end $$;
 

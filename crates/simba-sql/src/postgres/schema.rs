@@ -26,7 +26,6 @@ grant select, insert, update on simba_lease to simba;
 grant select, insert, update on simba_fire to simba;
 grant select, insert, update, delete on simba_queue to simba;
 grant select, insert, update on simba_record to simba;
-grant delete on simba_lease to simba; -- for keyed locks
 grant usage on sequence simba_keyed_token to simba;
 ";
 

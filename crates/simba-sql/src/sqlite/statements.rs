@@ -91,7 +91,8 @@ impl Statements {
         owner: &Owner,
     ) -> Sql<Applied<()>> {
         let now = self.clock.now();
-        let freed = self.reap(tx, now)?;
+        let mut freed = self.reap(tx, now)?;
+        freed |= self.sweep_keys(tx)?;
         // After a reboot the clock starts at zero. If no boot id proves the reboot, old sessions get one lease time from now.
         tx.prepare_cached(
             "update simba_session set expires_ns = ?1 + lease_ns where expires_ns > ?1 + lease_ns",
@@ -222,7 +223,7 @@ impl Statements {
             }
         }
         drop(rows);
-        let mut freed = self.sweep_keys(tx)?;
+        let mut freed = false;
         for id in over {
             freed |= self.end_session(tx, &id)?;
         }
