@@ -7,7 +7,7 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-use crate::stage::{Running, Stage, now_ns, side_by_side, until};
+use crate::stage::{LONG_LEASE, OFTEN, Running, Stage, now_ns, side_by_side, until};
 
 /// Where a process says that its page is.
 pub(crate) fn address(process: &Running) -> String {
@@ -210,13 +210,24 @@ fn the_leaders_address_follows_the_lease() {
 #[test]
 fn a_drained_host_is_visible_in_every_view() {
     let stage = Stage::new();
-    let host = stage.spawn(&["every", "job", "--every=1h", "--node=web-7", "--listen=0", "--", "true"]);
+    let host = stage.spawn(&[
+        "every",
+        "job",
+        "--every=1h",
+        "--node=web-7",
+        "--listen=0",
+        LONG_LEASE,
+        OFTEN,
+        "--",
+        "true",
+    ]);
     stage.until_held("job");
     assert_eq!(stage.run(&["drain", "--for=1h"]).code, Some(0));
     until("the drain", || stage.run(&["jobs"]).out.contains("web-7 is drained until").then_some(()));
     let top = stage.run(&["top"]).out;
     assert!(top.contains("web-7 drained for"), "{top}");
-    let page = get(&address(&host), "/", "");
-    assert!(page.contains(">drained for "), "{page}");
+    until("the drain in the web UI", || {
+        get(&address(&host), "/", "").contains(">drained for ").then_some(())
+    });
     host.end();
 }

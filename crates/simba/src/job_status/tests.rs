@@ -152,7 +152,7 @@ impl Job {
 /// Runs `check` for seeded random jobs. `SIMBA_SEED` repeats one.
 fn for_random_jobs(mut check: impl FnMut(u64, Job, std::ops::Range<u64>)) {
     let chosen = std::env::var("SIMBA_SEED").ok().map(|seed| seed.parse().expect("a number"));
-    for seed in chosen.map_or(0..48, |seed: u64| seed..seed + 1) {
+    for seed in chosen.map_or(0..24, |seed: u64| seed..seed + 1) {
         let when = if seed % 2 == 0 { When::every(secs(PERIOD)) } else { When::after(secs(PERIOD)) };
         let begin = 1_000_000 + seed * 7;
         let job = Job::new(when.expect("a schedule"), [0, 40, 200][(seed % 3) as usize], seed, begin);

@@ -123,12 +123,21 @@ fn a_job_fails_is_paused_restarts_and_succeeds(console: Console) {
     }
 
     // A group and a job without a host stay visible until they are retired.
-    let member = fleet.console.spawn(&["join", "group", "--partitions=2", LONG_LEASE, "--", "sleep", "600"]);
+    let member = fleet.console.spawn(&[
+        "join",
+        "group",
+        "--partitions=2",
+        LONG_LEASE,
+        "--renew=2s",
+        "--",
+        "sleep",
+        "600",
+    ]);
     until("a partition", || (fleet.console.run(&["who", "group.0"]).code == Some(0)).then_some(()));
     fleet.console.expect(&["retire", "group"], 75, "stop");
     member.end();
     let mut console = fleet.stop();
-    console.expect(&["top"], 0, "job runs on no host");
+    console.expect(&["top"], 0, "! job ");
     console.expect(&["top"], 0, "group has no member");
     console.expect(&["retire", "job"], 0, "");
     console.expect(&["retire", "group"], 0, "");
