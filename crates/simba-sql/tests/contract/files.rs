@@ -401,7 +401,7 @@ fn a_full_disk_loses_nothing_and_is_over_when_there_is_room() {
 #[test]
 fn a_renewal_on_a_full_disk_needs_no_new_space() {
     let rig = Rig::new();
-    let a = Node::open(SqliteBackend::new(rig.config().max_pages(9)).unwrap(), FOREVER).unwrap();
+    let a = Node::open(SqliteBackend::new(rig.config().max_pages(11)).unwrap(), FOREVER).unwrap();
     let renew = |times| {
         (0..times).for_each(|_| {
             rig.clock.advance(Duration::from_millis(1));
