@@ -45,7 +45,7 @@ pub(crate) enum Command {
     /// Run a command on a schedule, each time on one host.
     ///
     /// The leader claims each scheduled time in the store before the run. So at most one host runs it, even if the leader dies. A
-    /// command that fails stops neither the schedule nor the leadership.
+    /// command that fails does not stop the schedule. After three failures in a row, the host lets another one lead.
     #[command(override_usage = "simba every [OPTIONS] <NAME> <--every|--cron|--after> [-- <COMMAND>...]")]
     Every(EveryArgs),
     /// List schedules with their last and next runs.

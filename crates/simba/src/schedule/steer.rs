@@ -147,12 +147,9 @@ impl Inspector {
     /// # Cancel safety
     /// If you drop the future, the schedule may be resumed. You can safely repeat the call.
     pub async fn resume_schedule(&self, name: &str) -> Result<bool, Error> {
-        self.end_pause(&self.existing(name).await?.name).await
-    }
-
-    async fn end_pause(&self, name: &LeaseName) -> Result<bool, Error> {
+        let name = self.existing(name).await?.name;
         let mut was_paused = false;
-        self.update_record(RecordKind::PAUSE, name, None, |found| {
+        self.update_record(RecordKind::PAUSE, &name, None, |found| {
             let now = self.wall_clock();
             // Also a pause that has expired by this clock: the leader's may be behind.
             let mut pause = stored::pause(found).filter(|pause| pause.resumed.is_none())?;
@@ -164,8 +161,8 @@ impl Inspector {
         Ok(was_paused)
     }
 
-    /// Removes a schedule that no node runs any more from [`schedules`](Self::schedules), deletes its history, and ends its pause. Its
-    /// token and its last claim stay. If a node starts the schedule again, it is listed again.
+    /// Removes a schedule that no node runs any more from [`schedules`](Self::schedules), and deletes its history. Its token, its last
+    /// claim and its pause stay: a node that has only stepped down may still run it. If a node leads it again, it is listed again.
     ///
     /// # Errors
     /// [`Error::StillLed`], and those of [`history`](Self::history).
@@ -189,11 +186,10 @@ impl Inspector {
             (!has_returned).then(|| stored::history_text(&mut History::retired_after(token)))
         })
         .await?;
-        // A node that has started meanwhile keeps its pause.
         if let Some(held) = self.schedule(name.as_str()).await?.and_then(|schedule| schedule.leader) {
             return Err(Error::StillLed { name, leader: Box::new((*held.owner).clone()) });
         }
-        self.end_pause(&name).await.map(drop)
+        Ok(())
     }
 
     async fn existing(&self, name: &str) -> Result<ScheduleRecord, Error> {
