@@ -91,6 +91,8 @@ class BaseClient(ABC):
             jitter: Delays each run by a random time below this.
             progress_timeout: Gives up the lease unless a run calls `tick.term.progress()` this often.
         """
+        if max_restarts is not None and not at_least_once:
+            raise ValueError("max_restarts= limits the restarts of at_least_once=True; set that, too")
         schedule = _native.Schedule(
             name, cron, tz, every, after, missed, at_least_once, max_restarts, jitter, progress_timeout
         )

@@ -25,6 +25,7 @@ import simba_lease as simba
         (lambda client: client.schedule("a", cron="0 3 * * *", tz="Europe/Berln"), ValueError, "Berlin"),
         (lambda client: client.schedule("a", every=1, missed="all"), ValueError, "once, skip"),
         (lambda client: client.schedule("a", every=1)(lambda: None), TypeError, "one argument"),
+        (lambda client: client.schedule("a", every=1, max_restarts=3), ValueError, "at_least_once"),
         (lambda client: client.lead("a", lambda _: (yield)), TypeError, "generator"),
         (lambda client: client.join("a", 0, lambda _: None), ValueError, "0 partitions"),
     ],
