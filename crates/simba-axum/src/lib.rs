@@ -92,8 +92,8 @@ pub fn router<S: Clone + Send + Sync + 'static>(simba: &Simba) -> Router<S> {
     routes(App { node: Some(simba.clone()), place: "".into(), store, journal })
 }
 
-/// Returns the routes for a store that this process only looks at, as `simba serve` does. `place` is the store's name for people, such as
-/// [`simba::plain_url`] returns.
+/// Returns the routes for a store that this process only looks at, as `simba serve` does. `place` is the store's name for people. The
+/// web UI shows it, so leave out any password.
 ///
 /// `/leader/NAME` and `/api/v1/snapshot` answer with 404, because there is no node. `/readyz` and `/metrics` say whether the store answers.
 ///

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use simba::{InspectQuery, plain_url};
+use simba::InspectQuery;
 
 use super::leases::check_that_there_is_a_store;
 use crate::{
@@ -32,7 +32,7 @@ pub(crate) fn serve(settings: &Settings, args: &ServeArgs) -> Result<ExitCode, E
             }
             Err(exit) => return Err(exit),
         }
-        let routes = simba_axum::store_router(&inspector, &plain_url(&settings.url));
+        let routes = simba_axum::store_router(&inspector, &store::display_name(settings));
         log::info(format!("the page is at {}", server.url()));
         ready("serving the page");
         tokio::select! {

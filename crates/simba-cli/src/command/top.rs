@@ -2,7 +2,7 @@
 
 use std::{pin::pin, process::ExitCode, time::Duration};
 
-use simba::{InspectQuery, Inspector, plain_url};
+use simba::{InspectQuery, Inspector};
 use simba_axum::overview::{Observer, Overview};
 use tokio::time::sleep;
 
@@ -30,7 +30,7 @@ pub(crate) fn top(settings: &Settings, format: Format) -> Result<ExitCode, Exit>
     }
     check_that_there_is_a_store(settings)?;
     let inspector = store::inspector(settings)?;
-    let place = plain_url(&settings.url);
+    let place = store::display_name(settings);
     block_on(async {
         if Terminal::is_there() {
             live(&inspector, &place).await

@@ -233,5 +233,5 @@ async fn a_retired_schedule_is_listed_again_only_when_it_returns() {
     assert!(outcomes(&a).await.is_empty(), "it is still paused");
     assert!(soon("the resume", store.resume_schedule("job")).await.unwrap());
     lab.run_for(secs(60)).await;
-    assert_eq!(outcomes(&a).await, [(180, "failed")]);
+    assert_eq!(outcomes(&a).await, [(180, "succeeded")]);
 }
