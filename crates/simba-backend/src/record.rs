@@ -155,7 +155,7 @@ impl RecordWrite {
     /// use simba_backend::{FencingToken, LeaseName, Record, RecordError, RecordKind, RecordVersion, RecordWrite};
     ///
     /// let (kind, name) = (RecordKind::new("offset"), LeaseName::new("import")?);
-    /// let (earlier, later) = (FencingToken::new(1)?, FencingToken::new(2)?);
+    /// let (earlier, later) = (FencingToken::FIRST, FencingToken::new(2).ok_or("no token")?);
     /// let found = Record::new(name.clone(), RecordVersion(7), Some(later), "4711".into());
     /// let write = |writer| RecordWrite::new(kind, name.clone(), Some(&found), writer, "0".into());
     /// assert_eq!(write(Some(earlier)), Err(RecordError::Stale(later)));

@@ -1,4 +1,4 @@
-"""Compares locks with redis-py's on one Redis, in interleaved rounds: python bench.py redis://127.0.0.1:PORT"""
+"""Compares locks with those of redis-py, in interleaved rounds. The argument is the URL of a Redis."""
 
 import asyncio
 import statistics
