@@ -51,6 +51,8 @@ spec:
             runAsUser: 10001
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+            seccompProfile: { type: RuntimeDefault }
           # `simba health`, `step-down` and `drain` find the process there.
           volumeMounts:
             - name: tmp

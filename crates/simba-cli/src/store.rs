@@ -108,8 +108,10 @@ pub(crate) async fn has_unknown_servers(url: &str) -> bool {
     // A port, and the brackets of an IPv6 address.
     let name = |server: &str| server.split(':').next().unwrap_or_default().to_owned();
     let names: Vec<_> = servers.split(',').filter(|server| !server.starts_with('[')).map(name).collect();
-    // A socket is a path, in the URL with `%2F`.
-    if kind == "sqlite" || names.is_empty() || names.iter().any(|name| name.is_empty() || name.contains('%'))
+    // A namespace or a bucket is no host. A socket is a path, in the URL with `%2F`.
+    if ["sqlite", "k8s", "s3", "gs", "az"].contains(&kind)
+        || names.is_empty()
+        || names.iter().any(|name| name.is_empty() || name.contains('%'))
     {
         return false;
     }

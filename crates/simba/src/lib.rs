@@ -150,8 +150,8 @@
 //! * [`Builder::drainable`]: `simba drain` and `simba step-down` reach your process.
 //!
 //! # Stores
-//! Each store is a feature and has a module of the same name: `sqlite`, `postgres`, `mysql`, `redis`, `etcd`, `zookeeper`, `memory`. None is
-//! enabled by default. You can also implement [`backend::Backend`]; see [`Simba::builder`].
+//! Each store is a feature and has a module of the same name: `sqlite`, `postgres`, `mysql`, `redis`, `etcd`, `zookeeper`, `kubernetes`,
+//! `bucket`, `memory`. None is enabled by default. You can also implement [`backend::Backend`]; see [`Simba::builder`].
 
 pub mod rules;
 
@@ -230,8 +230,12 @@ pub use simba_core::{
     Timing, TimingBuilder, TimingError, TimingWarning, local_validity,
 };
 
+#[cfg(feature = "bucket")]
+pub use simba_bucket as bucket;
 #[cfg(feature = "etcd")]
 pub use simba_etcd as etcd;
+#[cfg(feature = "kubernetes")]
+pub use simba_kubernetes as kubernetes;
 #[cfg(feature = "memory")]
 pub use simba_memory as memory;
 #[cfg(feature = "redis")]

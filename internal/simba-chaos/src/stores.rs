@@ -3,8 +3,8 @@
 use std::{fs, thread};
 
 use simba_services::{
-    Brand, Cluster, Ensemble, Etcd, EtcdCluster, Folder, MariaDb, MySql, Mysqld, Postgres, Process, Redis,
-    Sentinels, ZooKeeper, wait_until,
+    Brand, Cluster, Ensemble, Etcd, EtcdCluster, Folder, Kubernetes, MariaDb, Minio, MySql, Mysqld, Postgres,
+    Process, Redis, Sentinels, ZooKeeper, wait_until,
 };
 
 use crate::{
@@ -36,6 +36,8 @@ pub(crate) const TOPOLOGIES: &[Topology] = &[
     topology("redis", SINGLE, || Box::new(Redis::start_durable())),
     topology("etcd", SINGLE, || Box::new(Etcd::start())),
     topology("zookeeper", SINGLE, || Box::new(ZooKeeper::start())),
+    topology("kubernetes", SINGLE, || Box::new(Kubernetes::start())),
+    topology("minio", SINGLE, || Box::new(Minio::start())),
     topology("etcd-cluster", REPLICATED, || Box::new(EtcdCluster::start())),
     topology("zookeeper-ensemble", REPLICATED, || Box::new(Ensemble::start())),
     topology("postgres-sync-standby", REPLICATED, || Box::new(Replicated::start(true))),
@@ -49,6 +51,7 @@ pub(crate) const TOPOLOGIES: &[Topology] = &[
     topology("redis-data-loss", DATA_LOSS, || Box::new(Redis::start())),
     topology("etcd-data-loss", DATA_LOSS, || Box::new(Etcd::start())),
     topology("zookeeper-data-loss", DATA_LOSS, || Box::new(ZooKeeper::start())),
+    topology("minio-data-loss", DATA_LOSS, || Box::new(Minio::start())),
 ];
 
 /// A misconfiguration that must fail: the nodes are split over two stores.
@@ -162,6 +165,11 @@ macro_rules! single_server {
 single_server!([] Postgres, |server| url: server.url("postgres"), empty: server.start_empty());
 single_server!([] Etcd, |server| url: server.url(), empty: server.start_empty());
 single_server!([] ZooKeeper, |server| url: server.url(), empty: server.start_empty());
+single_server!([] Minio, |server| url: server.url("chaos"), empty: server.start_empty());
+single_server!([] Kubernetes, |server| url: server.url("default", "admin"), empty: {
+    server.etcd().start_empty();
+    server.start_again()
+});
 // Its data-loss topology has no persistence.
 single_server!([] Redis, |server| url: server.url(), empty: server.start_again());
 single_server!([B: Brand] Mysqld<B>, |server| url: server.url("chaos"), empty: {

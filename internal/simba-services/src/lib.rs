@@ -12,8 +12,11 @@
 //! what is missing first, where it may.
 
 mod beside;
+mod conda;
 mod etcd;
 mod kept;
+mod kubernetes;
+mod minio;
 mod mysql;
 mod mysqld;
 mod ports;
@@ -25,7 +28,10 @@ mod tls;
 mod zookeeper;
 
 pub use beside::beside;
+pub use conda::install_from_conda;
 pub use etcd::{Etcd, EtcdCluster, GrpcProxy};
+pub use kubernetes::Kubernetes;
+pub use minio::Minio;
 pub use mysql::install_mysql;
 pub use mysqld::{Brand, MariaDb, MySql, Mysqld, brand};
 pub use ports::free_port;

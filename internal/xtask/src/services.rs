@@ -14,8 +14,8 @@ use std::{
 
 use serde_json::{Value, json};
 use simba_services::{
-    Certificates, Cluster, Ensemble, Etcd, EtcdCluster, MariaDb, MySql, PgBouncer, Postgres, Redis,
-    Sentinels, ZooKeeper, install, install_mysql, missing,
+    Certificates, Cluster, Ensemble, Etcd, EtcdCluster, Kubernetes, MariaDb, Minio, MySql, PgBouncer,
+    Postgres, Redis, Sentinels, ZooKeeper, install, install_from_conda, install_mysql, missing,
 };
 
 /// Where the holder tells what it holds.
@@ -23,7 +23,7 @@ const STATE: &str = "target/services.json";
 
 pub(crate) fn services(what: &str) -> ExitCode {
     let done = match what {
-        "install" => packages().and_then(|()| install_mysql()),
+        "install" => packages().and_then(|()| install_mysql()).and_then(|()| install_from_conda()),
         "up" => packages().and_then(|()| up()),
         "down" => down(),
         "hold" => hold(),
@@ -128,6 +128,7 @@ fn hold() -> Result<(), String> {
     let members = EtcdCluster::start();
     let zookeeper = ZooKeeper::start();
     let ensemble = Ensemble::start();
+    let conda = install_from_conda().ok().map(|()| (Kubernetes::start(), Minio::start()));
     let urls = json!({
         "postgres": postgres.url("simba"),
         "pgbouncer": pooler.url("simba"),
@@ -141,6 +142,8 @@ fn hold() -> Result<(), String> {
         "etcd-cluster": members.url(),
         "zookeeper": zookeeper.url(),
         "ensemble": ensemble.url(),
+        "kubernetes": conda.as_ref().map(|(server, _)| server.url("default", "admin")),
+        "minio": conda.as_ref().map(|(_, server)| server.url("simba")),
     });
     let state = json!({ "pid": std::process::id(), "folders": [root], "urls": urls });
     // Whole or not at all: `up` waits for the file.

@@ -40,10 +40,10 @@ const SERVERS: &[Server] = &[
     },
     Server { name: "Redis Sentinel", packages: &["redis-sentinel"], programs: &[], words: &["sentinel"] },
     Server {
-        name: "etcd",
+        name: "etcd, Kubernetes",
         packages: &["etcd-server", "etcd-client"],
-        programs: &["simba-etcd:"],
-        words: &["etcd"],
+        programs: &["simba-etcd:", "simba-kubernetes:"],
+        words: &["etcd", "kubernetes"],
     },
     Server {
         name: "ZooKeeper",
@@ -79,6 +79,13 @@ impl Skips {
             skips.programs.push(PYTHON);
             skips.words.push("python_node");
             skips.reasons.push(format!("the Python package ({why}); run: sudo apt-get install python3-venv"));
+        }
+        if let Err(why) = simba_services::install_from_conda() {
+            skips.programs.extend(["simba-kubernetes:", "simba-bucket:"]);
+            skips.words.extend(["kubernetes", "minio"]);
+            skips.reasons.push(format!(
+                "the tests on Kubernetes and MinIO ({why}); install micromamba, and run: cargo xtask services install"
+            ));
         }
         if !fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0) {
             skips.words.push("as_root");
@@ -132,11 +139,11 @@ mod tests {
         for runs in [("simba-etcd", "lib"), ("simba-sql", "postgres"), ("simba-redis", "tck")] {
             assert!(!skips.whole(&program(runs.0, runs.1)), "{runs:?}");
         }
-        assert_eq!(skips.words(&program("simba-cli", "it")), ["pgbouncer", "etcd"]);
-        assert_eq!(skips.words(&program("simba-cli", "lib")), ["on_pgbouncer", "on_etcd"]);
+        assert_eq!(skips.words(&program("simba-cli", "it")), ["pgbouncer", "etcd", "kubernetes"]);
+        assert_eq!(skips.words(&program("simba-cli", "lib")), ["on_pgbouncer", "on_etcd", "on_kubernetes"]);
         assert_eq!(
             skips.reasons,
-            ["the tests on PgBouncer, etcd (not installed, and you are not root); \
+            ["the tests on PgBouncer, etcd, Kubernetes (not installed, and you are not root); \
               run: sudo apt-get install etcd-client pgbouncer"]
         );
     }

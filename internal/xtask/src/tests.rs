@@ -22,6 +22,7 @@ const LONGEST: &[&str] = &[
     "simba-lease:stores",
     "simba-cli:it",
     "examples in the documentation",
+    "simba-kubernetes:tck_kubernetes",
     "simba-zookeeper:faults",
     "simba-python:pytest",
     "simba-etcd:faults",

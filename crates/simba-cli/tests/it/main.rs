@@ -21,6 +21,7 @@ mod join;
 mod keyed;
 mod login;
 mod native_clients;
+mod observed;
 mod page;
 mod progress;
 mod remedies;

@@ -124,6 +124,8 @@ impl Simba {
     /// | `redis://HOST`, `redis+sentinel://HOST,../MASTER`, `redis+cluster://HOST,..` | `redis` | Redis or Valkey |
     /// | `etcd://HOST,HOST../NAMESPACE` | `etcd` | etcd, one member or a cluster |
     /// | `zk://HOST,HOST,..[/PATH]` | `zookeeper` | ZooKeeper |
+    /// | `k8s:NAMESPACE` | `kubernetes` or `kubernetes-standalone` | Kubernetes Leases |
+    /// | `s3://BUCKET/PREFIX`, `gs://..`, `az://..` | `bucket` | object storage |
     /// | `memory:` | `memory` | a new store in this process, for tests and examples |
     ///
     /// The client connects in the background. You can use it at once, or wait with [`ready`](Self::ready).

@@ -48,6 +48,10 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
         Some("etcd") => servers::open::<simba_etcd::EtcdBackend>(url, options),
         #[cfg(feature = "zookeeper")]
         Some("zookeeper") => servers::open::<simba_zookeeper::ZooKeeperBackend>(url, options),
+        #[cfg(feature = "kubernetes")]
+        Some("kubernetes") => servers::open::<simba_kubernetes::KubernetesBackend>(url, options),
+        #[cfg(feature = "bucket")]
+        Some("bucket") => servers::open::<simba_bucket::BucketBackend>(url, options),
         _ => {
             let shown: String = scheme.chars().take(40).collect();
             let why =

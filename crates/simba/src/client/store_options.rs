@@ -91,7 +91,9 @@ impl StoreOptions {
     feature = "mysql",
     feature = "redis",
     feature = "etcd",
-    feature = "zookeeper"
+    feature = "zookeeper",
+    feature = "kubernetes",
+    feature = "bucket"
 ))]
 macro_rules! configured {
     ($config:ty, $url:expr, $options:expr $(, $option:ident)?) => {{

@@ -12,7 +12,7 @@ pub(super) struct StoreKind {
     pub(super) example: &'static str,
 }
 
-pub(super) const KINDS: [StoreKind; 7] = [
+pub(super) const KINDS: [StoreKind; 9] = [
     StoreKind {
         schemes: &["sqlite"],
         feature: "sqlite",
@@ -68,6 +68,18 @@ pub(super) const KINDS: [StoreKind; 7] = [
         feature: "zookeeper",
         present: cfg!(feature = "zookeeper"),
         example: "zk://zk1.example,zk2.example,zk3.example",
+    },
+    StoreKind {
+        schemes: &["k8s", "kubernetes"],
+        feature: "kubernetes",
+        present: cfg!(feature = "kubernetes"),
+        example: "k8s:NAMESPACE",
+    },
+    StoreKind {
+        schemes: &["s3", "gs", "az"],
+        feature: "bucket",
+        present: cfg!(feature = "bucket"),
+        example: "s3://BUCKET/PREFIX",
     },
     StoreKind {
         schemes: &["memory"],

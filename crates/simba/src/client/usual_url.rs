@@ -159,7 +159,7 @@ fn hosts_alone(text: &str) -> Option<Servers> {
     };
     let ports: Vec<u16> = hosts.split(',').map(port).collect::<Option<_>>()?;
     // Of these texts the first word is the kind of store.
-    if ["sqlite:", "memory:"].iter().any(|kind| text.starts_with(kind)) {
+    if ["sqlite:", "memory:", "k8s:"].iter().any(|kind| text.starts_with(kind)) {
         return None;
     }
     match ports.first()? {

@@ -41,11 +41,14 @@ pub fn location(url: &str) -> String {
         "etcd" | "etcds" => ("etcd", ":2379"),
         "zk" | "zookeeper" => ("zk", ":2181"),
         "zks" => ("zk", ":2281"),
+        "kubernetes" => ("k8s", ""),
         other => (other, ""),
     };
     let (rest, parameters) = rest.split_once('?').unwrap_or((rest, ""));
     // Other parameters change how a client uses the store.
-    let is_location = |part: &&str| ["socket=", "db=", "prefix="].iter().any(|name| part.starts_with(name));
+    let is_location = |part: &&str| {
+        ["socket=", "db=", "prefix=", "context=", "endpoint="].iter().any(|name| part.starts_with(name))
+    };
     let special: String = parameters.split('&').filter(is_location).map(|part| format!("?{part}")).collect();
     let rest = rest.strip_prefix("//").unwrap_or(rest);
     let rest = rest.rsplit_once('@').map_or(rest, |(_, behind)| behind);

@@ -34,6 +34,8 @@ mod heal;
 mod keyed;
 #[cfg(all(feature = "redis", feature = "postgres"))]
 mod load;
+#[cfg(feature = "kubernetes")]
+mod kubernetes;
 #[cfg(any(
     feature = "redis",
     feature = "etcd",
@@ -73,6 +75,10 @@ suite::on!(on_postgres, Postgres);
 suite::on!(on_mariadb, MariaDb);
 #[cfg(feature = "zookeeper")]
 suite::on!(on_zookeeper, ZooKeeper);
+#[cfg(feature = "kubernetes")]
+suite::on!(on_kubernetes, Kubernetes);
+#[cfg(feature = "bucket")]
+suite::on!(on_minio, Minio);
 
 #[cfg(feature = "redis")]
 faults::on!(redis_in_trouble, Redis, own, alike, connections_that_the_server_cuts);

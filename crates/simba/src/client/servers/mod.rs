@@ -101,3 +101,26 @@ impl ServerStore for simba_zookeeper::ZooKeeperBackend {
         }?)
     }
 }
+
+#[cfg(feature = "kubernetes")]
+impl ServerStore for simba_kubernetes::KubernetesBackend {
+    fn at(url: &str, options: &StoreOptions, before: Option<&Self>) -> Result<Self, Error> {
+        let leases =
+            simba_kubernetes::Leases::new(configured!(simba_kubernetes::KubernetesConfig, url, options));
+        Ok(match before {
+            Some(before) => before.reloaded(leases),
+            None => Self::new(leases),
+        })
+    }
+}
+
+#[cfg(feature = "bucket")]
+impl ServerStore for simba_bucket::BucketBackend {
+    fn at(url: &str, options: &StoreOptions, before: Option<&Self>) -> Result<Self, Error> {
+        let bucket = simba_bucket::Bucket::new(configured!(simba_bucket::BucketConfig, url, options))?;
+        Ok(match before {
+            Some(before) => before.reloaded(bucket),
+            None => Self::new(bucket),
+        })
+    }
+}

@@ -40,8 +40,9 @@ impl StoreLocation {
         let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, path) = place.split_once('/').unwrap_or((place, ""));
         let (login, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
-        let kind =
-            KINDS.iter().find(|kind| kind.schemes.contains(&scheme)).map_or(scheme, |kind| kind.feature);
+        // The schemes of buckets are different clouds.
+        let kind = KINDS.iter().find(|kind| kind.schemes.contains(&scheme) && kind.feature != "bucket");
+        let kind = kind.map_or(scheme, |kind| kind.feature);
         let (_, topology) = scheme.split_once('+').unwrap_or_default();
         // PostgreSQL names the database after the user if the URL does not name one.
         let user = login.split(':').next().unwrap_or_default();
@@ -76,6 +77,7 @@ mod tests {
             ("postgres://app:a@db", "postgres://app2:a@db"),
             ("postgres://app:a@db/app", "mysql://app:a@db/app"),
             ("redis://:a@h", "redis://:a@h?prefix=x"),
+            ("s3://k:a@leases/x", "az://k:a@leases/x"),
             ("mysql://app:a@localhost/app?socket=/x", "mysql://app:a@localhost/app?socket=/y"),
             ("redis+sentinel://:a@h/main", "redis+cluster://:a@h/main"),
             ("zk://u:a@one?tick=500", "zk://u:a@one"),

@@ -1,0 +1,271 @@
+//! The HTTP client under `object_store`. It uses Simba's TLS, notes the server's clock, and says what a failure proves.
+
+use std::{
+    error::Error,
+    iter::successors,
+    net::IpAddr,
+    path::PathBuf,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicI64, Ordering},
+    },
+    time::Duration,
+};
+
+use http_body_util::BodyExt;
+use jiff::fmt::rfc2822::DateTimeParser;
+use object_store::{
+    ClientOptions,
+    client::{HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService},
+};
+use reqwest::{Client, StatusCode, Url, header::DATE, redirect};
+use rustls::{ClientConfig, RootCertStore};
+use simba_backend::{Effect, Failure, FailureKind};
+use simba_store::{CertificateCheck, Tls, TlsFiles, TlsParameters, cryptography, with_sources};
+
+use crate::BucketConfig;
+
+/// Outside a cloud nothing answers at its metadata address, and the user should learn soon that credentials are missing.
+const METADATA_LIMIT: Duration = Duration::from_secs(1);
+
+const NO_CREDENTIALS: &str = "found no credentials; set them as for the cloud's own command-line tool";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Route {
+    Loopback,
+    /// A cloud's service for the credentials of this machine.
+    Metadata,
+    Internet,
+}
+
+impl Route {
+    fn of(url: &Url) -> Self {
+        let host: &str = url.host_str().unwrap_or_default();
+        match host.trim_matches(['[', ']']).parse::<IpAddr>() {
+            Ok(address) if address.is_loopback() => Self::Loopback,
+            Ok(IpAddr::V4(address)) if address.is_link_local() => Self::Metadata,
+            _ if host == "localhost" => Self::Loopback,
+            _ if host == "metadata.google.internal" => Self::Metadata,
+            _ => Self::Internet,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Http(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    place: String,
+    /// The endpoint is on this host. Then no request leaves it, so a test or an emulator never asks a cloud for credentials.
+    is_local: bool,
+    has_metadata: bool,
+    tls: Tls,
+    /// By route, and by whether they speak TLS.
+    clients: Mutex<Vec<((Route, bool), Client)>>,
+    /// The last `Date` header, in seconds since 1970.
+    date: AtomicI64,
+}
+
+impl Http {
+    pub(crate) fn new(
+        config: &BucketConfig,
+        endpoint: Option<&Url>,
+        ca: Option<PathBuf>,
+        has_metadata: bool,
+    ) -> Self {
+        Self(Arc::new(Shared {
+            place: endpoint.map_or_else(
+                || config.to_string(),
+                |url| format!("{config} at {}", url.origin().ascii_serialization()),
+            ),
+            is_local: endpoint.is_some_and(|url| Route::of(url) == Route::Loopback),
+            has_metadata,
+            tls: Tls::new(TlsFiles { ca, identity: None }, CertificateCheck::Identity, TlsParameters::USUAL),
+            clients: Mutex::default(),
+            date: AtomicI64::new(0),
+        }))
+    }
+
+    pub(crate) fn place(&self) -> &str {
+        &self.0.place
+    }
+
+    /// The time since a modification by the server's clock, rounded up. Both times are in whole seconds.
+    pub(crate) fn age(&self, modified: i64) -> Option<Duration> {
+        u64::try_from(self.0.date.load(Ordering::Relaxed) - modified + 1).ok().map(Duration::from_secs)
+    }
+
+    pub(crate) fn reconnect(&self) {
+        self.0.clients.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    }
+
+    fn failure(&self, kind: FailureKind, effect: Effect, text: impl std::fmt::Display) -> Failure {
+        Failure::new(kind, effect, format!("{}: {text}", self.0.place))
+    }
+
+    /// The failure that this client has reported, or else one of `object_store` itself.
+    pub(crate) fn explain(&self, error: &object_store::Error) -> Failure {
+        let ours = successors(Some(error as &dyn Error), |error| (*error).source())
+            .find_map(|error| error.downcast_ref::<Failure>());
+        ours.cloned().unwrap_or_else(|| self.failure(FailureKind::Unsuitable, Effect::Unknown, error))
+    }
+
+    fn route(&self, url: &Url) -> Result<Route, Failure> {
+        match Route::of(url) {
+            route @ Route::Loopback => Ok(route),
+            route if !self.0.is_local && (route != Route::Metadata || self.0.has_metadata) => Ok(route),
+            _ => Err(self.failure(FailureKind::Denied, Effect::None, NO_CREDENTIALS)),
+        }
+    }
+
+    fn client(&self, route: Route, has_tls: bool) -> Result<Client, Failure> {
+        let mut clients = self.0.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, client)) = clients.iter().find(|(key, _)| *key == (route, has_tls)) {
+            return Ok(client.clone());
+        }
+        let unfit = |error: &dyn Error| {
+            self.failure(FailureKind::Unsuitable, Effect::None, with_sources(error.to_string(), error))
+        };
+        let tls: ClientConfig = if has_tls {
+            ClientConfig::clone(&self.0.tls.load()?.client)
+        } else {
+            let builder = ClientConfig::builder_with_provider(cryptography().into())
+                .with_safe_default_protocol_versions();
+            builder
+                .map_err(|error| unfit(&error))?
+                .with_root_certificates(RootCertStore::empty())
+                .with_no_client_auth()
+        };
+        let builder = Client::builder().tls_backend_preconfigured(tls).redirect(redirect::Policy::none());
+        let builder = match route {
+            Route::Loopback => builder.no_proxy(),
+            Route::Metadata => builder.no_proxy().connect_timeout(METADATA_LIMIT),
+            Route::Internet => builder,
+        };
+        // Servers close idle connections after about 20 s.
+        let client: Client =
+            builder.pool_idle_timeout(Duration::from_secs(15)).build().map_err(|error| unfit(&error))?;
+        clients.push(((route, has_tls), client.clone()));
+        Ok(client)
+    }
+
+    async fn send(&self, request: HttpRequest) -> Result<HttpResponse, Failure> {
+        let unsent = |error: &dyn Error| self.failure(FailureKind::Unsuitable, Effect::None, error);
+        let (parts, body) = request.into_parts();
+        let url = Url::parse(&parts.uri.to_string()).map_err(|error| unsent(&error))?;
+        let route: Route = self.route(&url)?;
+        let body = body.collect().await.map_err(|error| unsent(&error))?.to_bytes();
+        let request = self
+            .client(route, url.scheme() == "https")?
+            .request(parts.method, url)
+            .headers(parts.headers)
+            .body(body);
+        let broken = |error: reqwest::Error| {
+            // The URL may hold a signature.
+            let error: reqwest::Error = error.without_url();
+            match (error.is_connect(), route) {
+                (true, Route::Metadata) => self.failure(FailureKind::Denied, Effect::None, NO_CREDENTIALS),
+                (true, _) => self.failure(
+                    FailureKind::Unreachable,
+                    Effect::None,
+                    with_sources(error.to_string(), &error),
+                ),
+                (false, _) => self.failure(
+                    FailureKind::Unreachable,
+                    Effect::Unknown,
+                    with_sources(error.to_string(), &error),
+                ),
+            }
+        };
+        let mut received = request.send().await.map_err(broken)?;
+        let (status, headers) = (received.status(), std::mem::take(received.headers_mut()));
+        if let Some(date) =
+            headers.get(DATE).and_then(|date| DateTimeParser::new().parse_timestamp(date.as_bytes()).ok())
+        {
+            self.0.date.store(date.as_second(), Ordering::Relaxed);
+        }
+        let body = received.bytes().await.map_err(broken)?;
+        if !status.is_success() {
+            self.refusal(status, &String::from_utf8_lossy(&body))?;
+        }
+        let mut response = HttpResponse::new(body.into());
+        (*response.status_mut(), *response.headers_mut()) = (status, headers);
+        Ok(response)
+    }
+
+    /// Fails unless the status is that of a missing object or an unmet condition.
+    fn refusal(&self, status: StatusCode, body: &str) -> Result<(), Failure> {
+        let element = |name: &str| {
+            body.split_once(&format!("<{name}>"))
+                .and_then(|(_, rest)| rest.split(['<', '\n']).next())
+                .unwrap_or_default()
+        };
+        let (kind, effect, advice) = match (status.as_u16(), element("Code")) {
+            (404, "NoSuchBucket" | "ContainerNotFound") => {
+                (FailureKind::Unsuitable, Effect::None, "; create the bucket")
+            }
+            (304 | 404 | 409 | 412, _) => return Ok(()),
+            (301, _) | (_, "AuthorizationHeaderMalformed") => {
+                (FailureKind::Unsuitable, Effect::None, "; check the region and the endpoint")
+            }
+            (401 | 403, _) | (_, "ExpiredToken" | "InvalidToken") => (
+                FailureKind::Denied,
+                Effect::None,
+                "; check the credentials; `simba schema grants` prints the permissions",
+            ),
+            (429, _) => (FailureKind::Busy, Effect::None, ""),
+            (501, _) => {
+                (FailureKind::Unsuitable, Effect::None, "; the server must support conditional writes")
+            }
+            (408 | 500.., _) | (_, "RequestTimeout") => (FailureKind::Busy, Effect::Unknown, ""),
+            _ => (FailureKind::Unsuitable, Effect::None, ""),
+        };
+        let message: &str = element("Message").trim_end_matches('.');
+        Err(self.failure(
+            kind,
+            effect,
+            format!("{status}{}{message}{advice}", if message.is_empty() { "" } else { ": " }),
+        ))
+    }
+}
+
+#[async_trait::async_trait]
+impl HttpService for Http {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        self.send(request).await.map_err(|failure| HttpError::new(HttpErrorKind::Unknown, failure))
+    }
+}
+
+impl HttpConnector for Http {
+    fn connect(&self, _options: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It only compares texts, and opens no socket.
+    #[test]
+    fn with_an_endpoint_on_this_host_no_request_leaves_it() {
+        let url = |text: &str| Url::parse(text).unwrap();
+        let allows = |endpoint: &str, has_metadata: bool, target: &str| {
+            let config = BucketConfig::from_url("s3://b").unwrap();
+            Http::new(&config, Some(&url(endpoint)), None, has_metadata).route(&url(target)).is_ok()
+        };
+        for endpoint in ["http://127.0.0.1:9000", "http://localhost", "https://[::1]"] {
+            assert!(allows(endpoint, true, endpoint));
+            assert!(
+                !allows(endpoint, true, "http://169.254.0.1")
+                    && !allows(endpoint, true, "https://sts.invalid")
+            );
+        }
+        assert!(
+            allows("https://s3.invalid", true, "http://169.254.0.1")
+                && allows("https://s3.invalid", false, "https://sts.invalid")
+        );
+        assert!(!allows("https://s3.invalid", false, "http://169.254.0.1"));
+    }
+}

@@ -1,0 +1,23 @@
+//! Simba's leases in a bucket of S3, Google Cloud Storage or Azure. `simba-observed` has the protocol; this crate stores its objects.
+//!
+//! ```no_run
+//! use simba_bucket::{Bucket, BucketBackend, BucketConfig};
+//!
+//! let store = BucketBackend::new(Bucket::new(BucketConfig::from_url("s3://backups/leases")?)?);
+//! # drop(store);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+mod bucket;
+mod clouds;
+mod config;
+pub mod fence;
+mod http;
+mod profile;
+
+pub use bucket::Bucket;
+pub use config::BucketConfig;
+pub use simba_store::UrlError;
+
+/// The backend for a bucket.
+pub type BucketBackend = simba_observed::Observed<Bucket>;

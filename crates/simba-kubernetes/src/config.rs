@@ -1,0 +1,83 @@
+//! The URL: `k8s:[NAMESPACE][?kubeconfig=FILE&context=NAME&server=URL]`.
+
+use std::path::PathBuf;
+
+use http::Uri;
+use simba_backend::{Namespace, trim_url};
+use simba_store::{StoreKind, StoreUrl, UrlError};
+
+const KIND: StoreKind = StoreKind { name: "Kubernetes", example: "k8s:NAMESPACE, or k8s: in a pod" };
+
+/// Where the Leases are, and how to log in.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KubernetesConfig {
+    /// The Kubernetes namespace; by default that of the pod or of the kubeconfig's context.
+    pub(crate) kubernetes_namespace: Option<String>,
+    pub(crate) kubeconfig: Option<PathBuf>,
+    pub(crate) context: Option<String>,
+    pub(crate) server: Option<Uri>,
+    pub(crate) namespace: Option<Namespace>,
+}
+
+impl KubernetesConfig {
+    /// Parses a URL. Its parameters mean what kubectl's flags of the same names do.
+    ///
+    /// # Errors
+    /// The URL is malformed, or has an unknown parameter.
+    pub fn from_url(url: &str) -> Result<Self, UrlError> {
+        let rest = trim_url(url).split_once(':').filter(|(scheme, _)| ["k8s", "kubernetes"].contains(scheme));
+        let (_, rest) = rest.ok_or_else(|| KIND.refuse("it does not begin with k8s:"))?;
+        // A context of GKE or kubeadm may have an @ in its name.
+        let usual: String = format!("k8s://{}", rest.strip_prefix("//").unwrap_or(rest)).replace('@', "%40");
+        let mut url: StoreUrl<'_> = StoreUrl::read(KIND, &usual)?;
+        let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+        if url.hosts.len() > 63 || !url.hosts.bytes().all(is_valid) || !url.path.is_empty() {
+            return Err(
+                KIND.refuse("a Kubernetes namespace has at most 63 lower-case letters, digits and hyphens")
+            );
+        }
+        let server = |text: String| {
+            let uri = text.parse::<Uri>().ok().filter(|uri| uri.scheme().is_some() && !text.contains('@'));
+            uri.ok_or_else(|| KIND.refuse("server must be like https://HOST:6443"))
+        };
+        let config = Self {
+            kubernetes_namespace: (!url.has_no_host()).then(|| url.hosts.to_owned()),
+            kubeconfig: url.take_parameter("kubeconfig").map(PathBuf::from),
+            context: url.take_parameter("context"),
+            server: url.take_parameter("server").map(server).transpose()?,
+            namespace: None,
+        };
+        match url.parameters.first() {
+            Some((name, _)) => Err(KIND.unknown(name, "kubeconfig, context and server")),
+            None => Ok(config),
+        }
+    }
+
+    /// Separates these leases from those of other Simba namespaces in the same Kubernetes namespace.
+    #[must_use]
+    pub fn namespace(mut self, namespace: Namespace) -> Self {
+        self.namespace = Some(namespace);
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_url_names_a_namespace_and_the_flags_of_kubectl() {
+        assert_eq!(KubernetesConfig::from_url("k8s:"), Ok(KubernetesConfig::default()));
+        for url in ["k8s:billing?context=admin@prod", "kubernetes://billing/?context=admin%40prod"] {
+            let config = KubernetesConfig::from_url(url).unwrap();
+            assert_eq!(config.kubernetes_namespace.as_deref(), Some("billing"));
+            assert_eq!(config.context.as_deref(), Some("admin@prod"));
+        }
+        for url in
+            ["k8s:Billing", "k8s:a/b", "k8s://u:hunter2@h", "k8s:?server=h", "k8s:?token=hunter2", "etcd:"]
+        {
+            let error: String = KubernetesConfig::from_url(url).unwrap_err().to_string();
+            assert!(!error.contains("hunter2"), "{error}");
+        }
+    }
+}

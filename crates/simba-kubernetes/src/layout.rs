@@ -1,0 +1,111 @@
+//! How an object is stored in a Lease.
+//!
+//! A Lease's name allows few characters, so it is a readable stem and a hash. Annotations hold the exact key and the body. The `spec` has
+//! only the holder, for `kubectl get leases`.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use simba_backend::Namespace;
+use simba_observed::{Content, Object, Revision};
+
+const SPACE: &str = "simba/namespace";
+const DIRECTORY: &str = "simba/directory";
+const ID: &str = "simba/id";
+const KEY: &str = "simba/key";
+const BODY: &str = "simba/body";
+
+const LONGEST_STEM: usize = 40;
+
+#[derive(Debug)]
+pub(crate) struct Layout {
+    /// Stands for Simba's namespace.
+    space: String,
+}
+
+/// 80 bits. A collision would be noticed, because each read compares the key.
+fn hash(text: &str) -> String {
+    let bits: u128 = Sha256::digest(text)[..10].iter().fold(0, |bits, byte| bits << 8 | u128::from(*byte));
+    format!("{bits:020x}")
+}
+
+impl Layout {
+    pub(crate) fn new(namespace: Option<&Namespace>) -> Self {
+        Self { space: namespace.map_or_else(|| "none".to_owned(), |namespace| hash(namespace.as_str())) }
+    }
+
+    fn id(&self, key: &str) -> String {
+        hash(&format!("{}/{key}", self.space))
+    }
+
+    pub(crate) fn name(&self, key: &str) -> String {
+        let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
+        let stem: String =
+            key.strip_prefix("lease/").unwrap_or(key).chars().take(LONGEST_STEM).map(plain).collect();
+        format!("simba-{stem}-{}", self.id(key))
+    }
+
+    pub(crate) fn select_keys(&self, keys: &[String]) -> String {
+        let ids: Vec<String> = keys.iter().map(|key| self.id(key)).collect();
+        selector(&format!("{ID} in ({})", ids.join(",")))
+    }
+
+    pub(crate) fn select_directories(&self, directories: &[&str]) -> String {
+        selector(&format!("{SPACE}={},{DIRECTORY} in ({})", self.space, directories.join(",")))
+    }
+
+    pub(crate) fn lease(&self, key: &str, content: &Content, replaces: Option<&Revision>) -> Value {
+        let mut metadata: Value = replaces.map_or_else(|| json!({}), preconditions);
+        metadata["name"] = self.name(key).into();
+        metadata["labels"] = json!({ SPACE: self.space, DIRECTORY: key.split('/').next(), ID: self.id(key) });
+        metadata["annotations"] = json!({ KEY: key, BODY: content.body });
+        json!({ "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": { "holderIdentity": content.holder } })
+    }
+
+    /// The key and the object; `None` if Simba has not written this Lease under this name. `now` is the server's time.
+    pub(crate) fn object<'a>(&self, lease: &'a Value, now: Option<Timestamp>) -> Option<(&'a str, Object)> {
+        let metadata: &Value = &lease["metadata"];
+        let key: &str =
+            metadata["annotations"][KEY].as_str().filter(|key| metadata["name"] == self.name(key))?;
+        let mut object = Object::new(metadata["annotations"][BODY].as_str()?, revision(lease)?);
+        let writes = metadata["managedFields"].as_array().into_iter().flatten();
+        let written = writes.filter_map(|write| write["time"].as_str()?.parse::<Timestamp>().ok()).max();
+        // Both times are rounded down to seconds.
+        let seconds = now
+            .zip(written)
+            .and_then(|(now, written)| u64::try_from(now.as_second() - written.as_second() + 1).ok());
+        object.age = seconds.map(Duration::from_secs);
+        Some((key, object))
+    }
+}
+
+fn selector(labels: &str) -> String {
+    form_urlencoded::Serializer::new(String::new()).append_pair("labelSelector", labels).finish()
+}
+
+/// With the UID, or a write would recreate a deleted Lease.
+pub(crate) fn revision(lease: &Value) -> Option<Revision> {
+    let (uid, version) = (lease["metadata"]["uid"].as_str()?, lease["metadata"]["resourceVersion"].as_str()?);
+    let mut revision = Revision::new(format!("{uid} {version}"));
+    // Half of the tokens' range is left for raising them.
+    revision.number = version.parse().ok().filter(|number| *number < 1 << 62);
+    Some(revision)
+}
+
+pub(crate) fn preconditions(revision: &Revision) -> Value {
+    let (uid, version) = revision.tag.split_once(' ').unwrap_or_default();
+    json!({ "uid": uid, "resourceVersion": version })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Nodes of all versions must agree on it.
+    #[test]
+    fn the_name_of_a_lease_never_changes() {
+        assert_eq!(Layout::new(None).name("lease/Billing_EU"), "simba-billing-eu-c1c5cc5fe43907a45834");
+    }
+}

@@ -1,0 +1,147 @@
+//! Reads and writes the Leases.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use http::{Method, StatusCode};
+use serde_json::{Value, json};
+use simba_backend::{Effect, Examination, Failure, FailureKind, Schema};
+use simba_observed::{Change, Content, Features, Listed, Object, ObjectStore, Revision};
+use simba_store::unreadable;
+
+use crate::{
+    KubernetesConfig,
+    connection::{Connector, Reply},
+    doctor,
+    layout::{Layout, preconditions, revision},
+    manifests, watch,
+};
+
+/// The Leases of one Kubernetes namespace.
+#[derive(Debug)]
+pub struct Leases {
+    connector: Connector,
+    layout: Layout,
+}
+
+impl Leases {
+    /// Creates the store. It reads the kubeconfig or the service account at its first request.
+    #[must_use]
+    pub fn new(config: KubernetesConfig) -> Self {
+        Self { layout: Layout::new(config.namespace.as_ref()), connector: Connector::new(config) }
+    }
+
+    /// Without a resource version the list is consistent.
+    async fn select(&self, selector: &str) -> Result<BTreeMap<String, Object>, Failure> {
+        let reply: Reply = self.connector.request(Method::GET, &format!("?{selector}"), None).await?;
+        let items =
+            reply.json["items"].as_array().ok_or_else(|| unreadable(self.place(), "a list has no items"))?;
+        let now = reply.date();
+        let objects = items.iter().filter_map(|lease| self.layout.object(lease, now));
+        Ok(objects.map(|(key, object)| (key.to_owned(), object)).collect())
+    }
+}
+
+impl ObjectStore for Leases {
+    fn place(&self) -> String {
+        self.connector.place()
+    }
+
+    fn features(&self) -> Features {
+        let mut features = Features::default();
+        features.watch = true;
+        features.keyed_locks = true;
+        features.read_batch = 64;
+        features.min_poll_interval = Duration::from_millis(250);
+        features
+    }
+
+    async fn get(&self, key: &str) -> Result<Option<Object>, Failure> {
+        let name: String = self.layout.name(key);
+        let reply: Reply = self.connector.request(Method::GET, &name, None).await?;
+        if reply.status == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        match self.layout.object(&reply.json, reply.date()) {
+            Some((found, object)) if found == key => Ok(Some(object)),
+            _ => {
+                let text = format!(
+                    "{}: the Lease {name} is not Simba's, or has lost its annotations; delete it",
+                    self.place()
+                );
+                Err(Failure::new(FailureKind::Unsuitable, Effect::None, text))
+            }
+        }
+    }
+
+    async fn get_many(&self, keys: &[String]) -> Result<Vec<Option<Object>>, Failure> {
+        if let [key] = keys {
+            return Ok(vec![self.get(key).await?]);
+        }
+        let found = self.select(&self.layout.select_keys(keys)).await?;
+        Ok(keys.iter().map(|key| found.get(key).cloned()).collect())
+    }
+
+    async fn put(
+        &self,
+        key: &str,
+        content: &Content,
+        replaces: Option<&Revision>,
+    ) -> Result<Option<Revision>, Failure> {
+        let (method, name) = if replaces.is_some() {
+            (Method::PUT, self.layout.name(key))
+        } else {
+            (Method::POST, String::new())
+        };
+        let lease: Value = self.layout.lease(key, content, replaces);
+        let reply: Reply =
+            self.connector.request(method, &format!("{name}?fieldManager=simba"), Some(&lease)).await?;
+        if reply.status.is_success() {
+            return revision(&reply.json)
+                .map(Some)
+                .ok_or_else(|| unreadable(self.place(), "a Lease has no resource version"));
+        }
+        if reply.status == StatusCode::NOT_FOUND && replaces.is_none() {
+            let text = format!("{} does not exist; create it with `kubectl create namespace`", self.place());
+            return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
+        }
+        Ok(None)
+    }
+
+    async fn list(&self, directory: &str) -> Result<Vec<Listed>, Failure> {
+        let entry = |(key, object): (String, Object)| {
+            let mut entry = Listed::new(key);
+            (entry.age, entry.object) = (object.age, Some(object));
+            entry
+        };
+        Ok(self.select(&self.layout.select_directories(&[directory])).await?.into_iter().map(entry).collect())
+    }
+
+    async fn delete(&self, key: &str, revision: &Revision) -> Result<bool, Failure> {
+        let options: Value = json!({ "preconditions": preconditions(revision) });
+        Ok(self
+            .connector
+            .request(Method::DELETE, &self.layout.name(key), Some(&options))
+            .await?
+            .status
+            .is_success())
+    }
+
+    async fn watch(&self, directories: &[&str], report: &(dyn Fn(Change<'_>) + Send + Sync)) -> Failure {
+        let Err(failure) = watch::run(&self.connector, &self.layout, directories, report).await;
+        failure
+    }
+
+    fn reconnect(&self) {
+        self.connector.reset();
+    }
+
+    async fn examine(&self) -> Examination {
+        doctor::examine(&self.connector)
+            .await
+            .unwrap_or_else(|failure| Examination::failed(failure.message, ""))
+    }
+
+    fn schema(&self) -> Option<Schema> {
+        Some(manifests::schema(self.connector.config.kubernetes_namespace.as_deref().unwrap_or("default")))
+    }
+}

@@ -1,0 +1,24 @@
+//! Simba's leases as `coordination.k8s.io/v1` Leases. `simba-observed` has the protocol; this crate stores its objects.
+//!
+//! ```
+//! use simba_kubernetes::{KubernetesBackend, KubernetesConfig, Leases};
+//!
+//! let store = KubernetesBackend::new(Leases::new(KubernetesConfig::from_url("k8s:billing")?));
+//! # drop(store);
+//! # Ok::<(), simba_kubernetes::UrlError>(())
+//! ```
+
+mod config;
+mod connection;
+mod doctor;
+mod layout;
+mod leases;
+mod manifests;
+mod watch;
+
+pub use config::KubernetesConfig;
+pub use leases::Leases;
+pub use simba_store::UrlError;
+
+/// The backend for a Kubernetes namespace.
+pub type KubernetesBackend = simba_observed::Observed<Leases>;

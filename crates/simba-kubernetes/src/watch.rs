@@ -1,0 +1,84 @@
+//! Watches the Leases.
+
+use std::{convert::Infallible, time::Duration};
+
+use http::Method;
+use http_body_util::BodyExt;
+use serde_json::Value;
+use simba_backend::{Effect, Failure, FailureKind};
+use simba_observed::Change;
+use simba_store::{no_answer, unreadable};
+use tokio::time::timeout;
+
+use crate::{
+    connection::{Connection, Connector},
+    layout::Layout,
+};
+
+/// The server sends a bookmark about once a minute. A watch that is silent for longer than this is half-open.
+const SILENCE: Duration = Duration::from_secs(150);
+
+/// The server ends each watch after this many seconds, before it could look silent. The next one continues there.
+const SECONDS: u32 = 120;
+
+const START: Duration = Duration::from_secs(10);
+
+pub(crate) async fn run(
+    connector: &Connector,
+    layout: &Layout,
+    directories: &[&str],
+    report: &(dyn Fn(Change<'_>) + Send + Sync),
+) -> Result<Infallible, Failure> {
+    let silent = |_| no_answer(connector.place(), Effect::None);
+    // An empty list, for the present resource version.
+    let list = connector.request(Method::GET, "?fieldSelector=metadata.name%3Dsimba", None);
+    let list: Value = timeout(START, list).await.map_err(silent)??.json;
+    let mut version: String = list["metadata"]["resourceVersion"].as_str().unwrap_or_default().to_owned();
+    let selector: String = layout.select_directories(directories);
+    report(Change::Began);
+    loop {
+        let connection: Connection = connector.connection().await?;
+        let ended = |why: &str| {
+            Failure::new(
+                FailureKind::Unreachable,
+                Effect::None,
+                format!("{}: the watch has ended: {why}", connection.place),
+            )
+        };
+        let path: String = format!(
+            "?{selector}&watch=true&allowWatchBookmarks=true&timeoutSeconds={SECONDS}&resourceVersion={version}"
+        );
+        let response = timeout(START, connection.send(Method::GET, &path, None)).await.map_err(silent)??;
+        if !response.status().is_success() {
+            return Err(ended(
+                timeout(START, connection.read(response)).await.map_err(silent)??.status.as_str(),
+            ));
+        }
+        let (mut body, mut buffer, mut has_events) = (response.into_body(), Vec::new(), false);
+        while let Some(frame) = timeout(SILENCE, body.frame()).await.map_err(silent)? {
+            buffer.extend_from_slice(
+                &frame.map_err(|error| connection.broken(&error))?.into_data().unwrap_or_default(),
+            );
+            while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
+                let event: Value = serde_json::from_slice(&buffer[..end])
+                    .map_err(|error| unreadable(&connection.place, error))?;
+                buffer.drain(..=end);
+                let lease: &Value = &event["object"];
+                let Some(next) = lease["metadata"]["resourceVersion"].as_str() else {
+                    return Err(ended(lease["message"].as_str().unwrap_or("the server gave no reason")));
+                };
+                (version, has_events) = (next.to_owned(), true);
+                if let Some((key, object)) = layout.object(lease, None) {
+                    report(Change::Object {
+                        key,
+                        body: (event["type"] != "DELETED").then_some(&object.body),
+                    });
+                }
+            }
+        }
+        // A full watch ends with a bookmark. The caller pauses before it starts again.
+        if !has_events {
+            return Err(ended("the server has closed it"));
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! MinIO, an S3 server.
+
+use std::{
+    io::{Read, Write},
+    net::{Ipv4Addr, TcpStream},
+};
+
+use crate::{
+    Folder, Process, conda, free_port,
+    process::{runs_as_a_process, words},
+    wait_until,
+};
+
+/// One server with the bucket `leases`.
+#[derive(Debug)]
+pub struct Minio {
+    // It must stop before its folder is removed.
+    process: Option<Process>,
+    folder: Folder,
+    port: u16,
+}
+
+runs_as_a_process!(Minio, TERM);
+
+impl Minio {
+    /// The dummy key and its secret.
+    pub const LOGIN: &str = "simba:canary-5e11aa";
+
+    /// Starts one.
+    ///
+    /// # Panics
+    /// If it does not come up; with what it printed.
+    #[must_use]
+    pub fn start() -> Self {
+        let mut server = Self { process: None, folder: Folder::new(None), port: free_port() };
+        server.start_empty();
+        server
+    }
+
+    /// Starts it again with an empty bucket.
+    ///
+    /// # Panics
+    /// As [`start`](Self::start).
+    pub fn start_empty(&mut self) {
+        self.process = None;
+        self.folder.remove("data");
+        drop(["data", "data/leases"].map(|name| self.folder.make(name)));
+        self.start_again();
+    }
+
+    /// Starts it again, on the same port and with its data.
+    ///
+    /// # Panics
+    /// As [`start`](Self::start).
+    pub fn start_again(&mut self) {
+        self.process = None;
+        let (user, password) = Self::LOGIN.split_once(':').expect("a user and a password");
+        let own = [
+            format!("MINIO_ROOT_USER={user}"),
+            format!("MINIO_ROOT_PASSWORD={password}"),
+            format!("HOME={}", self.folder.text("")),
+        ];
+        // By default it looks for updates on the internet, and its console listens on all addresses.
+        let quiet = ["MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off"];
+        let mut command: Vec<String> =
+            conda::command("minio", &[own.each_ref().map(String::as_str), quiet].concat());
+        command.extend(words(&[
+            "server",
+            &self.folder.text("data"),
+            "--quiet",
+            "--address",
+            &format!("127.0.0.1:{}", self.port),
+        ]));
+        self.process = Some(Process::start(&command, None, &self.folder.join("log")));
+        wait_until("MinIO is ready", || {
+            assert!(self.process().is_running(), "MinIO did not start:\n{}", self.process().log());
+            self.is_ready().unwrap_or(false)
+        });
+    }
+
+    fn is_ready(&self) -> std::io::Result<bool> {
+        let (mut stream, mut reply) = (TcpStream::connect((Ipv4Addr::LOCALHOST, self.port))?, String::new());
+        stream.write_all(b"GET /minio/health/cluster HTTP/1.0\r\n\r\n")?;
+        stream.read_to_string(&mut reply)?;
+        Ok(reply.starts_with("HTTP/1.0 200"))
+    }
+
+    /// The URL of a store below this prefix. With its login and its loopback endpoint, a client contacts no other host.
+    #[must_use]
+    pub fn url(&self, prefix: &str) -> String {
+        format!("s3://{}@leases/{prefix}?endpoint=http://127.0.0.1:{}", Self::LOGIN, self.port)
+    }
+}
