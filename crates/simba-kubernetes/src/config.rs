@@ -31,7 +31,8 @@ impl KubernetesConfig {
         let usual: String = format!("k8s://{}", rest.strip_prefix("//").unwrap_or(rest)).replace('@', "%40");
         let mut url: StoreUrl<'_> = StoreUrl::read(KIND, &usual)?;
         let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
-        if url.hosts.len() > 63 || !url.hosts.bytes().all(is_valid) || !url.path.is_empty() {
+        let name: &str = url.place.trim_end_matches('/');
+        if name.len() > 63 || !name.bytes().all(is_valid) {
             return Err(
                 KIND.refuse("a Kubernetes namespace has at most 63 lower-case letters, digits and hyphens")
             );
@@ -41,7 +42,7 @@ impl KubernetesConfig {
             uri.ok_or_else(|| KIND.refuse("server must be like https://HOST:6443"))
         };
         let config = Self {
-            kubernetes_namespace: (!url.has_no_host()).then(|| url.hosts.to_owned()),
+            kubernetes_namespace: (!name.is_empty()).then(|| name.to_owned()),
             kubeconfig: url.take_parameter("kubeconfig").map(PathBuf::from),
             context: url.take_parameter("context"),
             server: url.take_parameter("server").map(server).transpose()?,
