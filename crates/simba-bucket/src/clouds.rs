@@ -1,6 +1,6 @@
 //! Finds each cloud's endpoint and credentials: in the URL first, then where its own tools look.
 
-use std::{collections::BTreeMap, path::PathBuf, str::FromStr};
+use std::{path::PathBuf, str::FromStr};
 
 use object_store::{
     ObjectStore, RetryConfig,
@@ -18,9 +18,7 @@ use crate::{
 };
 
 /// The environment variables that are not empty.
-pub(crate) type Environment = BTreeMap<String, String>;
-
-pub(crate) fn environment() -> Environment {
+pub(crate) fn environment() -> Settings {
     let variables = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     variables.filter(|(_, value)| !value.is_empty()).collect()
@@ -30,7 +28,7 @@ pub(crate) fn environment() -> Environment {
 pub(crate) type Opened = (Box<dyn ObjectStore>, Http);
 
 /// Sends no request.
-pub(crate) fn open(config: &BucketConfig, environment: &Environment) -> Result<Opened, String> {
+pub(crate) fn open(config: &BucketConfig, environment: &Settings) -> Result<Opened, String> {
     match config.cloud {
         Cloud::Amazon => amazon(config, environment),
         Cloud::Google => google(config, environment),
@@ -45,7 +43,7 @@ fn no_retries() -> RetryConfig {
 
 /// The variables with this prefix that `object_store` knows.
 fn known<'a, K: FromStr>(
-    environment: &'a Environment,
+    environment: &'a Settings,
     prefix: &'a str,
 ) -> impl Iterator<Item = (K, &'a String)> {
     let variables = environment.iter().filter(move |(name, _)| name.starts_with(prefix));
@@ -63,7 +61,7 @@ fn base(url: &Url) -> &str {
     url.as_str().trim_end_matches('/')
 }
 
-fn amazon(config: &BucketConfig, environment: &Environment) -> Result<Opened, String> {
+fn amazon(config: &BucketConfig, environment: &Settings) -> Result<Opened, String> {
     let profile: Settings =
         if config.login.is_some() { Settings::new() } else { profile::read(environment)? };
     let setting = |variables: &[&str], name: &str| {
@@ -116,7 +114,7 @@ fn amazon(config: &BucketConfig, environment: &Environment) -> Result<Opened, St
     Ok((Box::new(store.map_err(|error| error.to_string())?), http))
 }
 
-fn google(config: &BucketConfig, environment: &Environment) -> Result<Opened, String> {
+fn google(config: &BucketConfig, environment: &Settings) -> Result<Opened, String> {
     let server = server(config, environment.get("GOOGLE_BASE_URL"))?;
     let http = Http::new(config, server.as_ref(), config.ca.clone(), true);
     let mut builder = known(environment, "GOOGLE_")
@@ -132,7 +130,7 @@ fn google(config: &BucketConfig, environment: &Environment) -> Result<Opened, St
     Ok((Box::new(store.map_err(|error| error.to_string())?), http))
 }
 
-fn azure(config: &BucketConfig, environment: &Environment) -> Result<Opened, String> {
+fn azure(config: &BucketConfig, environment: &Settings) -> Result<Opened, String> {
     let parts = environment
         .get("AZURE_STORAGE_CONNECTION_STRING")
         .filter(|_| config.login.is_none())

@@ -48,8 +48,10 @@ impl BucketConfig {
             "az" => Cloud::Azure,
             _ => return Err(KIND.refuse("it begins with another scheme")),
         };
-        if url.has_no_host()
-            || !url.hosts.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+        let bucket: &str =
+            url.place.split('/').next().and_then(|part| part.rsplit('@').next()).unwrap_or_default();
+        if bucket.is_empty()
+            || !bucket.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
         {
             return Err(KIND.refuse("a bucket's name has only letters, digits, dots, - and _, and a server belongs in ?endpoint=URL"));
         }
@@ -65,7 +67,7 @@ impl BucketConfig {
         };
         let config = Self {
             cloud,
-            bucket: url.hosts.to_owned(),
+            bucket: bucket.to_owned(),
             prefix: if prefix.as_ref().is_empty() { Path::from("simba") } else { prefix },
             namespace: None,
             login,

@@ -4,12 +4,11 @@ use std::{collections::BTreeMap, io::ErrorKind, path::PathBuf};
 
 use simba_store::read_file;
 
-use crate::clouds::Environment;
-
+/// Environment variables, or the lines of a profile.
 pub(crate) type Settings = BTreeMap<String, String>;
 
 /// The settings of the profile that `AWS_PROFILE` names, or of the default one.
-pub(crate) fn read(environment: &Environment) -> Result<Settings, String> {
+pub(crate) fn read(environment: &Settings) -> Result<Settings, String> {
     let name: &str = environment.get("AWS_PROFILE").map_or("default", String::as_str);
     let in_config: String = if name == "default" { name.to_owned() } else { format!("profile {name}") };
     let mut settings = Settings::new();

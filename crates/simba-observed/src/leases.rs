@@ -12,8 +12,8 @@ use crate::{
     call::{Call, Write, all, revision},
     objects::{Holder, Lease, Stored, lease_key},
     observation::Sighting,
-    owned::Own,
-    protocol::{Protocol, Sightings, lock},
+    owned::{Own, lock},
+    protocol::{Protocol, Sightings},
 };
 
 /// The outcome for one name, and whether the session has gained the lease by it.

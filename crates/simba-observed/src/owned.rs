@@ -9,17 +9,19 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Bound,
-    sync::{Mutex, MutexGuard},
+    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use simba_backend::{FencingToken, Grant, LeaseName, Owned, Owner, SessionId, Version, VersionStep};
 use tokio::sync::Notify;
 
-use crate::{
-    objects::{Lease, Note, Session, Stored},
-    protocol::lock,
-};
+use crate::objects::{Lease, Note, Session, Stored};
+
+/// Each change leaves the data consistent, so a panic of another thread does not matter.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// A session of this node.
 #[derive(Debug)]

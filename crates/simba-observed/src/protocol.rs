@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
+    sync::{Arc, Mutex, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -13,13 +13,8 @@ use crate::{
     call::{Call, Write},
     objects::{Holder, Session, Stored, session_key},
     observation::{Observations, Read, Sighting},
-    owned::Own,
+    owned::{Own, lock},
 };
-
-/// Each change leaves the data consistent, so a panic of another thread does not matter.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 #[derive(Debug)]
 pub(crate) struct Protocol<S> {

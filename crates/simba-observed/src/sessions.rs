@@ -11,8 +11,8 @@ use crate::{
     ObjectStore,
     call::{Call, Write, all},
     objects::{Session, Stamp, State, Stored, encode, session_key},
-    owned::Own,
-    protocol::{Protocol, lock},
+    owned::{Own, lock},
+    protocol::Protocol,
 };
 
 impl<S: ObjectStore> Protocol<S> {

@@ -9,7 +9,8 @@ use crate::{
     ObjectStore,
     call::{Call, all},
     objects::{KEYED, Lease, SESSIONS, Session, Stored, lease_at, name_in},
-    protocol::{Protocol, Sightings, lock},
+    owned::lock,
+    protocol::{Protocol, Sightings},
 };
 
 /// A session object stays for this many lease durations after its last write, and a node sweeps that often: 10 minutes by default.
