@@ -10,18 +10,17 @@ use crate::{
     call::{CallId, Reply, Request},
     election::{Election, ElectionId, Elections, Phase, StartError, StartOptions, Ticket},
     floor::Floors,
-    flow::Flow,
+    flow_state::Flow,
     mark::{Mark, Marks},
     output::Output,
     pending::{CallKind, Calls},
-    progress::ProgressChecks,
+    progress_state::ProgressChecks,
     rng::Rng,
     session_state::{Opening, Session},
     snapshot::{ElectionView, Role, SessionStatus, SessionView, Snapshot},
     term::{Releasable, TermId},
     time::Instant,
-    turnstile::Contention,
-    waiting::Waiting,
+    waiting_state::{Contention, Waiting},
 };
 
 /// One client's sessions, elections and terms.

@@ -18,7 +18,6 @@
 //! # Limits
 //! A client controls only its own load. [`crate::waiting`] reduces the retries of many clients that wait for one lease.
 
-use core::time::Duration;
 use simba_backend::Profile;
 
 use crate::{engine::Engine, pending::Progress, time::Instant};
@@ -26,42 +25,11 @@ use crate::{engine::Engine, pending::Progress, time::Instant};
 /// The most leases in one call, unless the store's profile has another limit.
 const MAX_BATCH: usize = 10_000;
 
-/// The window before the first reply.
-const INITIAL_WINDOW: usize = 256;
-
 /// A smaller window would not make a reply quicker, and a few slow names could fill it.
 const MIN_WINDOW: usize = 32;
 
 pub(crate) fn max_batch(profile: &Profile) -> usize {
     profile.max_batch.unwrap_or(MAX_BATCH).max(1)
-}
-
-#[derive(Debug)]
-pub(crate) struct Flow {
-    window: usize,
-    round_trip: Option<Duration>,
-}
-
-impl Flow {
-    pub(crate) const fn new() -> Self {
-        Self { window: INITIAL_WINDOW, round_trip: None }
-    }
-
-    /// The latency of the store without load: that of the quickest recent call.
-    pub(crate) fn round_trip(&self) -> Duration {
-        self.round_trip.unwrap_or_default()
-    }
-
-    /// Takes the latency of a successful call. Only keep-alives raise the estimate, and slowly, so that load does not look like distance.
-    pub(crate) fn replied(&mut self, took: Duration, is_keep_alive: bool) {
-        let known = self.round_trip.map_or(took, |known| known.min(took));
-        self.round_trip = Some(if is_keep_alive { known + (took - known) / 16 } else { known });
-    }
-
-    /// A batch may wait for two other calls before its own round trip.
-    fn target(&self, limit: Duration) -> Duration {
-        (limit / 4).saturating_add(self.round_trip().saturating_mul(3)).min(limit / 2)
-    }
 }
 
 impl Engine {

@@ -10,12 +10,6 @@
 //!
 //! The work writes to a cell of its term, and sends no input. The engine reads the cell when the timeout could have passed.
 
-#[cfg(not(loom))]
-use core::sync::atomic::{AtomicU64, Ordering};
-#[cfg(loom)]
-use loom::sync::atomic::{AtomicU64, Ordering};
-
-use alloc::collections::BTreeMap;
 use core::time::Duration;
 
 use crate::{
@@ -26,45 +20,6 @@ use crate::{
 
 /// The engine wakes once per timeout, so a shorter one would keep it busy.
 const SHORTEST: Duration = Duration::from_millis(10);
-
-/// Set in the cell of a stalled term. It makes the value greater than every instant, so later progress changes nothing.
-const STALLED: u64 = 1 << 63;
-
-/// When the work of a term last reported progress.
-#[derive(Debug)]
-pub(crate) struct ProgressCell(AtomicU64);
-
-impl ProgressCell {
-    pub(crate) fn new(start: Instant) -> Self {
-        Self(AtomicU64::new(start.as_nanos().min(STALLED - 1)))
-    }
-
-    #[inline]
-    pub(crate) fn report(&self, now: Instant) {
-        self.0.fetch_max(now.as_nanos().min(STALLED - 1), Ordering::AcqRel);
-    }
-
-    pub(crate) fn stalled_since(&self) -> Option<Instant> {
-        self.0.load(Ordering::Acquire).checked_sub(STALLED).map(Instant::from_nanos)
-    }
-
-    /// Marks the term as stalled if the timeout has passed. Otherwise returns when it will pass.
-    fn expire(&self, now: Instant, timeout: Duration) -> Result<(), Instant> {
-        let due = |last| Instant::from_nanos(last).saturating_add(timeout);
-        let stall = |last| (due(last) <= now).then_some(last | STALLED);
-        self.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, stall).map(drop).map_err(due)
-    }
-}
-
-/// The elections that have a progress timeout, ordered by their next check. An election that is over drops out at its check.
-#[derive(Debug, Default)]
-pub(crate) struct ProgressChecks(BTreeMap<(Instant, ElectionId), Duration>);
-
-impl ProgressChecks {
-    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
-        self.0.first_key_value().map(|((at, _), _)| *at)
-    }
-}
 
 impl Engine {
     /// Makes an election step down whenever its term has had no [progress](crate::Term::progress) for `timeout`, which is at least 10 ms.

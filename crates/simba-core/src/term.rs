@@ -9,7 +9,7 @@ use alloc::sync::Arc;
 use core::{fmt, time::Duration};
 use simba_backend::{FencingToken, Grant, LeaseName};
 
-use crate::{progress::ProgressCell, time::Instant, validity::DeadlineCell};
+use crate::{progress_cell::ProgressCell, time::Instant, validity::DeadlineCell};
 
 /// Why a term ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

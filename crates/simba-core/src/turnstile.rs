@@ -13,15 +13,13 @@
 //! moved on, the line is only long: the candidate returns at once, and waits twice as long. It has lost its place then. So the next
 //! one allows for twice the time that the last admission took.
 
-use alloc::collections::BTreeMap;
 use core::time::Duration;
-use simba_backend::{Admission, LeaseName};
 
 use crate::{
     election::{ElectionId, Phase},
     engine::Engine,
     time::Instant,
-    waiting::{Wait, WaitAction},
+    waiting_state::{CONTENDED, Visit, Wait, WaitAction},
 };
 
 /// The longest first wait at a turnstile whose line was short.
@@ -30,70 +28,8 @@ const FIRST_WAIT: Duration = Duration::from_secs(10);
 /// The longest wait at any turnstile.
 const LONGEST_WAIT: Duration = Duration::from_secs(40);
 
-/// How long a lock counts as contended after this client has encountered another one there.
-const CONTENDED: Duration = Duration::from_secs(2);
-
 /// How long the client avoids a turnstile that has failed. The server may have none, or no connection to spare.
 const AVOIDED: Duration = Duration::from_secs(10);
-
-/// The outcome of [`WaitAction::EnterTurnstile`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Visit {
-    /// The client is admitted.
-    Admitted {
-        /// Whether another client was there first.
-        has_waited: bool,
-    },
-    /// The wait is over without an admission.
-    Missed,
-    /// The store refused the call, or did not reply.
-    Failed,
-}
-
-/// The locks that many clients want at the moment.
-#[derive(Debug, Default)]
-pub(crate) struct Contention {
-    /// When this client last encountered another one there, and how long it waited for its last admission.
-    locks: BTreeMap<LeaseName, (Instant, Duration)>,
-    prune_at: Instant,
-    avoided_until: Instant,
-}
-
-impl Contention {
-    fn record(&mut self, now: Instant, name: &LeaseName, waited: Option<Duration>) {
-        let waited = waited.or_else(|| Some(self.locks.get(name)?.1)).unwrap_or_default();
-        if now >= self.prune_at {
-            self.locks.retain(|_, (at, _)| now.saturating_since(*at) < CONTENDED);
-            self.prune_at = now.saturating_add(CONTENDED);
-        }
-        self.locks.insert(name.clone(), (now, waited));
-    }
-}
-
-/// The visits of one candidate.
-#[derive(Debug, Default)]
-pub(crate) struct Visits {
-    /// When the last one began or was admitted, and its outcome once it has one.
-    last: Option<(Instant, Option<Visit>)>,
-    missed: u32,
-}
-
-impl Visits {
-    pub(crate) const fn has_begun(&self) -> bool {
-        self.last.is_some()
-    }
-
-    pub(crate) fn is_admitted(&self, now: Instant) -> bool {
-        matches!(self.last, Some((_, Some(Visit::Admitted { .. })))) && self.is_recent(now)
-    }
-
-    /// Whether the last visit is still running, or too recent for another.
-    fn is_recent(&self, now: Instant) -> bool {
-        self.last
-            .is_some_and(|(at, outcome)| outcome.is_none() || now.saturating_since(at) < Admission::LASTS)
-    }
-}
 
 impl Engine {
     /// Takes the outcome of a visit to the turnstile. The candidate tries at once, whatever it is.

@@ -22,10 +22,7 @@
 //! **Queues.** A refused candidate gets a place, if the store has queues. When it stops waiting it must leave, or the store would notify
 //! it in vain while others wait.
 
-use alloc::{
-    collections::{BTreeMap, VecDeque},
-    vec::Vec,
-};
+use alloc::vec::Vec;
 use core::time::Duration;
 use simba_backend::{FencingToken, Held, Hint, LeaseName, SessionId, Turn};
 
@@ -35,7 +32,7 @@ use crate::{
     engine::Engine,
     mark::Mark,
     time::Instant,
-    turnstile::{Contention, Visits},
+    waiting_state::{ForeignTerm, Wait, WaitAction, Waiter},
 };
 
 /// The first poll after a refusal. Many clients of one database may wait.
@@ -59,88 +56,6 @@ const RELIEF: u32 = 8;
 /// The pauses of a single attempt that finds its lease reserved. A live waiter usually comes within the first. The second outlasts the
 /// reservation, and lets the next waiter come first.
 const RECHECKS: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(140)];
-
-/// How an election waits for a lease that another client holds; see [`Engine::set_wait`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Wait {
-    /// For as long as it takes. It joins the store's queue, or polls.
-    #[default]
-    Standby,
-    /// Not at all: its caller stops it after the first attempt. It joins no queue.
-    Once,
-    /// As a lock that is held briefly. Under contention it also uses the store's turnstile.
-    Lock {
-        /// When its caller gives up, or [`Instant::MAX`].
-        until: Instant,
-    },
-}
-
-/// What the driver does for waiting candidates; see [`Engine::poll_wait`]. Safety depends on none of it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum WaitAction {
-    /// Watch the store from now on. Comes once, after the first refusal.
-    Watch,
-    /// Leave the queue of a lease, if the store keeps queues.
-    LeaveQueue {
-        /// The session that may have a place.
-        session: SessionId,
-        /// The lease.
-        name: LeaseName,
-    },
-    /// Wait at the turnstile, and report to [`Engine::handle_admission`]. Stay for at most
-    /// [`Admission::LASTS`](simba_backend::Admission::LASTS).
-    EnterTurnstile {
-        /// The election. This replaces its earlier visit.
-        election: ElectionId,
-        /// The lease.
-        name: LeaseName,
-        /// The longest wait.
-        wait: Duration,
-    },
-    /// Leave the turnstile, or stop waiting at it.
-    LeaveTurnstile {
-        /// The election.
-        election: ElectionId,
-    },
-}
-
-/// All that the engine remembers for waiting.
-#[derive(Debug, Default)]
-pub(crate) struct Waiting {
-    /// By slot. An uncontended election usually has no entry.
-    pub(crate) waiters: BTreeMap<u32, Waiter>,
-    pub(crate) actions: VecDeque<WaitAction>,
-    /// `None` if the store has no turnstile.
-    pub(crate) contention: Option<Contention>,
-    /// Whether the driver has described its store. Otherwise the engine does not poll, and has no actions.
-    pub(crate) knows_store: bool,
-    has_watch: bool,
-    is_watch_running: bool,
-    /// When the last acquire call went out, and when candidates try that have heard of a release.
-    last_attempt: Option<Instant>,
-    hinted_at: Option<Instant>,
-}
-
-#[derive(Debug, Default)]
-pub(crate) struct Waiter {
-    pub(crate) wait: Wait,
-    term: Option<ForeignTerm>,
-    /// How many attempts in a row have timed out, or have found another term while notifications arrive.
-    setbacks: u8,
-    /// How often a single attempt has been repeated for a reserved lease.
-    rechecks: u8,
-    pub(crate) visits: Visits,
-}
-
-/// The term in the last refusal.
-#[derive(Debug)]
-struct ForeignTerm {
-    token: Option<FencingToken>,
-    /// When the candidate first saw it.
-    since: Instant,
-}
 
 /// What the candidates of one reply share, so that they stay together.
 pub(crate) struct Round {

@@ -11,7 +11,7 @@ use std::{
 use simba_backend::{FencingToken, Grant, LeaseName, Owner, Version};
 
 use crate::{
-    carrier_renewals::CarrierRenewals, config::EtcdConfig, keyed::Families, layout::Layout,
+    carrier_renewals::CarrierRenewals, config::EtcdConfig, family::Families, layout::Layout,
     places::QueueKeys, rpc::KeyValue,
 };
 

@@ -6,7 +6,7 @@
 //! `kl/NAME` must outlive a session that etcd has ended too early (see `guard.rs`), so it is attached to no lease. After a crash, other
 //! clients delete it as soon as the guard is gone.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 use simba_backend::{FencingToken, LeaseName};
 use simba_store::Era;
@@ -14,6 +14,7 @@ use simba_store::Era;
 use crate::{
     context::Context,
     failure::Fault,
+    family::Family,
     layout::CHUNK,
     owners::owners,
     records::{LastTerm, name},
@@ -22,17 +23,6 @@ use crate::{
 
 /// How many records a sweep reads at once.
 const PAGE: i64 = 1_000;
-
-/// The record of a family.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Family {
-    pub(crate) era: Era,
-    /// The revision that wrote it.
-    pub(crate) written: i64,
-}
-
-/// The families that this client has used, by their names.
-pub(crate) type Families = HashMap<String, Family>;
 
 /// Returns the family of a keyed lock, and creates a missing one.
 pub(crate) async fn family(

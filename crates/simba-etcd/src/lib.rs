@@ -45,6 +45,7 @@ mod connection;
 mod context;
 mod doctor;
 mod failure;
+mod family;
 pub mod fence;
 mod follower;
 mod guard;

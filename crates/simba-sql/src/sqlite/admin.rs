@@ -8,7 +8,7 @@ use simba_backend::{
 };
 
 use super::{
-    keyed::delete_key,
+    key_rows::delete_key,
     statements::{Applied, Sql, Statements, bad_column, between, from_sql, read_owner, read_token},
 };
 

@@ -47,6 +47,7 @@ pub mod fence;
 mod file;
 mod gate;
 mod identity;
+mod key_rows;
 mod keyed;
 mod ledger;
 mod log;

@@ -13,7 +13,7 @@ use rusqlite::{OptionalExtension, Transaction, params};
 use simba_backend::{LeaseName, SessionId, Turn};
 
 use super::{
-    keyed::is_key,
+    key_rows::is_key,
     statements::{Applied, Sql, Statements, from_sql, nanos, sql_nanos},
     wakeup::{is_reachable, send},
 };

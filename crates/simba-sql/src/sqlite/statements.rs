@@ -14,7 +14,7 @@ use simba_backend::{
 
 use super::{
     clock::StoreClock,
-    keyed::{delete_keys, is_key},
+    key_rows::{delete_keys, is_key},
 };
 use crate::names::StoredNames;
 

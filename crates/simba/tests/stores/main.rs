@@ -32,10 +32,10 @@ mod faults;
 mod group;
 mod heal;
 mod keyed;
-#[cfg(all(feature = "redis", feature = "postgres"))]
-mod load;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
+#[cfg(all(feature = "redis", feature = "postgres"))]
+mod load;
 #[cfg(any(
     feature = "redis",
     feature = "etcd",
