@@ -24,7 +24,7 @@
 
 use alloc::vec::Vec;
 use core::time::Duration;
-use simba_backend::{FencingToken, Held, Hint, LeaseName, SessionId, Turn};
+use simba_backend::{Held, Hint, LeaseName, Turn};
 
 use crate::{
     call::{CallId, Request},
@@ -32,7 +32,7 @@ use crate::{
     engine::Engine,
     mark::Mark,
     time::Instant,
-    waiting_state::{ForeignTerm, Wait, WaitAction, Waiter},
+    waiting_state::{ForeignTerm, Wait, WaitAction},
 };
 
 /// The first poll after a refusal. Many clients of one database may wait.
