@@ -60,16 +60,21 @@ use settings::Settings;
 
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
-    let code = run();
+    main_with_version(env!("CARGO_PKG_VERSION"))
+}
+
+/// Like [`main`], with the text that `--version` prints after the name. `-V` prints the version number alone.
+pub fn main_with_version(version: &'static str) -> ExitCode {
+    let code = run(version);
     log::flush();
     signals::die_if_interrupted(code);
     code
 }
 
-fn run() -> ExitCode {
+fn run(version: &'static str) -> ExitCode {
     signals::unblock();
     panics::report_in_one_line();
-    let cli = match parse::parse(args_os().collect()) {
+    let cli = match parse::parse(args_os().collect(), version) {
         Ok(cli) => cli,
         Err(error) => return usage(&error),
     };

@@ -14,7 +14,8 @@ use crate::{
 };
 
 /// Reads the command line of this process.
-pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
+pub(crate) fn parse(args: Vec<OsString>, version: &'static str) -> Result<Cli, clap::Error> {
+    let try_parse = |args: &[OsString]| try_parse(args, version);
     try_parse(&args).or_else(|mut error| {
         if error.kind() == ErrorKind::InvalidSubcommand
             && let Some(args) = as_option(&args)
@@ -40,10 +41,13 @@ pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
 }
 
 /// Lays out the headings and examples only if the answer is a help text.
-fn try_parse(args: &[OsString]) -> Result<Cli, clap::Error> {
+fn try_parse(args: &[OsString], version: &'static str) -> Result<Cli, clap::Error> {
     Cli::try_parse_from(args).map_err(|error| match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             help::by_task(help::with_examples()).try_get_matches_from(args).err().unwrap_or(error)
+        }
+        ErrorKind::DisplayVersion => {
+            Cli::command().long_version(version).try_get_matches_from(args).err().unwrap_or(error)
         }
         _ => error,
     })
@@ -132,7 +136,15 @@ mod tests {
     use std::time::Duration;
 
     fn parsed(line: &str) -> Result<Cli, clap::Error> {
-        parse(format!("simba {line}").split(' ').map(OsString::from).collect())
+        parse(format!("simba {line}").split(' ').map(OsString::from).collect(), "1.2.3 (46197e70c)")
+    }
+
+    #[test]
+    fn only_the_long_version_has_the_commit() {
+        let printed = |line| parsed(line).expect_err(line).to_string();
+        assert_eq!(printed("--version"), "simba 1.2.3 (46197e70c)\n");
+        assert_eq!(printed("version"), printed("--version"));
+        assert_eq!(printed("-V"), concat!("simba ", env!("CARGO_PKG_VERSION"), "\n"));
     }
 
     #[test]

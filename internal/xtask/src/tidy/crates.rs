@@ -155,10 +155,11 @@ const TABLE: &[Allowed] = &[
         ours: &["simba-lease"],
         outside: &["axum", "futures-core", "getrandom", "jiff", "serde", "serde_json", "tokio"],
     },
+    Allowed { name: "simba-commit", ours: &[], outside: &[] },
     // The command uses the public libraries alone, and so proves that they are enough; and the fencing kit, for any language.
     Allowed {
         name: "simba-cli",
-        ours: &["simba-axum", "simba-lease", "simba-tck"],
+        ours: &["simba-axum", "simba-commit", "simba-lease", "simba-tck"],
         outside: &[
             "axum",
             "base64",
