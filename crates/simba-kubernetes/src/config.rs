@@ -16,6 +16,8 @@ pub struct KubernetesConfig {
     pub(crate) kubeconfig: Option<PathBuf>,
     pub(crate) context: Option<String>,
     pub(crate) server: Option<Uri>,
+    /// An earlier login has used the pod's service account.
+    pub(crate) is_in_pod: bool,
     pub(crate) namespace: Option<Namespace>,
 }
 
@@ -38,7 +40,10 @@ impl KubernetesConfig {
             );
         }
         let server = |text: String| {
-            let uri = text.parse::<Uri>().ok().filter(|uri| uri.scheme().is_some() && !text.contains('@'));
+            let uri = text
+                .parse::<Uri>()
+                .ok()
+                .filter(|uri| uri.scheme_str() == Some("https") && !text.contains('@'));
             uri.ok_or_else(|| KIND.refuse("server must be like https://HOST:6443"))
         };
         let config = Self {
@@ -46,7 +51,7 @@ impl KubernetesConfig {
             kubeconfig: url.take_parameter("kubeconfig").map(PathBuf::from),
             context: url.take_parameter("context"),
             server: url.take_parameter("server").map(server).transpose()?,
-            namespace: None,
+            ..Self::default()
         };
         match url.parameters.first() {
             Some((name, _)) => Err(KIND.unknown(name, "kubeconfig, context and server")),
@@ -74,9 +79,14 @@ mod tests {
             assert_eq!(config.kubernetes_namespace.as_deref(), Some("billing"));
             assert_eq!(config.context.as_deref(), Some("admin@prod"));
         }
-        for url in
-            ["k8s:Billing", "k8s:a/b", "k8s://u:hunter2@h", "k8s:?server=h", "k8s:?token=hunter2", "etcd:"]
-        {
+        for url in [
+            "k8s:Billing",
+            "k8s:a/b",
+            "k8s://u:hunter2@h",
+            "k8s:?server=http://h",
+            "k8s:?token=hunter2",
+            "etcd:",
+        ] {
             let error: String = KubernetesConfig::from_url(url).unwrap_err().to_string();
             assert!(!error.contains("hunter2"), "{error}");
         }

@@ -1,11 +1,10 @@
-//! Finds the cluster, logs in, and sends requests.
+//! Sends requests, and classifies their failures.
 
 use std::{
-    env,
     error::Error,
     fmt,
     iter::successors,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
 use futures_util::{
@@ -14,22 +13,23 @@ use futures_util::{
 };
 use http::{HeaderMap, Method, Request, Response, StatusCode, header};
 use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
-use kube::{
-    Client, Config,
-    client::Body,
-    config::{KubeConfigOptions, Kubeconfig},
-};
+use kube::{Client, client::Body};
 use serde_json::Value;
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::{unreadable, with_sources};
 
-use crate::KubernetesConfig;
+use crate::{
+    KubernetesConfig,
+    login::{denial, find, log_in},
+};
 
 type Login = Shared<BoxFuture<'static, Result<Connection, Failure>>>;
 
 /// Logs in at the first request. A login outlives a request that times out, and serves the next one.
 pub(crate) struct Connector {
     pub(crate) config: KubernetesConfig,
+    /// The cluster and the namespace of the first login. Later ones only reload the credentials.
+    first: Arc<OnceLock<KubernetesConfig>>,
     login: Mutex<Option<Login>>,
 }
 
@@ -40,8 +40,8 @@ impl fmt::Debug for Connector {
 }
 
 impl Connector {
-    pub(crate) const fn new(config: KubernetesConfig) -> Self {
-        Self { config, login: Mutex::new(None) }
+    pub(crate) fn new(config: KubernetesConfig) -> Self {
+        Self { config, first: Arc::default(), login: Mutex::new(None) }
     }
 
     fn login(&self) -> MutexGuard<'_, Option<Login>> {
@@ -61,8 +61,16 @@ impl Connector {
     }
 
     pub(crate) async fn connection(&self) -> Result<Connection, Failure> {
-        let login: Login =
-            self.login().get_or_insert_with(|| log_in(self.config.clone()).boxed().shared()).clone();
+        let start = || {
+            let (ours, first) = (self.config.clone(), Arc::clone(&self.first));
+            let cancelled = |error| {
+                let text = format!("cannot log in to Kubernetes: {error}");
+                Failure::new(FailureKind::Unreachable, Effect::None, text)
+            };
+            let login = tokio::task::spawn_blocking(move || connect(ours, &first));
+            login.map(move |joined| joined.map_err(cancelled)?).boxed().shared()
+        };
+        let login: Login = self.login().get_or_insert_with(start).clone();
         login.await.inspect_err(|_| self.reset())
     }
 
@@ -84,50 +92,15 @@ impl Connector {
     }
 }
 
-async fn log_in(config: KubernetesConfig) -> Result<Connection, Failure> {
-    let runtime = tokio::runtime::Handle::current();
-    // It reads files, and may run a credential plugin.
-    let connection = tokio::task::spawn_blocking(move || runtime.block_on(connect(config))).await;
-    connection.map_err(|error| {
-        Failure::new(FailureKind::Unreachable, Effect::None, format!("cannot log in to Kubernetes: {error}"))
-    })?
-}
-
-async fn connect(ours: KubernetesConfig) -> Result<Connection, Failure> {
-    let refuse = |kind, what: &str, error: &dyn Error| {
-        Failure::new(kind, Effect::None, with_sources(format!("{what}: {error}"), error))
-    };
-    let has_file = env::var_os("KUBECONFIG").is_some_and(|paths| !paths.is_empty())
-        || env::home_dir().is_some_and(|home| home.join(".kube/config").exists());
-    // Unlike `Config::infer`, a broken kubeconfig must not lead to the pod's own cluster: that would be a second store.
-    let mut config: Config = if ours.kubeconfig.is_some() || ours.context.is_some() || has_file {
-        let options = KubeConfigOptions { context: ours.context, ..KubeConfigOptions::default() };
-        let read = async {
-            Config::from_custom_kubeconfig(
-                ours.kubeconfig.map_or_else(Kubeconfig::read, Kubeconfig::read_from)?,
-                &options,
-            )
-            .await
-        };
-        read.await.map_err(|error| {
-            // The parser's message quotes the file, which holds credentials.
-            let why: String = error.to_string().lines().next().unwrap_or_default().to_owned();
-            Failure::new(FailureKind::Unsuitable, Effect::None, format!("cannot use the kubeconfig: {why}"))
-        })?
-    } else {
-        let what = "found no kubeconfig and no service account of a pod; set KUBECONFIG, or use k8s:NAMESPACE?kubeconfig=FILE";
-        Config::incluster().map_err(|error| refuse(FailureKind::Unsuitable, what, &error))?
-    };
-    config.cluster_url = ours.server.unwrap_or(config.cluster_url);
-    // A retry could be refused because of the first try's success.
-    config.default_retry = false;
-    let namespace: String = ours.kubernetes_namespace.unwrap_or_else(|| config.default_namespace.clone());
+/// Reads files, and may run a credential plugin.
+fn connect(ours: KubernetesConfig, first: &OnceLock<KubernetesConfig>) -> Result<Connection, Failure> {
+    let (config, found) = find(first.get().cloned().unwrap_or(ours))?;
+    first.get_or_init(|| found);
+    let namespace: String = config.default_namespace.clone();
     let server: &str =
         config.cluster_url.authority().and_then(|all| all.as_str().rsplit('@').next()).unwrap_or_default();
     let place: String = format!("the Kubernetes namespace {namespace} at {server}");
-    let client = Client::try_from(config)
-        .map_err(|error| refuse(FailureKind::Denied, "cannot log in to Kubernetes", &error))?;
-    Ok(Connection { client, namespace, place })
+    Ok(Connection { client: log_in(config)?, namespace, place })
 }
 
 #[derive(Clone)]
@@ -180,14 +153,8 @@ impl Connection {
         // The HTTP client has no other way to say that it has sent nothing.
         let is_unsent: bool = successors(Some(error as &dyn Error), |error| (*error).source())
             .any(|error| error.to_string().contains("(Connect)"));
-        match error {
-            kube::Error::Auth(_) => Failure::new(FailureKind::Denied, Effect::None, text),
-            _ => Failure::new(
-                FailureKind::Unreachable,
-                if is_unsent { Effect::None } else { Effect::Unknown },
-                text,
-            ),
-        }
+        let effect: Effect = if is_unsent { Effect::None } else { Effect::Unknown };
+        denial(error).unwrap_or_else(|| Failure::new(FailureKind::Unreachable, effect, text))
     }
 
     pub(crate) async fn read(&self, response: Response<Body>) -> Result<Reply, Failure> {

@@ -13,6 +13,7 @@ use crate::{
     connection::{Connector, Reply},
     doctor,
     layout::{Layout, preconditions, revision},
+    login::find,
     manifests, watch,
 };
 
@@ -142,6 +143,10 @@ impl ObjectStore for Leases {
     }
 
     fn schema(&self) -> Option<Schema> {
-        Some(manifests::schema(self.connector.config.kubernetes_namespace.as_deref().unwrap_or("default")))
+        let ours: &KubernetesConfig = &self.connector.config;
+        let implied = || Some(find(ours.clone()).ok()?.0.default_namespace);
+        Some(manifests::schema(
+            ours.kubernetes_namespace.clone().or_else(implied).as_deref().unwrap_or("default"),
+        ))
     }
 }

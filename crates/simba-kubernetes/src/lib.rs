@@ -13,6 +13,7 @@ mod connection;
 mod doctor;
 mod layout;
 mod leases;
+mod login;
 mod manifests;
 mod watch;
 

@@ -95,6 +95,7 @@ const TABLE: &[Allowed] = &[
             "jiff",
             "k8s-openapi",
             "kube",
+            "rustls",
             "serde_json",
             "sha2",
             "tokio",
