@@ -62,7 +62,7 @@ impl Kubernetes {
             format!("--secure-port={}", self.port),
             format!("--tls-cert-file={}", cert.display()),
             format!("--tls-private-key-file={}", key.display()),
-            format!("--service-account-key-file={}", key.display()),
+            format!("--service-account-key-file={}", cert.display()),
             format!("--service-account-signing-key-file={}", key.display()),
             format!("--token-auth-file={}", self.folder.text("tokens")),
         ]);
