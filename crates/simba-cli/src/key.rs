@@ -9,8 +9,8 @@ use crate::exit::Exit;
 
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct KeyArg {
-    /// Use the keyed lock with this key in the family NAME. The store keeps nothing of it after its release. A key is any text of up to
-    /// 4096 bytes.
+    /// Use the lock for KEY in the family of keyed locks NAME. KEY can be any string of up to 4096 bytes. A released keyed lock leaves no
+    /// data in the store.
     #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
     key: Option<OsString>,
 }

@@ -16,10 +16,10 @@ use crate::exit::{Exit, OUTPUT};
 /// The format of output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// For programs: one JSON document, or one per line.
+    /// JSON, one document per line.
     Json,
 }
 

@@ -26,26 +26,26 @@ use tests::Extent;
 
 const HELP: &str = "cargo xtask COMMAND
 
-  test       what every change needs: formatting, tidy, lints and the quick tests
-  thorough   the first part of all: every test, on every topology
-  all        everything: the thorough tests too, mutants, loom, the long simulation, the public interface
-  ci         what .ci/run calls: test, the documentation with its examples, and the tests of the test apparatus
-  tidy       the rules of this repository that no compiler checks
-  size [REV] lines of product code per crate, and the change since a commit
-  python     the wheels, lints and tests of the Python package alone
-  sqlx       the fenced writers for sqlx, which `test` leaves out
-  package    the packed crates in programs of their own, with the newest libraries
-  mutants    mistakes that the tests must catch; with names or suites only theirs
-  sim ARGS   the simulator; without arguments at least 10,000 simulated hours
-  chaos      STORE --seed N --seconds S: five nodes on real servers under faults, then a check of their history
-  services   up, down, install: private servers of every store, to try things on by hand
-  contention ten processes on one file for 60 s, frozen, killed and stopped at random
-  nights     500 nights of a schedule whose leader dies in each, at most once and at least once
-  loom       the latch of the validity cell under every interleaving
-  bench      the benchmarks; writes their page; with names of parts or stores only theirs
-  page       the page in a real browser; with a folder it saves pictures there
-  alerts     the alert rules in a real Prometheus
-  docs       the documentation alone, to read it in target/doc";
+  test       run the checks for every change: formatting, tidy, lints and the quick tests
+  thorough   run every test on every topology (the first part of `all`)
+  all        run the thorough tests, mutants, loom, the long simulation and the API compatibility check
+  ci         run what .ci/run runs: `test`, the docs and their examples, and the test harness's own tests
+  tidy       check the repository rules that the compiler cannot
+  size [REV] count the lines of product code per crate, and the change since REV
+  python     build, lint and test only the Python package
+  sqlx       test the fenced writers for sqlx, which `test` skips
+  package    test the packaged crates in standalone programs, with the latest dependencies
+  mutants    check that the tests catch planted bugs; pass names or suites to select some
+  sim ARGS   run the simulator; by default for at least 10,000 simulated hours
+  chaos      STORE --seed N --seconds S: run five nodes on real servers, inject faults, and check the history
+  services   up, down, install: manage local servers of every store for manual testing
+  contention run ten processes on one SQLite file for 60 s, paused, killed and stopped at random
+  nights     simulate 500 nightly runs with a leader crash in each, at most once and at least once
+  loom       check the validity cell's latch under every thread interleaving
+  bench      run the benchmarks and write their results page; pass parts or stores to select some
+  page       test the web UI in a real browser; pass a directory to save screenshots
+  alerts     test the alert rules in a real Prometheus
+  docs       build only the API documentation, in target/doc";
 
 fn main() -> ExitCode {
     if let Some(code) = rustdoc::called() {

@@ -12,55 +12,56 @@ const OUTPUT: &str = "Output";
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Store and lease")]
 pub(crate) struct Global {
-    /// Use this store: sqlite:PATH, postgres://.., mysql://.., redis://.., etcd://.. or zk://.. (put URLs with passwords in SIMBA_URL).
+    /// Store URL: sqlite:PATH, postgres://.., mysql://.., redis://.., etcd://.., zk://.., k8s:NAMESPACE or s3://.. (if it contains a password,
+    /// use the environment variable SIMBA_URL instead).
     #[arg(long, global = true, value_name = "URL")]
     pub(crate) url: Option<String>,
-    /// Read the store's URL from the first line of this file. Also SIMBA_URL_FILE.
+    /// Read the store URL from the first line of this file. [env: SIMBA_URL_FILE]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) url_file: Option<String>,
-    /// Read this configuration file and no other. Also SIMBA_CONFIG.
+    /// Read only this configuration file. [env: SIMBA_CONFIG]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Separate names from those of other namespaces in the same store.
+    /// Namespace for lease names, to isolate applications that share a store.
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) namespace: Option<String>,
-    /// Refuse every store but the one with this identity, which `simba status` prints. Also SIMBA_STORE_ID.
+    /// Fail unless the store has this ID, as printed by `simba status`. [env: SIMBA_STORE_ID]
     #[arg(long, global = true, value_name = "ID")]
     pub(crate) store_id: Option<String>,
-    /// The label of this node in listings. [default: the host name]
+    /// Label that identifies this node in listings. [default: the host name]
     #[arg(long, global = true, value_name = "LABEL")]
     pub(crate) node: Option<String>,
-    /// The lease duration (TTL): how long the store keeps a lease that is not renewed. Also SIMBA_SESSION__LEASE_DURATION. [default: 15s]
+    /// Lease duration (TTL): how long a lease lasts unless it is renewed. [env: SIMBA_SESSION__LEASE_DURATION] [default: 15s]
     #[arg(long, global = true, value_name = "DURATION")]
     pub(crate) lease: Option<String>,
-    /// Time between renewals (heartbeats). [default: a third of the lease duration]
+    /// Renew interval: the time between lease renewals (heartbeats). [default: a third of the lease duration]
     #[arg(long, global = true, value_name = "DURATION")]
     pub(crate) renew: Option<String>,
-    /// The maximum clock drift between this host and the store, from 0 to below 0.5. [default: 0.01]
+    /// Maximum clock drift rate between this host and the store, from 0 to below 0.5. [default: 0.01]
     #[arg(long, global = true, value_name = "FRACTION")]
     pub(crate) drift: Option<String>,
-    /// The safety margin that is subtracted from every deadline. [default: 50ms]
+    /// Safety margin subtracted from every deadline. [default: 50ms]
     #[arg(long, global = true, value_name = "DURATION")]
     pub(crate) margin: Option<String>,
-    /// How long to try to reach the store. [default: 5s]
+    /// Timeout for connecting to the store. [default: 5s]
     #[arg(long, global = true, value_name = "DURATION")]
     pub(crate) connect_timeout: Option<String>,
-    /// Print data as text for people, or as JSON for programs.
+    /// Format of the data on standard output.
     #[arg(short, long, global = true, help_heading = OUTPUT, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) output: Format,
-    /// The same as --output json.
+    /// Same as --output json.
     #[arg(long, global = true, help_heading = OUTPUT)]
     pub(crate) json: bool,
-    /// Print messages on standard error as text, or as one JSON document per line.
+    /// Format of the log messages on standard error.
     #[arg(long, global = true, help_heading = OUTPUT, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) log_format: Format,
-    /// Fail instead of asking a question.
+    /// Fail instead of prompting for confirmation.
     #[arg(long, global = true, help_heading = OUTPUT)]
     pub(crate) no_input: bool,
     /// Print only data, warnings and errors.
     #[arg(short, long, global = true, help_heading = OUTPUT)]
     pub(crate) quiet: bool,
-    /// Print every event of the session and the lease.
+    /// Log every session and lease event.
     #[arg(short, long, global = true, help_heading = OUTPUT)]
     pub(crate) verbose: bool,
 }

@@ -19,8 +19,8 @@ use crate::{address::Address, duration, exit::BUSY};
 
 /// Leader election, distributed locks and run-once cron on the database that you already have.
 ///
-/// All hosts share one store. The owner of a lease runs the command, and gets a fencing token. Simba terminates the command before the
-/// store can give the lease to another host.
+/// All hosts connect to the same store. The host that acquires a lease runs the command and gets a fencing token. If the lease cannot be
+/// renewed, simba terminates the command before another host can acquire it.
 #[derive(Debug, Parser)]
 #[command(name = "simba", version, max_term_width = 100, disable_help_subcommand = true)]
 pub(crate) struct Cli {
@@ -35,141 +35,153 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Run a command once under a distributed lock.
     ///
-    /// Exits with the command's own code. Exits with 75 if another process holds the lease, and with 79 if the lease was lost while
-    /// the command ran: simba terminates the command before another process can hold the lease.
+    /// Acquires the lease NAME, renews it while the command runs, and releases it afterwards. If the lease is lost, simba terminates the
+    /// command before another process can acquire it.
+    ///
+    /// Exits with the command's exit code, with 75 if another process holds the lease, or with 79 if the lease was lost.
     Run(RunArgs),
     /// Run a service on one host at a time (leader election).
     ///
-    /// Runs the command while this node leads, terminates it when the lease is lost, and competes again.
+    /// Start this on every host. The leader runs the command, and the others stand by. If the leader loses its lease, it terminates the
+    /// command and becomes a standby.
     Lead(LeadArgs),
-    /// Run a command on a schedule, each time on one host.
+    /// Run a command on a schedule, once across all hosts.
     ///
-    /// The leader claims each scheduled time in the store before the run. So at most one host runs it, even if the leader dies. A
-    /// command that fails does not stop the schedule. After three failures in a row, the host lets another one lead.
+    /// Start this on every host. The leader records each run in the store before starting it, so a run is not repeated after a failover
+    /// unless you pass --at-least-once. A failed run does not stop the schedule. After three consecutive failures, the leader steps down so
+    /// that another host can take over.
     #[command(override_usage = "simba every [OPTIONS] <NAME> <--every|--cron|--after> [-- <COMMAND>...]")]
     Every(EveryArgs),
     /// List schedules with their last and next runs.
     Jobs(JobsArgs),
-    /// Run a schedule's command now, on the host that leads it.
+    /// Run a scheduled job now, on its leader.
     ///
-    /// The run never overlaps a scheduled one. Exits with 75 if the leader does not start it in time; then nothing runs. With --wait
-    /// it exits with the command's own code, or
-    /// with 79 if the run was interrupted.
+    /// A manual run never overlaps a scheduled run. If the leader does not start it within --timeout, the request is cancelled and the exit
+    /// code is 75. With --wait, exits with the command's exit code, or with 79 if the run was interrupted.
     Trigger(TriggerArgs),
     /// List the last 20 runs of a schedule, newest first.
     History(ScheduleArgs),
     /// Pause a schedule on all hosts.
     ///
-    /// After this returns, no scheduled run is claimed. A run in progress continues, and `simba trigger` still starts one.
+    /// Once this command returns, no host claims another scheduled run. A run in progress continues, and `simba trigger` still works.
     Pause(PauseArgs),
     /// Resume a paused schedule.
     ///
-    /// The schedule continues with its next scheduled time. Paused runs are not made up.
+    /// The schedule continues at its next scheduled time. Runs that were due during the pause are skipped.
     Resume(ScheduleArgs),
-    /// Remove a schedule or group that no host runs from all views.
+    /// Remove an obsolete schedule or partition group.
     ///
-    /// Deletes its history and ends its pause. Its token stays. Exits with 75 if a host still leads it.
+    /// Removes it from listings and the web UI, and deletes its run history and any pause. Its fencing token is kept. Exits with 75 if a
+    /// host still leads it.
     Retire(ScheduleArgs),
-    /// Check that simba runs on this host and reaches its store.
+    /// Check the health of the simba processes on this host.
     ///
-    /// Exits with 0 if it does, and with 1 if not: use it as a container's health check. It asks the processes of this user, or of all
-    /// users as root, on the same store: `run`, `lead`, `every`, `join`, and programs with the library that are drainable. A standby is
-    /// healthy, and so is a process on a drained host.
+    /// Exits with 0 if they are running and can reach the store, and with 1 otherwise. Use it as a container health check.
+    ///
+    /// Checks this user's processes (as root, all users') that use the same store: `run`, `lead`, `every`, `join`, and drainable programs
+    /// that use the library. Standbys and processes on a drained host count as healthy.
     Health(HealthArgs),
-    /// Share partitions between hosts, and run a command for each.
+    /// Spread partitions across hosts and run a command for each.
     ///
-    /// The live members of the group share the partitions evenly. To move a partition, its old member sends TERM to the command. The new member
-    /// starts when no process of that command is left. A command that exits starts again after a renew interval.
+    /// Partitions are balanced evenly across the live members of the group. When a partition moves, its old owner sends TERM to the
+    /// command, and the new owner starts only after all of that command's processes have exited. A command that exits on its own is
+    /// restarted after one renew interval.
     Join(JoinArgs),
     /// Check that the lease is still held.
     ///
-    /// Exits with 0 if the term is valid, and with 79 if not. Call it before each step that only the current owner may start. It asks the
-    /// process that runs the command, not the store.
+    /// Exits with 0 if the lease is still valid, and with 79 otherwise. Call it before each step that a stale owner must not start. It
+    /// queries the local simba process, not the store.
     Check(CheckArgs),
-    /// Report that the command is not hung.
+    /// Report that the command is making progress.
     ///
-    /// Under --progress-timeout, call it after each step of the work. Exits with 0 if the term is valid, and with 79 if not. It does not
-    /// call the store.
+    /// Resets the timer of --progress-timeout; call it after each unit of work. Exits with 0 if the lease is still valid, and with 79
+    /// otherwise. It does not contact the store.
     Progress,
     /// List leases.
     Status(StatusArgs),
     /// List partition groups, or the partitions of one group.
     ///
-    /// Exits with 1 if that group has no member.
+    /// Exits with 1 if GROUP has no live members.
     Groups(GroupsArgs),
-    /// Change the partitions of a group, or the slots of a semaphore.
+    /// Change the size of a partition group or a semaphore.
     ///
-    /// Members with the old number hand their partitions over within a renew interval, then wait. Members with the new number start
-    /// when the last old partition is free. Keys then belong to other partitions than before.
+    /// Group members started with the old partition count release their partitions within one renew interval, then wait. Members with the
+    /// new count start once all old partitions are released. Resizing changes which partition a key maps to.
     Resize(ResizeArgs),
     /// List the nodes that hold leases or stand by.
     Nodes,
-    /// Show leaders, nodes, groups and jobs live in this terminal.
+    /// Show a live view of leaders, nodes, groups and jobs.
     ///
-    /// Tab selects the next pane, the arrow and Page keys scroll it, q quits. It changes nothing in the store. Without a terminal it
-    /// prints the current state, and exits.
+    /// Press Tab to select the next pane, the arrow or Page keys to scroll, and q to quit. The view is read-only. If standard output is not
+    /// a terminal, it prints the current state once and exits.
     Top,
-    /// Serve the web UI, JSON and metrics of the whole store.
+    /// Serve the web UI, JSON API and metrics for the whole store.
     ///
-    /// To ask one node whether it is healthy or leads, use --listen of `lead`, `every` and `join`.
+    /// For the health and leader checks of a single node, pass --listen to `lead`, `every` or `join` instead.
     Serve(ServeArgs),
     /// Show who holds a lease or a semaphore.
     ///
     /// Exits with 0 if it is held, and with 1 if it is free.
     Who(WhoArgs),
-    /// Wait until a lease is free, or held.
+    /// Wait until a lease is free or held.
     ///
-    /// Exits with 124 after --timeout. Another process may take a free lease before you act. To work under a lease, use `simba run`.
+    /// Exits with 124 on timeout. This does not acquire the lease, so another process may do so before you act. To hold the lease while you
+    /// work, use `simba run`.
     Wait(WaitArgs),
     /// Make the leader on this host hand over its lease.
     ///
-    /// Returns when the command has exited and the lease is released. A scheduled run may finish first. Exit code 1 if no process here
-    /// leads, 75 if it takes too long or the leader cannot be asked; a handover that has begun continues.
+    /// Waits until the leader's command has exited and the lease is released. A scheduled run in progress may finish first.
+    ///
+    /// Exits with 1 if no process on this host is the leader, and with 75 if the handover times out or the leader is unreachable. A
+    /// handover that has started continues after a timeout.
     StepDown(StepDownArgs),
-    /// Move all work off this host for a while.
+    /// Temporarily move all work off this host.
     ///
-    /// All processes of this user, or of all users as root, hand over their leases and acquire none until the drain ends.
-    /// Group members leave, then rejoin. Services that start during the drain wait, and `run` exits with 75 unless it has --wait. Runs of
-    /// `every` and commands under `run` may finish as long as --timeout says. If work continues, or the store still shows leases of this
-    /// host, it lists them and exits with 75. Use --end to end a drain early.
+    /// This user's processes (as root, all users') hand over their leases and acquire no new ones until the drain expires or you pass
+    /// --end. Group members leave and rejoin afterwards. Services started during the drain stand by, and `simba run` exits with 75 unless
+    /// it has --wait.
+    ///
+    /// Waits up to --timeout for commands under `every` and `run` to finish. If any are still running then, or the store still shows leases
+    /// held by this host, lists them and exits with 75.
     Drain(DrainArgs),
-    /// Free a lease that another node holds.
+    /// Forcibly release a lease that another node holds.
     ///
-    /// The token names the term, so that a newer term stays. `simba who NAME --field token` prints it. The store raises the token of
-    /// the lease. The old owner keeps working until its next renewal, and until then only the token stops its writes.
+    /// The lease is released only if --token matches its current fencing token, so a newer owner is never affected. Get the token with
+    /// `simba who NAME --field token`. The store then raises the token.
+    ///
+    /// The old owner keeps running until its next renewal. Until then, only resources that check the fencing token reject its writes.
     ForceRelease(ForceReleaseArgs),
     /// Raise fencing tokens, or delete those of unused names.
     #[command(subcommand)]
     Tokens(TokensCommand),
-    /// Terminate another node's session, and free its leases.
+    /// Terminate another node's session and release its leases.
     Evict(EvictArgs),
-    /// Print changes of leases, one per line.
+    /// Print lease changes as they happen, one per line.
     Watch(WatchArgs),
     /// Print, create or check the store's tables.
     #[command(subcommand)]
     Schema(SchemaCommand),
-    /// Show or check the settings.
+    /// Show or validate the configuration.
     #[command(subcommand)]
     Config(ConfigCommand),
     /// Check the store's settings, privileges and latency.
     ///
-    /// Exits with 69 if leases do not work there.
+    /// Exits with 69 if the store is unreachable or unsuitable for leases.
     Doctor(DoctorArgs),
     /// Test that a resource rejects stale fencing tokens.
     ///
-    /// Exits with 1 if the resource breaks a rule. ADAPTER is a program of yours that uses the resource. "ADAPTER write TOKEN VALUE"
-    /// exits with 0 if the resource accepted the
-    /// write, and with 10 if it refused it. "ADAPTER read" prints the current value. SIMBA_FENCE_RESOURCE names the resource, another
-    /// one for each rule.
+    /// ADAPTER is a program that you write to access the resource. "ADAPTER write TOKEN VALUE" must exit with 0 if the resource accepted
+    /// the write, and with 10 if it rejected it. "ADAPTER read" must print the current value. Each rule is tested on a separate resource,
+    /// named in the environment variable SIMBA_FENCE_RESOURCE.
     ///
-    /// The test starts the adapter about 5,000 times, up to eight at once.
+    /// The test runs the adapter about 5,000 times, up to eight in parallel. Exits with 1 if the resource violates a rule.
     FenceTest(FenceTestArgs),
-    /// Print a completion script for a shell.
+    /// Print a shell completion script.
     Completions {
-        /// The shell.
+        /// The shell to generate completions for.
         shell: clap_complete::Shell,
     },
-    /// Print the manual page of simba, or of a command.
+    /// Print the man page for simba or one of its commands.
     Man {
         /// The command, as in `simba man run` or `simba man schema apply`.
         #[arg(value_name = "COMMAND")]
@@ -177,12 +189,12 @@ pub(crate) enum Command {
     },
     /// Demonstrate a failover and a fenced write.
     ///
-    /// The leader of three nodes is paused, another node replaces it, and the late write of the old leader is rejected.
+    /// Starts three nodes and pauses the leader. Another node takes over, and the old leader's late write is rejected.
     Demo(DemoArgs),
     /// A node of the demo and of the tests.
     #[command(name = "__node", hide = true)]
     Node(NodeArgs),
-    /// The process that ends a command in time.
+    /// The process that terminates a command before its lease expires.
     #[command(name = "__guard", hide = true)]
     Guard(crate::guard::GuardArgs),
     /// Becomes the command.
@@ -194,37 +206,37 @@ pub(crate) enum Command {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Command")]
 pub(crate) struct CommandArgs {
-    /// The grace period between the stop signal and KILL when the lease is lost. [default: a fifth of the lease duration, at most 10s]
+    /// Grace period between the stop signal and KILL when the lease is lost. [default: a fifth of the lease duration, at most 10s]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) kill_after: Option<Duration>,
-    /// The signal that asks the command to exit.
+    /// Signal to send to stop the command.
     #[arg(long, value_name = "SIGNAL", default_value = "TERM")]
     pub(crate) stop_signal: String,
-    /// Terminate the command after this time, with exit code 124.
+    /// Terminate the command if it runs longer than this (exit code 124).
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) max_run: Option<Duration>,
     /// Terminate the command and step down if it does not call `simba progress` at least this often.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) progress_timeout: Option<Duration>,
     /// What to do with the command when the lease is lost.
-    #[arg(long, value_enum, default_value_t, value_name = "WHAT")]
+    #[arg(long, value_enum, default_value_t, value_name = "ACTION")]
     pub(crate) on_loss: OnLoss,
-    /// Run this line in a shell instead of a command.
-    #[arg(short = 'c', value_name = "LINE", conflicts_with = "command")]
+    /// Run STRING with /bin/sh -c instead of running COMMAND.
+    #[arg(short = 'c', value_name = "STRING", conflicts_with = "command")]
     pub(crate) shell: Option<String>,
-    /// Let the command see SIMBA_URL.
+    /// Pass the store URL to the command in SIMBA_URL. It is withheld by default because it may contain a password.
     #[arg(long)]
     pub(crate) keep_url: bool,
     /// Pass standard input to the command even if it is not a terminal.
     #[arg(long, conflicts_with = "no_stdin")]
     pub(crate) pass_stdin: bool,
-    /// Pass no standard input to the command, even if it is a terminal.
+    /// Connect the command's standard input to /dev/null, even on a terminal.
     #[arg(long)]
     pub(crate) no_stdin: bool,
-    /// Publish this address while this node leads, for `simba who NAME --field address`.
+    /// Publish this address while holding the lease. Clients read it with `simba who NAME --field address`.
     #[arg(long, value_name = "URL")]
     pub(crate) advertise: Option<String>,
-    /// Wait a random time, up to this long, before the first attempt.
+    /// Wait a random time, up to this long, before first trying to acquire the lease.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) jitter: Option<Duration>,
     /// The command and its arguments.
@@ -235,44 +247,45 @@ pub(crate) struct CommandArgs {
 /// What to do with the command when the lease is lost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OnLoss {
-    /// Terminate it before another process can hold the lease.
+    /// Terminate the command before another process can acquire the lease.
     #[default]
     Kill,
-    /// Unsafe: only send USR1, and let it run beside the next owner. The signal comes --kill-after before the lease expires, or at once
-    /// if the lease is lost otherwise. `simba check` then returns 79. Simba exits with the command's own code.
+    /// Unsafe: send USR1 and let the command keep running alongside the next owner. The signal is sent --kill-after before the lease
+    /// expires, or immediately if the lease is lost in another way. `simba check` then exits with 79, and simba exits with the command's
+    /// exit code.
     Notify,
 }
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("keyed_or_advertised").args(["key", "advertise"]))]
 pub(crate) struct RunArgs {
-    /// The lease.
+    /// Name of the lease.
     pub(crate) name: LeaseName,
     #[command(flatten)]
     pub(crate) key: crate::key::KeyArg,
-    /// Wait for the lease, and for a store that is asleep or restarts, for ever or at most this long.
+    /// If the lease is busy or the store is unavailable, wait up to DURATION, or indefinitely if none is given.
     #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "forever", value_parser = parse_wait)]
     pub(crate) wait: Option<Wait>,
-    /// Let this many commands run at once. NAME is then a semaphore, independent of the lease with that name.
+    /// Allow up to COUNT commands to run concurrently. NAME is then a semaphore, separate from any lease with the same name.
     ///
-    /// The command gets its slot in SIMBA_SLOT. All hosts must give the same number; `simba resize` changes it.
+    /// The command gets its slot number in SIMBA_SLOT. All hosts must use the same COUNT; change it with `simba resize`.
     #[arg(long, value_name = "COUNT", value_parser = slots(), conflicts_with_all = ["key", "advertise"])]
     pub(crate) slots: Option<u32>,
     /// Hold the lease at least this long, even if the command exits sooner.
     ///
-    /// Use it when several hosts start the same quick command by cron. Their clocks differ, so the first host may be done before the
-    /// second one asks. A signal ends this wait. A lost lease is not taken again.
+    /// Use this when cron starts the same short job on several hosts. Otherwise, with clock skew, one host can finish before another
+    /// starts, and the job runs twice. A signal cuts the hold short. A lost lease is not reacquired.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) hold_at_least: Option<Duration>,
-    /// Write the result to this file as JSON: for example whether the command ran, or the lease was busy or lost.
+    /// Write the outcome to FILE as JSON, such as whether the command ran or the lease was busy or lost.
     ///
-    /// Use it when the command has the same exit codes as simba. Two runs at the same time need two files.
+    /// Use this to distinguish the command's exit codes from simba's own. Concurrent runs need separate files.
     #[arg(long, value_name = "FILE")]
     pub(crate) result_file: Option<PathBuf>,
     /// Exit with this code instead of 75 if the lease is busy.
     #[arg(long, value_name = "CODE")]
     pub(crate) busy_exit_code: Option<u8>,
-    /// Exit with 0 if the lease is busy, and print nothing, so that cron sends no mail.
+    /// Exit silently with 0 if the lease is busy, so that cron sends no mail.
     #[arg(long, conflicts_with = "busy_exit_code")]
     pub(crate) busy_ok: bool,
     #[command(flatten)]
@@ -302,17 +315,18 @@ fn parse_wait(text: &str) -> Result<Wait, String> {
         return Ok(Wait::Forever);
     }
     let read = duration::parse(text).map(Wait::AtMost);
-    read.map_err(|why| format!("{why}. If {text:?} is the lease, write it before --wait"))
+    read.map_err(|why| format!("{why}. If {text:?} is the lease name, put it before --wait"))
 }
 
 /// Who may use the web UI.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Web UI")]
 pub(crate) struct LoginArgs {
-    /// Read the web UI's password from the first line of this file. Also SIMBA_LISTEN__PASSWORD, which is the password itself.
+    /// Read the web UI's password from the first line of this file. Alternatively, put the password in the environment variable
+    /// SIMBA_LISTEN__PASSWORD.
     #[arg(long, value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
-    /// Let everyone who has the password run, pause and resume jobs in the web UI.
+    /// Allow anyone with the password to run, pause and resume jobs in the web UI.
     #[arg(long)]
     pub(crate) allow_actions: bool,
 }
@@ -321,8 +335,7 @@ pub(crate) struct LoginArgs {
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Web UI")]
 pub(crate) struct ListenArgs {
-    /// Serve health checks, metrics and the web UI at this address, such as 127.0.0.1:7462. Any address except loopback needs a
-    /// password.
+    /// Serve health checks, metrics and the web UI at this address, such as 127.0.0.1:7462. A non-loopback address requires a password.
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) listen: Option<Address>,
     #[command(flatten)]
@@ -331,7 +344,7 @@ pub(crate) struct ListenArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ServeArgs {
-    /// Serve the web UI at this address. Any address except loopback needs a password.
+    /// Serve the web UI at this address. A non-loopback address requires a password.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7462", help_heading = "Web UI")]
     pub(crate) listen: Address,
     #[command(flatten)]
@@ -340,13 +353,13 @@ pub(crate) struct ServeArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct LeadArgs {
-    /// The lease.
+    /// Name of the lease.
     pub(crate) name: LeaseName,
-    /// Let this many hosts lead at once, each with its slot in SIMBA_SLOT. NAME is then a semaphore, as with `simba run --slots`.
+    /// Allow up to COUNT concurrent leaders. Each gets its slot number in SIMBA_SLOT. NAME is then a semaphore, as with `simba run --slots`.
     #[arg(long, value_name = "COUNT", value_parser = slots(), conflicts_with = "advertise")]
     pub(crate) slots: Option<u32>,
     /// What to do when the command exits.
-    #[arg(long, value_enum, default_value_t, value_name = "WHAT")]
+    #[arg(long, value_enum, default_value_t, value_name = "ACTION")]
     pub(crate) on_exit: OnExit,
     #[command(flatten)]
     pub(crate) page: ListenArgs,
@@ -357,26 +370,26 @@ pub(crate) struct LeadArgs {
 /// What to do when the command exits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OnExit {
-    /// Step down for a renew interval, then compete again.
+    /// Step down, then compete for the lease again after one renew interval.
     #[default]
     Contend,
-    /// Keep leading, and run it again after a second.
+    /// Keep the lease and restart the command after one second.
     Restart,
-    /// Release the lease, and exit with the command's code.
+    /// Release the lease and exit with the command's exit code.
     Quit,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct JoinArgs {
-    /// The group.
+    /// Name of the partition group.
     pub(crate) group: LeaseName,
-    /// Number of partitions, the same for all members. A member with another number than the first one waits until `simba resize`.
+    /// Number of partitions. The first member sets it for the group; a member with a different count waits until you run `simba resize`.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=i64::from(MOST_PARTITIONS)))]
     pub(crate) partitions: u32,
-    /// Keep the partitions of a lost member free for it this long. Give each member a --node label that stays the same.
+    /// Reserve a lost member's partitions for this long, in case it returns. Requires a stable --node label on each member.
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::parse)]
     pub(crate) grace: Duration,
-    /// Move at most this many partitions at a time. [default: a 16th of all, at least 4]
+    /// Move at most this many partitions at a time. [default: 1/16 of the partitions, at least 4]
     #[arg(long, value_name = "COUNT")]
     pub(crate) moves: Option<NonZeroUsize>,
     #[command(flatten)]
@@ -388,49 +401,50 @@ pub(crate) struct JoinArgs {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("when").required(true).args(["every", "cron", "after"]))]
 pub(crate) struct EveryArgs {
-    /// The schedule, and the lease of its leader.
+    /// Name of the schedule, and of the lease that its leader holds.
     pub(crate) name: LeaseName,
-    /// Run at the multiples of this time since 1970 (UTC), which are the same on every host.
+    /// Run at this interval. Times are aligned to the Unix epoch (UTC), so they are the same on every host.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) every: Option<Duration>,
-    /// With --every: schedule each run this much later.
+    /// With --every: shift each scheduled time later by this amount.
     #[arg(long, value_name = "DURATION", conflicts_with_all = ["cron", "after"], value_parser = duration::parse)]
     pub(crate) offset: Option<Duration>,
-    /// Run by a cron expression of five fields: minute hour day month weekday. Or @hourly, @daily, @midnight, @weekly, @monthly, @yearly.
+    /// Run on a five-field cron expression (minute hour day month weekday), or @hourly, @daily, @midnight, @weekly, @monthly or @yearly.
     ///
-    /// If both day and weekday are given, either is enough, as in cron. If one of them begins with *, a day must fit both.
+    /// As in cron, if both day and weekday are restricted, a date may match either. If one of them starts with *, a date must match both.
     #[arg(long, value_name = "EXPRESSION")]
     pub(crate) cron: Option<String>,
     /// With --cron: the time zone of the expression, such as Europe/Berlin.
     #[arg(long, value_name = "ZONE", conflicts_with_all = ["every", "after"], default_value = "UTC")]
     pub(crate) tz: String,
-    /// Run this long after the end of the previous run. Nothing is claimed, and a new leader starts over.
+    /// Run with this fixed delay after the previous run finishes. Runs are not claimed in the store, so a new leader starts the cycle over.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) after: Option<Duration>,
     /// What to do with missed runs: once, skip, last=N, younger=DURATION.
     ///
-    /// A run is missed when no node leads, or when the previous run takes too long.
-    /// once: one late run in place of all missed ones. skip: no late run.
-    /// last=N: a late run for each of the latest N, one after the other.
-    /// younger=DURATION: like once, but only if the latest is no older than that.
-    #[arg(long, value_name = "WHAT", default_value = "once", conflicts_with = "after", value_parser = simba::jobs::text::missed, verbatim_doc_comment)]
+    /// A run is missed if there is no leader, or the previous run is still in progress.
+    /// once: catch up with a single run.
+    /// skip: do not catch up.
+    /// last=N: catch up on the latest N missed runs, one at a time.
+    /// younger=DURATION: like once, unless the latest missed run is older than DURATION.
+    #[arg(long, value_name = "POLICY", default_value = "once", conflicts_with = "after", value_parser = simba::jobs::text::missed, verbatim_doc_comment)]
     pub(crate) missed: Missed,
-    /// Repeat a run in the next term if its end was not recorded: its command was interrupted, or the store did not answer just then.
+    /// Let the next leader repeat a run whose completion was not recorded, because the command was interrupted or the store was unreachable.
     #[arg(long, conflicts_with = "after")]
     pub(crate) at_least_once: bool,
-    /// With --at-least-once: restart one run at most this often, then give up on it. [default: no limit]
+    /// With --at-least-once: abandon a run after this many restarts. [default: no limit]
     #[arg(long, value_name = "COUNT", requires = "at_least_once")]
     pub(crate) max_restarts: Option<u32>,
-    /// Store the last lines of the command's standard error for `simba history`. Everybody who can read the store can read them.
+    /// Save the last lines of the command's standard error for `simba history`. Anyone with read access to the store can see them.
     #[arg(long)]
     pub(crate) history_stderr: bool,
     /// Delay each run by a random time, up to this long.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) spread: Option<Duration>,
-    /// Let a new leader wait this long before its first run.
+    /// After becoming leader, wait this long before the first run.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) initial_delay: Option<Duration>,
-    /// Print the next COUNT scheduled times in the schedule's time zone, and run nothing.
+    /// Print the next COUNT scheduled times in the schedule's time zone, and exit without running anything.
     #[arg(long, value_name = "COUNT")]
     pub(crate) next: Option<u32>,
     #[command(flatten)]
@@ -441,35 +455,35 @@ pub(crate) struct EveryArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct JobsArgs {
-    /// List only schedules whose names begin with this.
+    /// List only schedules whose names start with PREFIX.
     #[arg(value_name = "PREFIX", default_value = "")]
     pub(crate) prefix: String,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct TriggerArgs {
-    /// The schedule.
+    /// Name of the schedule.
     pub(crate) name: LeaseName,
-    /// Wait for the end of the run, and exit with the command's code.
+    /// Wait for the run to finish, and exit with the command's exit code.
     #[arg(long)]
     pub(crate) wait: bool,
-    /// How long to wait for the start: an earlier run may still be in progress.
+    /// How long to wait for the run to start, for example while an earlier run finishes.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
     pub(crate) timeout: Duration,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct HealthArgs {
-    /// Check only the process of this lease, schedule or group.
+    /// Check only the process for this lease, schedule or group.
     pub(crate) name: Option<LeaseName>,
-    /// How long to wait for an answer.
+    /// How long to wait for a response.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration::parse)]
     pub(crate) timeout: Duration,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct CheckArgs {
-    /// Require the term to stay valid for this long.
+    /// Fail unless the lease remains valid for at least this long.
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::parse)]
     pub(crate) min: Duration,
 }

@@ -9,22 +9,22 @@ use crate::duration;
 
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
-    /// List only names that begin with this.
+    /// List only leases whose names start with PREFIX.
     #[arg(value_name = "PREFIX", default_value = "")]
     pub(crate) prefix: String,
-    /// List the held keys of this family of keyed locks.
+    /// List the keyed locks that are held in this family.
     #[arg(long, value_name = "FAMILY", conflicts_with = "prefix")]
     pub(crate) keys: Option<LeaseName>,
-    /// List free leases too.
+    /// Include free leases.
     #[arg(long)]
     pub(crate) all: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct StepDownArgs {
-    /// The lease.
+    /// Name of the lease.
     pub(crate) name: LeaseName,
-    /// Keep the old leader from competing for this long.
+    /// How long the old leader waits before it competes for the lease again.
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]
     pub(crate) cooldown: Duration,
     /// How long to wait for the handover.
@@ -40,7 +40,7 @@ pub(crate) struct DrainArgs {
     /// How long to wait for the handovers.
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]
     pub(crate) timeout: Duration,
-    /// End the drain now. All processes here compete again, also those that stepped down for another reason.
+    /// Cancel the drain. All processes on this host compete for their leases again, including those that stepped down for another reason.
     #[arg(long, conflicts_with = "long")]
     pub(crate) end: bool,
 }
@@ -54,19 +54,19 @@ pub(crate) struct GroupsArgs {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("count").required(true))]
 pub(crate) struct ResizeArgs {
-    /// The group or the semaphore.
+    /// Name of the partition group or semaphore.
     pub(crate) group: LeaseName,
-    /// The new number of partitions of a group.
+    /// New number of partitions for a group.
     #[arg(long, group = "count", value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=i64::from(MOST_PARTITIONS)))]
     pub(crate) partitions: Option<u32>,
-    /// The new number of slots of a semaphore. Running commands keep their permits.
+    /// New number of slots for a semaphore. Running commands keep their permits.
     #[arg(long, group = "count", value_name = "COUNT", value_parser = super::slots())]
     pub(crate) slots: Option<u32>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct WhoArgs {
-    /// The lease.
+    /// Name of the lease.
     pub(crate) name: LeaseName,
     #[command(flatten)]
     pub(crate) key: crate::key::KeyArg,
@@ -78,7 +78,7 @@ pub(crate) struct WhoArgs {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("state").required(true).args(["free", "held"]))]
 pub(crate) struct WaitArgs {
-    /// The lease.
+    /// Name of the lease.
     pub(crate) name: LeaseName,
     #[command(flatten)]
     pub(crate) key: crate::key::KeyArg,
@@ -91,18 +91,18 @@ pub(crate) struct WaitArgs {
     /// Wait at most this long.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) timeout: Option<Duration>,
-    /// The polling interval.
+    /// Polling interval.
     #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = duration::parse)]
     pub(crate) every: Duration,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ForceReleaseArgs {
-    /// The lease.
+    /// Name of the lease.
     pub(crate) name: LeaseName,
     #[command(flatten)]
     pub(crate) key: crate::key::KeyArg,
-    /// The token of the term to end.
+    /// Current fencing token of the lease. Nothing is released if it does not match.
     #[arg(long, value_name = "TOKEN")]
     pub(crate) token: FencingToken,
     /// Do not ask for confirmation.
@@ -112,24 +112,25 @@ pub(crate) struct ForceReleaseArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokensCommand {
-    /// Give each later owner of a lease a token above this one.
+    /// Raise the fencing token of a lease above a given value.
     ///
-    /// Use it if a resource refuses the writes of every new owner, because it has accepted a higher token before the store lost its
-    /// data. The current owner ends its term at the next renewal, and takes the lease again under the new token. A `simba run`
-    /// terminates its command instead and exits with 79, so wait until it is done.
+    /// Use this after the store has lost data, if a resource rejects every new owner because it has already seen a higher token.
+    ///
+    /// The current owner steps down at its next renewal and reacquires the lease with the new token. A `simba run` instead terminates its
+    /// command and exits with 79, so let it finish first.
     Raise(RaiseArgs),
-    /// Delete the last tokens of names that are used once, such as order.4711.
+    /// Delete the stored tokens of single-use lease names, such as order.4711.
     ///
-    /// A store keeps the last token of each name, so that no token repeats. Only Redis can do without, if the URL of every process has
-    /// tokens=clock. Names that are held or waited for stay, and those of schedules.
+    /// The store keeps the last token of every name so that tokens never repeat. Only Redis can delete them, and only if every process has
+    /// tokens=clock in its URL. Schedules, and leases that are held or have waiters, are skipped.
     Forget(ForgetArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct RaiseArgs {
-    /// The lease.
+    /// Name of the lease.
     pub(crate) name: LeaseName,
-    /// NAME is a family of keyed locks. Raise the tokens of all its keys.
+    /// Treat NAME as a family of keyed locks, and raise the tokens of all its keys.
     #[arg(long)]
     pub(crate) family: bool,
     /// The highest token that the resource has accepted.
@@ -139,9 +140,9 @@ pub(crate) struct RaiseArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ForgetArgs {
-    /// The names that begin with this text. "" stands for all.
+    /// Select names that start with PREFIX. Use "" for all names.
     pub(crate) prefix: String,
-    /// Only names that nobody has acquired for this long, at least 1d.
+    /// Select only names that have not been acquired for this long (minimum 1d).
     #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = duration::parse)]
     pub(crate) unused_for: Duration,
     /// Do not ask for confirmation.
@@ -151,7 +152,7 @@ pub(crate) struct ForgetArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct EvictArgs {
-    /// The session, as `simba who NAME` prints it.
+    /// Session ID, as printed by `simba who NAME`.
     pub(crate) session: SessionId,
     /// Do not ask for confirmation.
     #[arg(long)]
@@ -161,33 +162,33 @@ pub(crate) struct EvictArgs {
 /// A field of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Field {
-    /// The node and its process.
+    /// The node label and process ID.
     Owner,
     /// The fencing token.
     Token,
-    /// The node.
+    /// The node label.
     Node,
-    /// The milliseconds until the lease is free if its owner dies now.
+    /// Milliseconds until the lease expires unless it is renewed.
     Remaining,
-    /// The address that the owner publishes with --advertise. Exit code 1 if it has none.
+    /// The address that the owner publishes with --advertise. Exits with 1 if there is none.
     Address,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct WatchArgs {
-    /// Watch only names that begin with this.
+    /// Watch only leases whose names start with PREFIX.
     #[arg(value_name = "PREFIX", default_value = "")]
     pub(crate) prefix: String,
-    /// The polling interval; longer if the store answers slowly. Changes that are undone in between do not appear.
+    /// Polling interval, extended if the store is slow. A change that is reverted between two polls is not shown.
     #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = duration::parse)]
     pub(crate) every: Duration,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SchemaCommand {
-    /// Print the statements that create the tables.
+    /// Print the SQL statements that create the tables.
     Print,
-    /// Print the statements that give a user the privileges that leases need, and no more.
+    /// Print the statements that grant the minimum privileges for using leases.
     Grants,
     /// Create the tables if they are missing.
     Apply {
@@ -195,9 +196,9 @@ pub(crate) enum SchemaCommand {
         #[arg(long)]
         yes: bool,
     },
-    /// Check that the tables exist, and their version.
+    /// Check that the tables exist and have the expected version.
     ///
-    /// Exits with 1 if they are missing or of another version.
+    /// Exits with 1 if they are missing or have a different version.
     Check,
 }
 
@@ -213,7 +214,7 @@ pub(crate) enum ConfigCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct FenceTestArgs {
-    /// The program that writes to the resource and reads it, with its first arguments.
+    /// Program that reads and writes the resource, followed by any fixed arguments.
     #[arg(last = true, value_name = "ADAPTER")]
     pub(crate) adapter: Vec<OsString>,
 }
@@ -227,14 +228,14 @@ pub(crate) struct DoctorArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct DemoArgs {
-    /// The lease duration of the demo, from 500ms to 10s.
+    /// Lease duration for the demo, from 500ms to 10s.
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration::parse)]
     pub(crate) lease_time: Duration,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct NodeArgs {
-    /// The lease.
+    /// Name of the lease.
     pub(crate) name: LeaseName,
     /// The database of the fenced ledger.
     #[arg(long)]

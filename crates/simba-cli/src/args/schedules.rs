@@ -9,18 +9,18 @@ use crate::duration;
 
 #[derive(Debug, Args)]
 pub(crate) struct ScheduleArgs {
-    /// The schedule.
+    /// Name of the schedule.
     pub(crate) name: LeaseName,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct PauseArgs {
-    /// The schedule.
+    /// Name of the schedule.
     pub(crate) name: LeaseName,
-    /// Resume after this time. [default: only `simba resume` does]
+    /// Resume automatically after this long. [default: stay paused until `simba resume`]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) duration: Option<Duration>,
-    /// Show this reason to other operators.
+    /// Reason for the pause, shown in `simba jobs` and the web UI.
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: Option<String>,
 }
