@@ -19,8 +19,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: shop, name: report}
             exp_annotations:
-              summary: "Nobody leads report"
-              description: "The processes run, and none of them leads. Run `simba who report`, and `simba doctor` if no session is live."
+              summary: "report has no leader"
+              description: "Its processes are running, but none is the leader. Run `simba who report`, and `simba doctor` if no session is live."
       - {eval_time: 13m, alertname: SimbaTwoLeaders}
 
   - name: all processes of a name are down
@@ -36,7 +36,7 @@ tests:
           - exp_labels: {severity: critical, job: shop, name: report}
             exp_annotations:
               summary: "No process competes for report any more"
-              description: "Its processes are down, or cannot be scraped. After a deliberate removal this alert ends within an hour."
+              description: "Its processes are down, or cannot be scraped. If you removed them deliberately, this alert resolves within an hour."
       - {eval_time: 80m, alertname: SimbaNoCandidate}
 
   - name: two leaders on two stores
@@ -72,7 +72,7 @@ tests:
           - exp_labels: {severity: warning, job: shop, instance: a}
             exp_annotations:
               summary: "a cannot renew its session"
-              description: "It leads nothing, or will soon lose what it leads. Look at its log, and run `simba doctor` on its host."
+              description: "It has lost its leases, or will soon. Check its log, and run `simba doctor` on its host."
 
   - name: terms lost again and again
     interval: 1m
@@ -89,8 +89,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: shop, instance: a}
             exp_annotations:
-              summary: "a loses its terms again and again"
-              description: "Its log says for each loss what happened and what to change: look for `lost the lease`."
+              summary: "a loses its leases repeatedly"
+              description: "Its log gives the cause and a remedy for each loss: search for `lost the lease`."
 
   - name: slow renewals
     interval: 1m
@@ -147,11 +147,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: shop, name: nightly}
             exp_annotations:
-              summary: "Runs of nightly fail"
+              summary: "Runs of nightly are failing"
               description: "In the last hour a run failed, timed out or was interrupted. Run `simba history nightly`."
           - exp_labels: {severity: warning, job: shop, name: report}
             exp_annotations:
-              summary: "Runs of report fail"
+              summary: "Runs of report are failing"
               description: "In the last hour a run failed, timed out or was interrupted. Run `simba history report`."
       - {eval_time: 160m, alertname: SimbaRunsFail}
 
@@ -181,7 +181,7 @@ tests:
           exp_labels: {severity: critical, job: shop},
           exp_annotations: {
             summary: "`simba serve` is down, or cannot read the store",
-            description: "Until it can, the alerts for jobs and groups are out of date. Run `simba doctor` on its host."}}]}
+            description: "Until it recovers, the alerts for jobs and groups are out of date. Run `simba doctor` on its host."}}]}
       - {eval_time: 25m, alertname: SimbaStoreNotWatched}
       - {eval_time: 40m, alertname: SimbaStoreNotWatched, exp_alerts: *unwatched}
 
@@ -202,9 +202,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: shop, name: billing}
             exp_annotations:
-              summary: "Nobody works on some partitions of billing"
+              summary: "Some partitions of billing have no owner"
               description: "Run `simba groups billing`, and look for `the group member cannot continue` in the logs."
           - exp_labels: {severity: critical, job: shop, name: mail}
             exp_annotations:
-              summary: "Nobody works on some partitions of mail"
+              summary: "Some partitions of mail have no owner"
               description: "Run `simba groups mail`, and look for `the group member cannot continue` in the logs."

@@ -13,8 +13,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Nobody leads {{ $labels.name }}"
-          description: "The processes run, and none of them leads. Run `simba who {{ $labels.name }}`, and `simba doctor` if no session is live."
+          summary: "{{ $labels.name }} has no leader"
+          description: "Its processes are running, but none is the leader. Run `simba who {{ $labels.name }}`, and `simba doctor` if no session is live."
 
       - alert: SimbaNoCandidate
         # Jobs and groups that `simba serve` knows have alerts of their own, which `simba pause` and `simba retire` resolve.
@@ -27,7 +27,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No process competes for {{ $labels.name }} any more"
-          description: "Its processes are down, or cannot be scraped. After a deliberate removal this alert ends within an hour."
+          description: "Its processes are down, or cannot be scraped. If you removed them deliberately, this alert resolves within an hour."
 
       - alert: SimbaTwoLeaders
         expr: sum by (job, name) (simba_leader) > 1
@@ -43,7 +43,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot renew its session"
-          description: "It leads nothing, or will soon lose what it leads. Look at its log, and run `simba doctor` on its host."
+          description: "It has lost its leases, or will soon. Check its log, and run `simba doctor` on its host."
 
       - alert: SimbaTermsLostAgain
         # A lost session ends all terms of a node at once. So this counts the times of loss, not the terms.
@@ -53,8 +53,8 @@ groups:
           ) >= 3
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} loses its terms again and again"
-          description: "Its log says for each loss what happened and what to change: look for `lost the lease`."
+          summary: "{{ $labels.instance }} loses its leases repeatedly"
+          description: "Its log gives the cause and a remedy for each loss: search for `lost the lease`."
 
       - alert: SimbaSlowRenewals
         # By default a renewal may take 5 s before it counts as failed.
@@ -86,7 +86,7 @@ groups:
           unless on (job, name) {__name__=~"simba_(store_)?job_state", state="paused"} == 1
         labels: {severity: warning}
         annotations:
-          summary: "Runs of {{ $labels.name }} fail"
+          summary: "Runs of {{ $labels.name }} are failing"
           description: "In the last hour a run failed, timed out or was interrupted. Run `simba history {{ $labels.name }}`."
 
       - alert: SimbaJobWithoutHost
@@ -104,7 +104,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Nobody works on some partitions of {{ $labels.name }}"
+          summary: "Some partitions of {{ $labels.name }} have no owner"
           description: "Run `simba groups {{ $labels.name }}`, and look for `the group member cannot continue` in the logs."
 
       - alert: SimbaStoreNotWatched
@@ -115,4 +115,4 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "`simba serve` is down, or cannot read the store"
-          description: "Until it can, the alerts for jobs and groups are out of date. Run `simba doctor` on its host."
+          description: "Until it recovers, the alerts for jobs and groups are out of date. Run `simba doctor` on its host."

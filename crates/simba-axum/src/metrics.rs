@@ -42,19 +42,23 @@ fn of_store(scan: Option<&Scan>, is_up: bool) -> String {
     };
     let name = |name: &dyn Display| format!("{{name=\"{name}\"}}");
     let one = |value: usize| vec![(String::new(), value as f64)];
-    gauge("simba_store_up", "Whether the store answers.", one((is_up && scan.is_some()).into()));
+    gauge("simba_store_up", "Whether the store is reachable: 1 or 0.", one((is_up && scan.is_some()).into()));
     // The series of groups and jobs keep their last values while the store is down, so that their alerts do not resolve.
     let Some(scan) = scan else { return text };
     let partitions = scan.groups.iter().map(|group| (name(&group.name), f64::from(group.partitions)));
-    gauge("simba_store_group_partitions", "Partitions of the group.", partitions.collect());
+    gauge("simba_store_group_partitions", "Number of partitions in the group.", partitions.collect());
     let owned = scan.groups.iter().map(|group| (name(&group.name), group.owners.len() as f64));
-    gauge("simba_store_group_partitions_owned", "Partitions that have an owner.", owned.collect());
+    gauge("simba_store_group_partitions_owned", "Number of partitions that have an owner.", owned.collect());
     let jobs: Vec<_> = scan.jobs.iter().map(|job| (job, job.status(scan.now))).collect();
     let states = jobs.iter().flat_map(|(job, status)| {
         let labels = |state: JobState| format!("{{name=\"{}\",state=\"{}\"}}", job.name, state.as_str());
         JobState::ALL.iter().map(move |state| (labels(*state), f64::from(*state == status.state)))
     });
-    gauge("simba_store_job_state", "The state of the job: 1 for the current one.", states.collect());
+    gauge(
+        "simba_store_job_state",
+        "State of the job: 1 for the current state, 0 for the others.",
+        states.collect(),
+    );
     let each = |value: fn(&Status) -> f64| {
         jobs.iter().map(|(job, status)| (name(&job.name), value(status))).collect()
     };
@@ -65,24 +69,24 @@ fn of_store(scan: Option<&Scan>, is_up: bool) -> String {
     );
     gauge(
         "simba_store_job_overdue_seconds",
-        "How long ago a run was due that has not succeeded yet.",
+        "Seconds since a run became due without succeeding.",
         each(|status| status.overdue.as_secs_f64()),
     );
     gauge(
         "simba_store_job_last_success_timestamp_seconds",
-        "When the last successful run ended; 0 if none is known.",
+        "Unix time at which the last successful run finished; 0 if unknown.",
         each(|status| seconds(status.last_success)),
     );
     gauge(
         "simba_store_job_last_failure_timestamp_seconds",
-        "When the last failure among the recent runs ended; 0 if there is none.",
+        "Unix time at which the last failed run finished; 0 if no recent run failed.",
         each(|status| seconds(status.last_failure)),
     );
     let last =
         scan.jobs.iter().filter_map(|job| Some((name(&job.name), seconds(Some(last_run(job)?.scheduled)))));
     gauge(
         "simba_store_job_last_run_timestamp_seconds",
-        "The scheduled time of the last run.",
+        "Unix time for which the last run was scheduled.",
         last.collect(),
     );
     // An old value would report an expired lease as held.
@@ -91,16 +95,16 @@ fn of_store(scan: Option<&Scan>, is_up: bool) -> String {
     }
     gauge(
         "simba_store_sessions",
-        "Processes that hold leases or stand by.",
+        "Number of processes that hold leases or stand by.",
         one(sessions(&scan.leases).len()),
     );
     let (held, omitted) = crate::lease_series::lease_series(scan);
-    gauge("simba_store_leases_omitted", "Free leases that have no series.", one(omitted));
+    gauge("simba_store_leases_omitted", "Number of free leases omitted to limit cardinality.", one(omitted));
     let keys = scan.families.iter().map(|family| (name(&family.name), family.held as f64));
-    gauge("simba_store_keyed_locks_held", "Keys of the family that are held.", keys.collect());
+    gauge("simba_store_keyed_locks_held", "Number of keyed locks held in the family.", keys.collect());
     let held =
         held.into_iter().map(|record| (name(&record.name), f64::from(u8::from(record.held.is_some()))));
-    gauge("simba_store_lease_held", "Whether somebody holds the lease.", held.collect());
+    gauge("simba_store_lease_held", "Whether the lease is held: 1 or 0.", held.collect());
     text
 }
 

@@ -97,22 +97,22 @@ impl InUse {
             },
             Family {
                 name: "simba_run_duration_seconds",
-                help: "How long the runs of a schedule took on this node.",
+                help: "Duration of a schedule's runs on this node.",
                 samples: Samples::Histograms(runs.collect()),
             },
             Family {
                 name: "simba_run_last_success_timestamp_seconds",
-                help: "When the last successful run of a schedule ended, as far as this node knows; 0 if it knows of none.",
+                help: "Unix time at which the last successful run finished, as known to this node; 0 if unknown.",
                 samples: schedules(|job| Some(seconds(job.last_success?.as_millis()))),
             },
             Family {
                 name: "simba_run_overdue_seconds",
-                help: "How long ago a run of a schedule was due that has not succeeded yet; 0 on a standby.",
+                help: "Seconds since a run became due without succeeding; 0 on a standby.",
                 samples: schedules(|job| Some(job.status?.overdue.as_secs_f64())),
             },
             Family {
                 name: "simba_job_state",
-                help: "The state of a schedule: 1 for the current one. All are 0 on a standby.",
+                help: "State of the schedule: 1 for the current state. All are 0 on a standby.",
                 samples: Samples::Gauges(states.collect()),
             },
             Family {
@@ -122,22 +122,22 @@ impl InUse {
             },
             Family {
                 name: "simba_job_last_failure_timestamp_seconds",
-                help: "When the last failure among the recent runs ended; 0 if there is none, and on a standby.",
+                help: "Unix time at which the last failed run finished; 0 if no recent run failed, and on a standby.",
                 samples: schedules(|job| Some(seconds(job.status?.last_failure?.as_millis()))),
             },
             Family {
                 name: "simba_partitions",
-                help: "All partitions of a group.",
+                help: "Number of partitions in the group.",
                 samples: groups(|group| group.all),
             },
             Family {
                 name: "simba_partitions_owned",
-                help: "The partitions of a group that this node owns.",
+                help: "Number of the group's partitions that this node owns.",
                 samples: groups(|group| group.owned),
             },
             Family {
                 name: "simba_locks_held",
-                help: "The locks that this node holds.",
+                help: "Number of locks that this node holds.",
                 samples: Samples::Gauges(vec![(Vec::new(), f64::from(self.locks_held))]),
             },
         ]
@@ -162,12 +162,12 @@ fn session(client: &Shared) -> [Family; 2] {
     [
         Family {
             name: "simba_session_state",
-            help: "The state of the session: 1 for the present one.",
+            help: "State of the session: 1 for the current state.",
             samples: Samples::Gauges(states.into()),
         },
         Family {
             name: "simba_session_remaining_seconds",
-            help: "The time after which all terms of this node end, unless it renews the session.",
+            help: "Seconds until this node loses its leases unless it renews its session.",
             samples: Samples::Gauges(vec![(Vec::new(), left.as_secs_f64())]),
         },
     ]
@@ -180,27 +180,27 @@ fn calls(counters: &Counters) -> [Family; 5] {
     [
         Family {
             name: "simba_renewal_duration_seconds",
-            help: "How long renewals of the session took. Refused: the store said that the session is over.",
+            help: "Latency of session renewals. Refused: the session no longer exists in the store.",
             samples: Samples::Histograms(by_outcome(&Vec::new(), &counters.renewals)),
         },
         Family {
             name: "simba_acquire_duration_seconds",
-            help: "How long attempts to acquire a lease took. Refused: another node holds it.",
+            help: "Latency of attempts to acquire a lease. Refused: another node holds it.",
             samples: Samples::Histograms(by_outcome(&Vec::new(), &counters.acquires)),
         },
         Family {
             name: "simba_terms_ended_total",
-            help: "Terms that have ended, by their use and the reason.",
+            help: "Number of terms that have ended, by use and reason.",
             samples: Samples::Counters(ended.collect()),
         },
         Family {
             name: "simba_lock_wait_seconds",
-            help: "How long tasks waited for a lock.",
+            help: "Time that tasks spent waiting for a lock.",
             samples: Samples::Histograms(by_outcome(&Vec::new(), &counters.lock_waits)),
         },
         Family {
             name: "simba_lock_waiters",
-            help: "The tasks that wait for a lock now.",
+            help: "Number of tasks waiting for a lock.",
             samples: Samples::Gauges(vec![(Vec::new(), counters.waiting() as f64)]),
         },
     ]
