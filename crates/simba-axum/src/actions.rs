@@ -21,9 +21,9 @@ use crate::{
 /// How long "run now" waits for the leader, which looks for requests once per renew interval.
 const START: Duration = Duration::from_secs(30);
 
-/// Lets a request run, pause and resume jobs. Without this extension those endpoints answer 403, and the web UI has no buttons.
+/// Lets a request run, pause and resume jobs. Without this extension those endpoints return 403, and the web UI has no buttons.
 ///
-/// Add it in your authentication layer, after you have checked the password or the login. Simba refuses cross-site requests by itself.
+/// Add it in your authentication layer, once the user is authenticated. Simba rejects cross-site requests itself.
 ///
 /// ```
 /// use axum::{extract::Request, middleware::Next, response::Response};
@@ -41,7 +41,7 @@ const START: Duration = Duration::from_secs(30);
 pub struct Operator(String);
 
 impl Operator {
-    /// An operator with this name, which pauses and events show.
+    /// Creates an operator. The name is recorded with pauses and events.
     pub fn new(name: impl Into<String>) -> Self {
         Self(name.into())
     }
@@ -100,19 +100,19 @@ fn check_origin(headers: &HeaderMap) -> Result<(), &'static str> {
         (None, None) => true,
     };
     if !is_own {
-        return Err("refused a cross-site request; if a proxy is in between, let it pass the Host header on");
+        return Err("rejected a cross-site request; if you use a proxy, make it forward the Host header");
     }
     // No form can send this type.
     let kind = text(header::CONTENT_TYPE.as_str()).and_then(|kind| kind.split(';').next());
     (kind == Some("application/json"))
         .then_some(())
-        .ok_or("an action needs the header Content-Type: application/json")
+        .ok_or("an action requires the header Content-Type: application/json")
 }
 
 async fn perform(app: &App, name: &str, action: &str, by: &Operator, body: &str) -> Result<Value, Refusal> {
     let invalid = |text: String| Refusal(StatusCode::BAD_REQUEST, text);
     let options: Options = serde_json::from_str(if body.is_empty() { "{}" } else { body })
-        .map_err(|error| invalid(format!("cannot read the request: {error}")))?;
+        .map_err(|error| invalid(format!("invalid request body: {error}")))?;
     let store = app.store.inspector();
     let mut warning = None;
     let done = match action {
@@ -154,7 +154,7 @@ async fn run(app: &App, name: &str) -> Result<(), Refusal> {
     match app.store.inspector().schedule(name).await? {
         None => return Err(Refusal(StatusCode::NOT_FOUND, format!("the store has no job {name:?}"))),
         Some(job) if job.leader.is_none() => {
-            return Err(conflict(format!("no host leads {name:?}; start one")));
+            return Err(conflict(format!("{name:?} has no leader; start the job on at least one host")));
         }
         Some(_) => {}
     }

@@ -58,7 +58,7 @@ async fn from_store(app: &App, read: impl FnOnce(&Scan) -> Value) -> Response {
             answer(StatusCode::OK, &value)
         }
         (_, Some(failure)) => fault(StatusCode::SERVICE_UNAVAILABLE, &failure),
-        (None, None) => fault(StatusCode::SERVICE_UNAVAILABLE, "the store has not answered yet"),
+        (None, None) => fault(StatusCode::SERVICE_UNAVAILABLE, "the store has not responded yet"),
     }
 }
 
@@ -106,7 +106,10 @@ pub(crate) async fn snapshot(State(app): State<App>) -> Response {
         snapshot: Snapshot,
     }
     let Some(simba) = &app.node else {
-        return fault(StatusCode::NOT_FOUND, "this server looks at a store, and is no node of it");
+        return fault(
+            StatusCode::NOT_FOUND,
+            "this server only monitors the store and is not a node, so it has no snapshot",
+        );
     };
     let mut snapshot = simba.snapshot();
     snapshot.elections.retain(|election| !is_idle(&election.name));
@@ -134,7 +137,7 @@ async fn feed(journal: &Arc<Journal>, mut from: u64, to: &mpsc::Sender<Event>) -
         updates.borrow_and_update();
         let (lost, entries) = journal.since(from);
         if lost > 0 {
-            let note = Note::new("lagged", Level::Warning, format!("{lost} events are missing here"));
+            let note = Note::new("lagged", Level::Warning, format!("{lost} events were dropped"));
             to.send(Event::default().data(serde_json::to_string(&note).ok()?)).await.ok()?;
         }
         from += lost + entries.len() as u64;

@@ -40,7 +40,7 @@ pub(crate) fn changes(before: &Scan, now: &Scan, own: Option<&NodeLabel>) -> Vec
     });
     let begun = now.iter().filter(|(name, (token, _))| is_new(&before, name, *token));
     let begun = begun.map(|(name, (token, held))| {
-        Note::new("elected", Level::Info, "leads").of(name).by(&held.owner.node).with(token)
+        Note::new("elected", Level::Info, "acquired the lease").of(name).by(&held.owner.node).with(token)
     });
     ended.chain(begun).collect()
 }
@@ -52,13 +52,13 @@ fn is_own(held: &HeldRecord, own: Option<&NodeLabel>) -> bool {
 /// Why this term has ended, as far as the store shows it.
 fn end(held: &HeldRecord, is_alive: bool, gap: Duration) -> (Level, &'static str) {
     if is_alive {
-        (Level::Info, "released it, or lost it to a forced release; the process still runs")
+        (Level::Info, "released the lease, or it was force-released; the process is still running")
     } else if gap < held.remaining {
         (Level::Info, "closed its session, or was evicted")
     } else if held.remaining < held.renewed_ago {
-        (Level::Error, "did not renew in time: the process died, stalled, or lost the store")
+        (Level::Error, "did not renew in time: the process died, stalled, or could not reach the store")
     } else {
-        (Level::Warning, "its session has ended")
+        (Level::Warning, "its session was closed or expired")
     }
 }
 
@@ -100,7 +100,10 @@ mod tests {
         assert_eq!(ends(1, 2, vec![lease("report", 4, 1, 3)]), [""; 0], "the same term");
         assert!(ends(1, 2, vec![])[0].contains("closed its session"), "it had 14 s left");
         assert!(ends(14, 2, vec![])[0].contains("did not renew in time"), "it had one second left");
-        assert!(ends(1, 2, vec![lease("other", 1, 1, 1)])[0].contains("released it"), "the session goes on");
+        assert!(
+            ends(1, 2, vec![lease("other", 1, 1, 1)])[0].contains("released the lease"),
+            "the session goes on"
+        );
         assert!(ends(1, 2, vec![lease("report", 5, 2, 0)])[0].contains("closed"), "another node leads");
     }
 

@@ -30,38 +30,48 @@ pub(crate) fn note(event: &Event) -> Option<Note> {
         Event::StoreChanged { place, .. } => note(
             Error,
             format!(
-                "the store at {place} is another one than before: emptied or replaced; nodes on the old one may own the same leases"
+                "the store at {place} was emptied or replaced; nodes that still use the old store may hold the same leases"
             ),
         ),
         Event::SessionOpened { granted, .. } => {
-            note(Info, format!("opened a session with leases of {}", Exactly(*granted)))
+            note(Info, format!("opened a session with a lease duration of {}", Exactly(*granted)))
         }
         Event::OpenFailed { failure, .. } => {
             note(Warning, format!("cannot open a session; retrying: {failure}"))
         }
         Event::LockedOut { failure, .. } => note(
             Error,
-            format!("the store refuses this node's login or rights, so it cannot lead: {failure}"),
+            format!(
+                "this node cannot lead because the store rejects its credentials or it lacks privileges: {failure}"
+            ),
         ),
         Event::SessionLeaseShortened { requested, granted, .. } => note(
             Warning,
-            format!("the store grants leases of {} instead of {}", Exactly(*granted), Exactly(*requested)),
+            format!(
+                "the store granted a lease duration of {} instead of {}",
+                Exactly(*granted),
+                Exactly(*requested)
+            ),
         ),
         Event::SessionSuspended { failure, .. } => {
             note(Warning, format!("a renewal failed; retrying: {failure}"))
         }
-        Event::SessionResumed { .. } => note(Info, "renewals succeed again".into()),
+        Event::SessionResumed { .. } => note(Info, "renewals are succeeding again".into()),
         Event::SessionEnded { reason: SessionEnd::Closed, .. } => note(Info, "closed the session".into()),
         Event::SessionEnded { reason: SessionEnd::DeadlinePassed, .. } => {
-            note(Error, "the session ended: no renewal succeeded in time".into())
+            note(Error, "lost the session: no renewal succeeded in time".into())
         }
         Event::SessionEnded { reason: SessionEnd::Expired, .. } => {
-            note(Error, "the store ended the session".into())
+            note(Error, "the store expired or revoked the session".into())
         }
-        Event::Elected { name, token } => Some(Note::new(event.name(), Info, "leads").of(name).with(token)),
+        Event::Elected { name, token } => {
+            Some(Note::new(event.name(), Info, "acquired the lease").of(name).with(token))
+        }
         Event::Revoked { name, token, reason } => {
             let text = match reason {
-                RevokeReason::Stopped => "gave it up: the work was done, or the process ended in order",
+                RevokeReason::Stopped => {
+                    "released the lease: the work finished, or the process shut down gracefully"
+                }
                 RevokeReason::SteppedDown => "stepped down, so that another node can lead",
                 // The loss follows, and says more.
                 RevokeReason::DeadlinePassed | RevokeReason::SessionExpired | RevokeReason::TakenOver => {
@@ -71,7 +81,7 @@ pub(crate) fn note(event: &Event) -> Option<Note> {
             Some(Note::new(event.name(), Info, text).because(reason.as_str()).of(name).with(token))
         }
         Event::TermLost { name, token, loss } => {
-            let note = Note::new("revoked", Error, format!("lost it: {loss}"));
+            let note = Note::new("revoked", Error, format!("lost the lease: {loss}"));
             Some(note.because(loss.reason.as_str()).of(name).with(token))
         }
         Event::Stalled { name, token, idle } => {
@@ -97,12 +107,15 @@ pub(crate) fn note(event: &Event) -> Option<Note> {
             Some(Note::new(event.name(), Error, text).of(name).with(seen))
         }
         Event::OrphanReleased { name, token } => {
-            let text = "released a lease whose acquisition had no answer";
+            let text = "released a lease after the response to its acquire request was lost";
             Some(Note::new(event.name(), Info, text).of(name).with(token))
         }
         Event::Drained { left } => note(
             Info,
-            format!("this host is drained for {}: it hands over, and takes nothing", Roughly(*left)),
+            format!(
+                "this host is drained for {}: it hands over its leases and accepts no new work",
+                Roughly(*left)
+            ),
         ),
         Event::Undrainable { why } => {
             note(Warning, format!("`simba drain` and `simba step-down` cannot reach this process: {why}"))
@@ -111,28 +124,28 @@ pub(crate) fn note(event: &Event) -> Option<Note> {
             Some(Note::new(event.name(), Warning, format!("the work failed: {error}")).of(name).with(token))
         }
         Event::RunStarted { name, token, planned, missed } => {
-            let missed = if *missed == 0 { String::new() } else { format!(", after {missed} missed") };
-            let text = format!("runs what was planned for {}{missed}", instant(*planned));
+            let missed = if *missed == 0 { String::new() } else { format!(", after {missed} missed runs") };
+            let text = format!("started the run scheduled for {}{missed}", instant(*planned));
             Some(Note::new(event.name(), Info, text).of(name).with(token))
         }
         Event::RunFinished { name, token, planned, error } => {
             let (level, end) = match error {
-                None => (Info, "ended well".to_owned()),
+                None => (Info, "succeeded".to_owned()),
                 Some(error) => (Warning, format!("failed: {error}")),
             };
-            let text = format!("the run of {} {end}", instant(*planned));
+            let text = format!("the run scheduled for {} {end}", instant(*planned));
             Some(Note::new(event.name(), level, text).of(name).with(token))
         }
         Event::RunCutOff { name, planned } => {
             let text = format!(
-                "the run of {} was interrupted, or its end was not recorded; it does not run again",
+                "the run scheduled for {} was interrupted, or its completion was not recorded; it will not be repeated",
                 instant(*planned)
             );
             Some(Note::new(event.name(), Warning, text).of(name))
         }
         Event::RunAbandoned { name, planned, restarts } => {
             let text = format!(
-                "the run of {} has reached the limit of {restarts} restarts; it does not run again",
+                "the run scheduled for {} has reached the limit of {restarts} restarts; it will not be repeated",
                 instant(*planned)
             );
             Some(Note::new(event.name(), Warning, text).of(name))
@@ -144,7 +157,7 @@ pub(crate) fn note(event: &Event) -> Option<Note> {
             Some(Note::new(event.name(), Warning, format!("cannot run: {why}")).of(name))
         }
         Event::PatternsDiffer { name, theirs, ours, .. } => {
-            let text = format!("the leader runs by another pattern: {theirs} is in force, not {ours}");
+            let text = format!("the leader uses a different schedule: {theirs} is in effect, not {ours}");
             Some(Note::new(event.name(), Warning, text).of(name))
         }
         Event::PatternCaution { name, what } => Some(Note::new(event.name(), Warning, &**what).of(name)),
@@ -155,11 +168,11 @@ pub(crate) fn note(event: &Event) -> Option<Note> {
             Some(Note::new(event.name(), Error, format!("a listener panicked: {error}")).of(name))
         }
         Event::DeliveryRefused { name, token } => {
-            let text = "gave up the term: the runtime of its work is gone";
+            let text = "released the lease: the async runtime for its work has shut down";
             Some(Note::new(event.name(), Error, text).of(name).with(token))
         }
         Event::EngineFailed { error } => note(Error, format!("the engine failed: {error}")),
-        Event::Lagged(lost) => note(Warning, format!("{lost} events are missing here")),
+        Event::Lagged(lost) => note(Warning, format!("{lost} events were dropped")),
         other => note(Info, format!("{other:?}")),
     }
 }

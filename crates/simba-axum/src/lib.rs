@@ -1,4 +1,4 @@
-//! Health checks, metrics, JSON and a live page about Simba's leases, as routes for a service with axum.
+//! Health checks, metrics, a JSON API and a live web UI for Simba, as an axum router.
 //!
 //! ```
 //! use axum::{Router, routing::get};
@@ -16,30 +16,30 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! **The routes have no login.** They change nothing unless you add an [`Operator`], but show names, hosts and error messages.
-//! If others can reach your service, put your own login before them, as a layer of this router.
+//! **The endpoints have no authentication.** They are read-only unless you add an [`Operator`], but they expose lease names, hosts and
+//! error messages. If others can reach your service, add your own authentication layer to this router.
 //!
-//! | route | answer |
+//! | endpoint | response |
 //! |---|---|
-//! | `/` | a live page: who leads what, nodes, groups, jobs, and why terms ended |
+//! | `/` | the web UI: leaders, nodes, groups, jobs, and why terms ended |
 //! | `/?job=NAME`, `/?lease=NAME` | the runs of one job, and the terms of one lease |
 //! | `/metrics` | [metrics of this node](simba::Simba::metrics) for Prometheus |
-//! | `/healthz` | 200 while the client works, also while the store is down; 503 if it is closed or hangs |
-//! | `/readyz` | 200 while the store has confirmed this node's last renewal, also on a standby; 503 otherwise |
-//! | `/leader/NAME` | 200 while this node leads, 503 while it does not, 404 if it has no election of this name |
-//! | `/api/v1/snapshot` | this node: its session, and what each election does |
+//! | `/healthz` | 200 while the client is running, even if the store is down; 503 if it is closed or hung |
+//! | `/readyz` | 200 if this node's last renewal succeeded, even on a standby; 503 otherwise |
+//! | `/leader/NAME` | 200 while this node leads, 503 while it does not, 404 if it has no election with this name |
+//! | `/api/v1/snapshot` | this node's session and the state of each election |
 //! | `/api/v1/leases`, `/api/v1/leases/NAME` | the leases of the whole store |
 //! | `/api/v1/nodes`, `groups`, `jobs` | processes, partition groups and schedules of the whole store |
 //! | `POST /api/v1/jobs/NAME/run`, `pause`, `resume` | actions; 403 without an [`Operator`] |
 //! | `/api/v1/events` | the events as a stream ([server-sent events](https://html.spec.whatwg.org/multipage/server-sent-events.html)) |
 //!
-//! The three probes also answer OPTIONS, and `OPTIONS /` is `/readyz`: that is the default check of HAProxy.
+//! The three probes also answer OPTIONS, and `OPTIONS /` is `/readyz`: that is HAProxy's default health check.
 //!
-//! The page polls, and a stream of events ends after 15 seconds, so that neither holds up an orderly stop of your server. An `EventSource`
-//! reconnects by itself and loses nothing, because it sends the id of its last event.
+//! The web UI polls, and an event stream closes after 15 seconds, so neither delays a graceful shutdown of your server. An `EventSource`
+//! reconnects automatically and resumes from its last event ID.
 //!
-//! All links are relative. So the routes work under any path, also behind a proxy that adds a prefix. Nested at `/simba`, the page is at
-//! `/simba`, without a slash behind it.
+//! All links are relative, so the router works under any path, including behind a proxy that adds a prefix. If it is nested at `/simba`,
+//! the web UI is at `/simba`, without a trailing slash.
 
 mod actions;
 mod api;
@@ -83,8 +83,8 @@ struct App {
     journal: Arc<Journal>,
 }
 
-/// Returns the routes for this node, and for the store that it uses; see [above](self). They keep the client open, until you
-/// [close](Simba::close) it or drop them.
+/// Returns a router for this node and its store; see the [list of endpoints](self). The router keeps the client open until you
+/// [close](Simba::close) the client or drop the router.
 pub fn router<S: Clone + Send + Sync + 'static>(simba: &Simba) -> Router<S> {
     let journal = Arc::new(Journal::default());
     record(simba.events(), Arc::downgrade(&journal));
@@ -92,13 +92,13 @@ pub fn router<S: Clone + Send + Sync + 'static>(simba: &Simba) -> Router<S> {
     routes(App { node: Some(simba.clone()), place: "".into(), store, journal })
 }
 
-/// Returns the routes for a store that this process only looks at, as `simba serve` does. `place` is the store's name for people. The
-/// web UI shows it, so leave out any password.
+/// Returns a router that monitors a store without being a node, as `simba serve` does. `place` is the store's display name. The web UI
+/// shows it, so it must not contain a password.
 ///
-/// `/leader/NAME` and `/api/v1/snapshot` answer with 404, because there is no node. `/readyz` and `/metrics` say whether the store answers.
+/// `/leader/NAME` and `/api/v1/snapshot` return 404, because there is no node. `/readyz` and `/metrics` report whether the store is reachable.
 ///
 /// # Panics
-/// Outside of a tokio runtime: a task looks at the store from now on, so that the page knows the latest changes when somebody opens it.
+/// Panics outside a tokio runtime. It spawns a task that polls the store, so that the web UI can show changes from before it was opened.
 pub fn store_router<S: Clone + Send + Sync + 'static>(inspector: &Inspector, place: &str) -> Router<S> {
     let journal = Arc::new(Journal::default());
     let store = Store::new(inspector.clone(), Arc::clone(&journal), None);
@@ -143,7 +143,7 @@ fn record(mut events: Events, journal: Weak<Journal>) {
     if let Err(error) = std::thread::Builder::new().name("simba-journal".to_owned()).spawn(run)
         && let Some(journal) = journal.upgrade()
     {
-        let text = format!("no events are shown, because the operating system refused a thread: {error}");
+        let text = format!("events are unavailable: cannot start a thread: {error}");
         journal.add(Note::new("lagged", Level::Warning, text));
     }
 }

@@ -32,7 +32,7 @@ async fn health(State(app): State<App>) -> Response {
     match timeout(PATIENCE, simba.ping()).await {
         Ok(Ok(())) => "ok\n".into_response(),
         Ok(Err(error)) => no(error),
-        Err(_) => no("the engine of this client does not answer"),
+        Err(_) => no("the client's engine is not responding"),
     }
 }
 
@@ -43,7 +43,7 @@ async fn readiness(State(app): State<App>) -> Response {
         Some(node) => (node.session.status != SessionStatus::Live).then_some("the last renewal failed"),
         None => {
             let seen = app.store.seen(PATIENCE).await;
-            (seen.scan.is_none() || seen.failure.is_some()).then_some("the store does not answer")
+            (seen.scan.is_none() || seen.failure.is_some()).then_some("the store is not responding")
         }
     };
     trouble.map_or_else(|| "ready\n".into_response(), no)
@@ -52,13 +52,13 @@ async fn readiness(State(app): State<App>) -> Response {
 /// Whether this node leads.
 async fn leader(State(app): State<App>, Path(name): Path<String>) -> Response {
     let Some(simba) = &app.node else {
-        let text = "this server looks at a store and leads nothing; ask the node, which `simba lead --listen` lets you do\n";
+        let text = "this server only monitors the store and is never a leader; query the node itself, started with `simba lead --listen`\n";
         return (StatusCode::NOT_FOUND, text).into_response();
     };
     match leads(simba, &name) {
         Some(true) => "leading\n".into_response(),
         Some(false) => no("not leading"),
-        None => (StatusCode::NOT_FOUND, "this node has no election of this name\n").into_response(),
+        None => (StatusCode::NOT_FOUND, "this node has no election with this name\n").into_response(),
     }
 }
 

@@ -102,7 +102,7 @@ impl Store {
         let mut seen = self.seen.borrow().clone();
         // A scan that hangs reports no failure.
         if seen.failure.is_none() && seen.scan.as_ref().is_some_and(|scan| scan.age() > seen.late()) {
-            seen.failure = Some("the store has not answered the latest scan yet".into());
+            seen.failure = Some("the store has not responded to the latest scan yet".into());
         }
         seen
     }
@@ -116,7 +116,7 @@ impl Store {
         match read {
             Ok(scan) => {
                 if before.failure.is_some() {
-                    self.journal.add(Note::new("store_answers", Level::Info, "the store answers again"));
+                    self.journal.add(Note::new("store_answers", Level::Info, "the store is reachable again"));
                 }
                 if let Some(last) = &before.scan
                     && at.saturating_since(last.at) <= LONGEST_GAP

@@ -1,6 +1,6 @@
-//! What a store holds, as programs and people read it. The routes answer with it, and the command `simba` prints the same.
+//! The JSON types and display formats shared by the HTTP endpoints and the `simba` command.
 //!
-//! Tokens and session ids are text, since many readers round numbers above 2^53. Fields are only ever added.
+//! Tokens and session IDs are strings, because many JSON parsers round numbers above 2^53. Fields are only ever added.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,11 +14,11 @@ use simba::{
 
 pub(crate) use simba::group::is_note as is_slot;
 
-/// Each service that runs `simba lead`, `every` or `join` holds one of the leases `simba.node:1`, `simba.node:2` and so on, so that it
-/// is seen while it stands by.
+/// Each service that runs `simba lead`, `every` or `join` holds one of the leases `simba.node:1`, `simba.node:2` and so on, so that it is
+/// listed even as a standby.
 pub const PLACES: &str = simba::presence::PREFIX;
 
-/// Whether nobody works under this lease: it is a note of a schedule, the record of a semaphore, or a [place](PLACES) in the list of nodes.
+/// Whether this lease is internal bookkeeping: schedule or semaphore metadata, or a [node registration](PLACES).
 #[must_use]
 pub fn is_idle(lease: &LeaseName) -> bool {
     let place = lease.as_str().strip_prefix(PLACES);
@@ -33,21 +33,21 @@ pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A planned instant as ISO 8601 in UTC.
+/// Formats a scheduled time as ISO 8601 in UTC.
 #[must_use]
 pub fn instant(planned: PlannedInstant) -> String {
     Timestamp::from_millisecond(planned.as_i64())
         .map_or_else(|_| format!("{planned:?}"), |instant| instant.to_string())
 }
 
-/// A planned instant as the clocks in the pattern's time zone show it, with the offset; in UTC if there is no other.
+/// Formats a scheduled time in the schedule's time zone, with its offset; in UTC if the schedule has no time zone.
 #[must_use]
 pub fn local(when: &When, planned: PlannedInstant) -> String {
     let local = when.local(planned).filter(|local| !local.ends_with("+00:00"));
     local.unwrap_or_else(|| instant(planned))
 }
 
-/// The pattern of a schedule in the units of people, as the flags of `simba every` take them.
+/// Formats an interval or cron expression in the notation that `simba every` accepts.
 #[must_use]
 pub fn pattern(pattern: &str) -> String {
     pattern.parse::<When>().map_or_else(|_| pattern.to_owned(), |when| format!("{when:#}"))
@@ -61,7 +61,7 @@ pub struct Owner {
     pub node: String,
     /// The name of its host.
     pub host: String,
-    /// Its process on that host.
+    /// Its process ID.
     pub pid: u32,
     /// Its session.
     pub session: String,
@@ -85,7 +85,7 @@ impl From<&HeldRecord> for Owner {
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Lease {
-    /// The version of this form: 1.
+    /// The format version: 1.
     pub v: u8,
     /// Its name.
     pub name: String,
@@ -99,7 +99,7 @@ pub struct Lease {
     pub held_ms: Option<u64>,
     /// The time since the owner's last renewal.
     pub renewed_ms_ago: Option<u64>,
-    /// The time until the lease is free if its owner dies now.
+    /// The time until the lease expires unless it is renewed.
     pub remaining_ms: Option<u64>,
     /// The transactions of former owners that block the lease or a fenced write. Only `simba who` looks for them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -159,7 +159,7 @@ impl Lease {
 pub struct Session {
     /// One of its leases.
     pub held: HeldRecord,
-    /// How many leases it works under.
+    /// The number of leases it holds, excluding internal ones.
     pub leases: usize,
 }
 
@@ -184,17 +184,17 @@ pub struct Node {
     pub node: String,
     /// The name of its host.
     pub host: String,
-    /// Its process on that host.
+    /// Its process ID.
     pub pid: u32,
     /// The version of Simba that it runs.
     pub version: String,
     /// Its session.
     pub session: String,
-    /// How many leases it works under.
+    /// The number of leases it holds, excluding internal ones.
     pub leases: usize,
     /// The time since its last renewal.
     pub renewed_ms_ago: u64,
-    /// The time until its leases are free if it dies now.
+    /// The time until its leases expire unless it renews them.
     pub remaining_ms: u64,
     /// When the drain of its host ends, as ISO 8601 in UTC.
     pub drained_until: Option<String>,
@@ -279,15 +279,15 @@ impl From<&GroupRecord> for Group {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum RunResult {
-    /// It goes on.
+    /// It is in progress.
     Running,
-    /// It ended well.
+    /// It succeeded.
     Succeeded,
-    /// It returned an error, panicked, or exited with another code than 0.
+    /// It returned an error, panicked, or exited with a non-zero code.
     Failed,
-    /// Its end was not recorded.
+    /// Its completion was not recorded.
     Interrupted,
-    /// It has ended, and an older version led it, or the store did not answer just then.
+    /// It finished with an unknown result: the leader ran an older version, or the store was unreachable.
     Unknown,
 }
 
@@ -332,10 +332,10 @@ pub(crate) fn outcome_in_words(run: &schedule::Run) -> String {
         (RunOutcome::Abandoned, _) => "restart limit reached".to_owned(),
         (outcome, _) => outcome.as_str().replace('_', " "),
     };
-    words + if run.manual { ", by hand" } else { "" }
+    words + if run.manual { ", manual" } else { "" }
 }
 
-/// How the last run of a schedule ended, in words. `None` if there was none.
+/// How the last run of a schedule ended, as display text. `None` if there was none.
 #[must_use]
 pub fn result_in_words(job: &ScheduleRecord) -> Option<String> {
     last_run(job).map(outcome_in_words)
@@ -353,17 +353,17 @@ pub fn next_run(job: &ScheduleRecord, now: PlannedInstant) -> Option<PlannedInst
 pub struct Job {
     /// Its name.
     pub name: String,
-    /// When it runs. `None` if the leader has an older version.
+    /// Its interval or cron expression. `None` if the leader has an older version.
     pub pattern: Option<String>,
     /// The last run.
     pub last: Option<Run>,
-    /// The next planned instant. `None` while nobody leads.
+    /// The next scheduled time. `None` while nobody leads.
     pub next: Option<String>,
-    /// The same, in milliseconds since 1970.
+    /// The same, in milliseconds since the Unix epoch.
     pub next_ms: Option<u64>,
     /// The process that leads it.
     pub leader: Option<Owner>,
-    /// Processes that stand by with another pattern.
+    /// Processes that stand by with a different schedule.
     pub other_patterns: Vec<OtherOwner>,
     /// Its [state](schedule::State::as_str).
     pub state: &'static str,
@@ -371,7 +371,7 @@ pub struct Job {
     pub overdue_ms: u64,
     /// How many runs in a row have failed.
     pub failures: u32,
-    /// The end of its last success, in milliseconds since 1970.
+    /// When its last successful run finished, in milliseconds since the Unix epoch.
     pub last_success_ms: Option<u64>,
     /// The pause, while it lasts.
     pub pause: Option<Pause>,
@@ -381,11 +381,11 @@ pub struct Job {
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Run {
-    /// The planned instant.
+    /// The scheduled time.
     pub planned: String,
-    /// The same, in milliseconds since 1970.
+    /// The same, in milliseconds since the Unix epoch.
     pub planned_ms: u64,
-    /// Whether a person started it.
+    /// Whether it was triggered manually.
     pub by_hand: bool,
     /// How it ended.
     pub result: RunResult,
@@ -393,11 +393,11 @@ pub struct Run {
     pub exit_code: Option<u8>,
 }
 
-/// A process that stands by with another pattern than the leader's.
+/// A process that stands by with a different schedule from the leader's.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct OtherOwner {
-    /// Its pattern, which does nothing until it leads.
+    /// Its schedule, which has no effect until it leads.
     pub pattern: String,
     /// The process.
     pub owner: Owner,

@@ -205,7 +205,7 @@ async fn a_reader_learns_why_a_term_was_lost_and_misses_nothing() -> Tested {
     let page = get(&app, "/ops/simba").await.text;
     assert!(page.contains("&lt;script&gt;alert(&#39;a&#39;)&lt;/script&gt;"), "{page}");
     assert!(!page.contains("<script>alert"), "an error is text");
-    assert!(page.contains("lost it: no renewal succeeded"), "{page}");
+    assert!(page.contains("lost the lease: no renewal succeeded"), "{page}");
     a.close().await;
     Ok(())
 }
@@ -234,7 +234,7 @@ async fn data_from_before_an_outage_are_no_answer() -> Tested {
         (StatusCode::SERVICE_UNAVAILABLE, true)
     );
     let page = get(&app, "/ops/simba").await.text;
-    assert!(page.contains("<strong>Old data:</strong> the store has not answered since"), "{page}");
+    assert!(page.contains("<strong>Stale data:</strong> the store has not responded since"), "{page}");
     assert!(page.contains("id=\"lease-report\"") && !page.contains("id='verdict'"), "{page}");
     a.close().await;
     Ok(())

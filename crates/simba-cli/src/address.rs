@@ -30,7 +30,7 @@ impl FromStr for Address {
         let here = |port: &str| Some(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port.parse().ok()?));
         let address = text.parse().ok().or_else(|| here(text.strip_prefix("localhost:").unwrap_or(text)));
         address.map(Self).ok_or_else(|| {
-            "it is no IP address with a port; write 127.0.0.1:7462 for this host only, or 0.0.0.0:7462 for all".to_owned()
+            "expected an IP address and port, such as 127.0.0.1:7462 (loopback only) or 0.0.0.0:7462 (all interfaces)".to_owned()
         })
     }
 }

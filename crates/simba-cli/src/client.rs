@@ -52,11 +52,14 @@ pub(crate) async fn connect_as(
     address: Option<&str>,
 ) -> Result<Simba, Exit> {
     if settings.url_is_default {
-        log::info(format!("using {} (this user on this host only; choose a store with --url)", settings.url));
+        log::info(format!(
+            "using {} (local to this user and host; use --url for a shared store)",
+            settings.url
+        ));
     }
     if settings.shows_a_password() {
         log::info(
-            "every user of this host can read the password in --url in the list of processes; use SIMBA_URL or --url-file",
+            "the password in --url is visible to all users in the process list; use SIMBA_URL or --url-file",
         );
     }
     let mut builder = store::client(settings)?.node(settings.node.as_str()).timing(settings.timing);
@@ -84,7 +87,7 @@ pub(crate) async fn connect_as(
         report_incident(&mut held_up, event);
         match event {
             Event::Drained { left } => {
-                log::info(format!("this host is drained for {}, and takes no new work", show(*left)));
+                log::info(format!("this host is drained for {}, and accepts no new work", show(*left)));
             }
             Event::Undrainable { why } if is_service => {
                 log::warn(format!("`simba step-down` and `simba drain` cannot reach this process: {why}"));
@@ -93,7 +96,7 @@ pub(crate) async fn connect_as(
                 if is_service && is_lasting(failure) && !std::mem::replace(&mut warned_of_watch, true) =>
             {
                 log::warn(format!(
-                    "cannot listen for releases, so a handover may take a renew interval: {failure}"
+                    "cannot subscribe to lease releases, so a handover may take up to one renew interval: {failure}"
                 ));
             }
             _ => {}
@@ -138,19 +141,19 @@ fn report_incident(held_up: &mut String, event: &Event) {
             let leader = leader.as_ref().map_or_else(|| "another process".to_owned(), ToString::to_string);
             let [theirs, ours] = [theirs, ours].map(|pattern| output::pattern(pattern));
             log::warn(format!(
-                "schedule {:?} has another pattern at its leader, {leader}: {theirs:?} is in force; {ours:?} does nothing until \
-                 this process leads; start all hosts with the same pattern",
+                "schedule {:?} differs between hosts: the leader, {leader}, uses {theirs:?}; {ours:?} has no effect until this process \
+                 leads; start all hosts with the same schedule",
                 name.as_str()
             ));
         }
         Event::PatternCaution { name, what } => log::warn(format!("schedule {:?}: {what}", name.as_str())),
         Event::RunCutOff { name, planned } => log::warn(format!(
-            "the run of {:?} planned for {} was interrupted, or its end was not recorded; simba does not repeat it",
+            "the run of {:?} scheduled for {} was interrupted, or its completion was not recorded; it will not be repeated",
             name.as_str(),
             output::instant(*planned),
         )),
         Event::RunAbandoned { name, planned, restarts } => log::warn(format!(
-            "the run of {:?} planned for {} was interrupted, and has reached the restart limit (--max-restarts {restarts}); simba gives up on it",
+            "the run of {:?} scheduled for {} was interrupted and has reached the restart limit (--max-restarts {restarts}); abandoning it",
             name.as_str(),
             output::instant(*planned),
         )),
@@ -159,7 +162,7 @@ fn report_incident(held_up: &mut String, event: &Event) {
         }
         Event::NotAdvertised { why, .. } if *held_up != **why => {
             (**why).clone_into(held_up);
-            log::warn(format!("cannot publish the address of --advertise; retrying: {why}"));
+            log::warn(format!("cannot publish the --advertise address; retrying: {why}"));
         }
         Event::Stalled { name, idle, .. } => log::warn(format!(
             "no `simba progress` for {:?} in {}; terminating the command and stepping down",
@@ -167,7 +170,7 @@ fn report_incident(held_up: &mut String, event: &Event) {
             show(*idle)
         )),
         Event::ReleaseFailed { failure } => log::warn(format!(
-            "the store did not confirm the release of a lease, which may stay held until its lease time has passed: {failure}"
+            "the store did not confirm the release of a lease, which may stay held until it expires: {failure}"
         )),
         _ => {}
     }
@@ -194,7 +197,8 @@ impl Outage {
         match event {
             Event::SessionOpened { .. } | Event::SessionResumed { .. } => {
                 (self.had_a_session, self.other_store) = (true, false);
-                std::mem::take(&mut self.no_session).then_some(OutageChange::Ends("the store answers again"))
+                std::mem::take(&mut self.no_session)
+                    .then_some(OutageChange::Ends("the store is reachable again"))
             }
             // Also during an outage, which the replacement of a store usually begins with.
             Event::OpenFailed { failure, .. }
@@ -211,10 +215,10 @@ impl Outage {
             Event::AttemptFailed { failure, .. }
                 if !self.no_session && !std::mem::replace(&mut self.no_lease, true) =>
             {
-                Some(OutageChange::Begins(format!("could not acquire the lease; retrying: {failure}")))
+                Some(OutageChange::Begins(format!("cannot acquire the lease; retrying: {failure}")))
             }
             Event::Elected { .. } | Event::Refused { .. } => std::mem::take(&mut self.no_lease)
-                .then_some(OutageChange::Ends("the store grants leases again")),
+                .then_some(OutageChange::Ends("the store is granting leases again")),
             _ => None,
         }
     }
@@ -241,7 +245,7 @@ async fn session(client: &Simba, settings: &Settings, patience: Patience) -> Res
                 return Exit::from(&failure);
             }
         }
-        Exit::bug("the client has ended")
+        Exit::bug("the client stopped unexpectedly")
     };
     let ready = async {
         let (mut reported, mut limit) = (false, first);
@@ -294,13 +298,13 @@ fn not_ready(settings: &Settings, waited: Duration, last: Option<Box<Failure>>, 
     let exit = match last {
         None => {
             // No failure names the servers.
-            let text = format!("{} did not answer within {}", location(&settings.url), show(waited));
+            let text = format!("{} did not respond within {}", location(&settings.url), show(waited));
             Exit::new(UNAVAILABLE, text)
         }
         last => Exit::from(simba::Error::NotReady { waited, last }),
     };
     let advice = flag
         .filter(|_| is_silent)
-        .map_or_else(String::new, |flag| format!("; a longer {flag} gives it more time"));
+        .map_or_else(String::new, |flag| format!("; increase {flag} to wait longer"));
     Exit { message: exit.message + &advice, ..exit }
 }

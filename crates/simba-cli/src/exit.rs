@@ -58,7 +58,7 @@ impl Exit {
 
     /// The system refused a thread.
     pub(crate) fn no_thread(error: &std::io::Error) -> Self {
-        Self::new(INTERNAL, format!("the operating system refused a thread: {}", refused(error)))
+        Self::new(INTERNAL, format!("cannot start a thread: {}", refused(error)))
     }
 
     pub(crate) fn bug(what: impl std::fmt::Display) -> Self {
@@ -93,9 +93,12 @@ impl From<simba::Error> for Exit {
             simba::Error::NotReady { waited, last } => {
                 let (code, why) = match last {
                     Some(failure) => (Self::from(&**failure).code, &*failure.message),
-                    None => (UNAVAILABLE, "the store did not answer"),
+                    None => (UNAVAILABLE, "the store did not respond"),
                 };
-                Self::new(code, format!("no session with the store within {}: {why}", show(*waited)))
+                Self::new(
+                    code,
+                    format!("cannot open a session with the store within {}: {why}", show(*waited)),
+                )
             }
             simba::Error::Name(_)
             | simba::Error::Url(_)
@@ -127,14 +130,14 @@ impl From<simba::LockError> for Exit {
 
 impl From<std::io::Error> for Exit {
     fn from(error: std::io::Error) -> Self {
-        Self::new(INTERNAL, format!("the operating system refused: {error}"))
+        Self::new(INTERNAL, format!("operating system error: {error}"))
     }
 }
 
 /// Why the system refused a process or a thread, and what to do.
 pub(crate) fn refused(error: &std::io::Error) -> String {
     let advice = if error.kind() == ErrorKind::WouldBlock {
-        "; too many processes run: raise the limit (ulimit -u, TasksMax= of systemd, or that of the container)"
+        "; too many processes: raise the limit (ulimit -u, systemd's TasksMax=, or the container's PID limit)"
     } else {
         ""
     };

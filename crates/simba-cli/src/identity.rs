@@ -24,7 +24,7 @@ pub(crate) fn report(found: &Identity) {
     report_new(found);
     match (found.check(None), found.id()) {
         (Err(failure), _) => log::warn(failure.message),
-        (Ok(()), Some(id)) => log::info(format!("the identity of the store is {id}")),
+        (Ok(()), Some(id)) => log::info(format!("the store ID is {id}")),
         (Ok(()), None) => {}
     }
 }
@@ -38,8 +38,8 @@ fn report_new(found: &Identity) {
 pub(crate) fn report_change(event: &Event) {
     if let Event::StoreChanged { place, before, id } = event {
         log::warn(format!(
-            "{place} is another store than before: its identity was {before} and is {id}; it was emptied or replaced, and nodes that \
-             still use the old one may own the same leases; to refuse other stores, set store_id"
+            "the store at {place} was emptied or replaced: its ID changed from {before} to {id}; nodes that still use the old store may \
+             hold the same leases; set store_id to reject any other store"
         ));
     }
 }
@@ -60,9 +60,7 @@ pub(crate) fn finding(found: &Identity, wanted: Option<StoreId>) -> Option<Findi
         (Ok(()), None) if place.is_empty() => return None,
         (Ok(()), None) => Finding::new(
             Level::Note,
-            format!(
-                "the store at {place} has no identity, so nobody notices if another store takes its place"
-            ),
+            format!("the store at {place} has no ID, so simba cannot detect if it is replaced"),
             "run `simba schema apply` as the owner of the store",
         ),
     })

@@ -1,17 +1,17 @@
-//! The command `simba`: runs work on exactly one of several machines at a time.
+//! The command `simba`: leader election, distributed locks and run-once cron for any program.
 //!
 //! It uses only the public API of the library.
 //!
 //! | module | content |
 //! |---|---|
 //! | `args`, `parse` | the command line and its help |
-//! | `settings` | the settings, from flags, variables and files |
-//! | `command` | the verbs |
+//! | `settings` | the settings, from flags, environment variables and files |
+//! | `command` | the subcommands |
 //! | `keeper` | holds a lease while a command runs |
-//! | `guard` | the process that ends the command before the deadline |
-//! | `identity` | which store this is, and its birth |
+//! | `guard` | the process that terminates the command before the deadline |
+//! | `identity` | the store ID, and messages about a new or replaced store |
 //! | `screen` | the screen of `simba top` |
-//! | `http` | the page, health checks and metrics: who may read them, and the server |
+//! | `http` | the HTTP server and authentication for the web UI, health checks and metrics |
 //! | `demo` | `simba demo`, its nodes, and the checker that the tests share |
 //! | `log`, `output`, `panics` | messages on standard error, data on standard output |
 

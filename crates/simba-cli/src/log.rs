@@ -189,7 +189,7 @@ fn write_all(entries: &Receiver<Entry>) {
         }
         let lost = LOST.swap(0, Ordering::Relaxed);
         if lost > 0 {
-            let text = format!("{lost} messages are missing here, because nobody read standard error");
+            let text = format!("dropped {lost} log messages because standard error was blocked");
             drop(io::stderr().write_all(render("info", &text, None).as_bytes()));
         }
     }

@@ -19,8 +19,8 @@ pub(crate) fn report_in_one_line() {
         let Some(library) = panic.location().and_then(|at| library_of(at.file())) else {
             return usual(panic);
         };
-        let why = panic.payload_as_str().unwrap_or("no text");
-        let text = format!("the library {library} has stopped with an internal error: {why}");
+        let why = panic.payload_as_str().unwrap_or("no message");
+        let text = format!("the library {library} failed with an internal error: {why}");
         let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
         // A call that is retried fails in the same way.
         if *last != text {

@@ -101,29 +101,31 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
             }
             _ if has_command => Some("to run a command under a lease: simba run NAME -- COMMAND"),
             "list" | "ls" => Some("to list the leases: simba status"),
-            "release" | "unlock" => Some("to free a lease that another process holds: simba force-release"),
+            "release" | "unlock" => {
+                Some("to release a lease that another process holds: simba force-release")
+            }
             _ => None,
         },
         ErrorKind::UnknownArgument => match wrong(ContextKind::InvalidArg) {
-            "--timeout" if verb == "run" => {
-                Some("--wait 30s limits the wait for the lease, --max-run 30s the time of the command")
-            }
+            "--timeout" if verb == "run" => Some(
+                "--wait 30s limits the wait for the lease, and --max-run 30s limits the command's run time",
+            ),
             word if word
                 .strip_prefix('-')
                 .is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit())) =>
             {
-                Some("a time or number cannot be negative; write it without the minus")
+                Some("a duration or number cannot be negative; remove the minus sign")
             }
             word if runs && !has_command && !word.starts_with('-') => {
-                Some("write -- before the command: simba run NAME -- COMMAND")
+                Some("put -- before the command: simba run NAME -- COMMAND")
             }
             _ => None,
         },
         ErrorKind::ValueValidation if verb == "evict" => {
-            Some("`simba who NAME` prints the session of an owner")
+            Some("`simba who NAME` prints the owner's session ID")
         }
         ErrorKind::MissingRequiredArgument if verb == "force-release" => {
-            Some("`simba who NAME` prints the token of the term to end")
+            Some("`simba who NAME` prints the current token")
         }
         _ => None,
     }
@@ -178,8 +180,8 @@ mod tests {
     #[test]
     fn a_common_mistake_gets_advice() {
         for (line, advice) in [
-            ("run job true", "write -- before the command"),
-            ("run --wait job true", "write -- before the command"),
+            ("run job true", "put -- before the command"),
+            ("run --wait job true", "put -- before the command"),
             ("job -- true", "simba run NAME -- COMMAND"),
             ("laed job -- true", "'lead'"),
             ("run job --timeout 5s -- true", "--max-run 30s"),

@@ -66,7 +66,7 @@ pub(crate) fn send(message: &str) {
         socket.send_to_addr(message.as_bytes(), &to)
     });
     if let Err(error) = sent {
-        log::info(format!("cannot report to the service manager: {error}"));
+        log::info(format!("cannot notify the service manager: {error}"));
     }
 }
 

@@ -20,7 +20,7 @@ pub(crate) fn shorten(text: &str) -> Cow<'_, str> {
         }
         let begin: String = line.chars().take(LINE - END).collect();
         let end: String = line.chars().skip(length - END).collect();
-        format!("{begin} [{} characters left out] {end}", length - LINE)
+        format!("{begin} [{} characters omitted] {end}", length - LINE)
     });
     lines.collect::<Vec<_>>().join("\n").into()
 }
@@ -35,7 +35,7 @@ mod tests {
             format!("simba.toml:1: {:?} cannot be a node label; use letters", "é".repeat(1_000_000));
         let short = shorten(&message);
         assert!(short.starts_with("simba.toml:1: ") && short.ends_with("use letters"), "{short}");
-        assert!(short.chars().count() < 1_300 && short.contains("characters left out"), "{short}");
+        assert!(short.chars().count() < 1_300 && short.contains("characters omitted"), "{short}");
         assert_eq!(shorten("short\nlines\n"), "short\nlines\n");
     }
 }

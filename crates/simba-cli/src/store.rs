@@ -139,7 +139,7 @@ impl Retries {
             Ok(answer) => {
                 self.answered = true;
                 if std::mem::take(&mut self.failing) {
-                    log::info("the store answers again");
+                    log::info("the store is reachable again");
                 }
                 Ok(Some(answer))
             }

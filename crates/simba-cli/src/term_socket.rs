@@ -141,7 +141,7 @@ pub(crate) fn ask(path: &Path) -> io::Result<Duration> {
     stream.set_read_timeout(Some(PATIENCE))?;
     let mut text = String::new();
     Read::by_ref(&mut stream).take(32).read_to_string(&mut text)?;
-    let millis = text.trim_end().parse().map_err(|_| io::Error::other("the answer is not a number"))?;
+    let millis = text.trim_end().parse().map_err(|_| io::Error::other("the response is not a number"))?;
     Ok(Duration::from_millis(millis))
 }
 

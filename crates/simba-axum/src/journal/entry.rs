@@ -8,37 +8,37 @@ use simba::{
     clock::{BootClock, Clock},
 };
 
-/// How much an event matters.
+/// The severity of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Level {
-    /// It belongs to the work.
+    /// Normal operation.
     Info,
-    /// It may need a person.
+    /// May need an operator's attention.
     Warning,
     /// A term was lost, or something is broken.
     Error,
 }
 
-/// Something that happened, in words.
+/// A human-readable description of an event.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Note {
     /// What kind of event this is.
     pub event: &'static str,
-    /// How much it matters.
+    /// Its severity.
     pub level: Level,
     /// The lease, schedule or group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lease: Option<String>,
-    /// The node, where it is not the one that answers.
+    /// The node, unless it is the one serving the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// The token of the term.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
-    /// Why a term of the node that answers has ended.
+    /// Why the term ended, for terms of the serving node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<&'static str>,
     /// What happened.
@@ -76,7 +76,7 @@ impl Note {
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Entry {
-    /// The version of this form: 1.
+    /// The format version: 1.
     pub v: u8,
     /// Its id in this process.
     pub id: String,
@@ -84,7 +84,7 @@ pub struct Entry {
     pub time: String,
     #[serde(skip)]
     pub(crate) at: Instant,
-    /// What it is.
+    /// The event.
     #[serde(flatten)]
     pub note: Note,
 }

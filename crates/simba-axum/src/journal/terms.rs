@@ -113,7 +113,7 @@ impl Terms {
             let token = lease.token.to_string();
             let is_over = |span: &Span| span.start < now && (lease.held.is_none() || span.token != token);
             for span in timeline.spans.iter_mut().filter(|span| span.end.is_none() && is_over(span)) {
-                let reason = "ended while nobody was watching the store".to_owned();
+                let reason = "ended while this server was not polling the store".to_owned();
                 span.end = Some(End { at: now, level: Level::Info, reason });
             }
             if let Some(held) = &lease.held {

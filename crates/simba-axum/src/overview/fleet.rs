@@ -25,14 +25,14 @@ const MOST_LEASES: usize = 2_000;
 /// The most free leases, of which only the names are shown.
 const MOST_FREE: usize = 200;
 
-/// What a store held at one time.
+/// A snapshot of a store.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Fleet {
     /// When the scan began, by this host's wall clock.
     pub now: PlannedInstant,
     scan: Arc<Scan>,
-    /// What asks for a person.
+    /// Problems that need an operator's attention.
     pub troubles: Vec<Trouble>,
     /// The first 2,000 held leases, elections first. Partitions, permits and internal leases are left out.
     pub leases: Vec<LeaseRecord>,
@@ -40,7 +40,7 @@ pub struct Fleet {
     pub held: usize,
     /// The names of the first 200 free leases.
     pub free_names: Vec<LeaseName>,
-    /// How many leases are free that were held before.
+    /// The number of free leases that have been held before.
     pub free: usize,
     /// The nodes, sorted by their labels.
     pub nodes: Vec<NodeState>,
@@ -62,7 +62,7 @@ pub struct LockSet {
     pub name: String,
     /// `semaphore` or `keyed locks`.
     pub kind: &'static str,
-    /// How many are held, in words.
+    /// How many are held, as display text.
     pub counts: String,
 }
 
@@ -91,7 +91,7 @@ impl Fleet {
         }
     }
 
-    /// The address that the owner of this lease advertises. It is the user's text.
+    /// The address that the owner of this lease advertises. It is untrusted input.
     #[must_use]
     pub fn address(&self, lease: &LeaseName) -> Option<&str> {
         self.scan.addresses.get(lease).map(|address| &**address)
@@ -118,7 +118,7 @@ impl Fleet {
         between(time, self.now)
     }
 
-    /// How old this is now.
+    /// The age of this snapshot.
     #[must_use]
     pub fn age(&self) -> Duration {
         self.scan.age()
@@ -132,20 +132,20 @@ impl Fleet {
         format!("{time} UTC")
     }
 
-    /// The time until the leases of this process are free if it dies now.
+    /// The time until this process's leases expire unless it renews them.
     #[must_use]
     pub fn time_left(&self, held: &HeldRecord) -> TimeLeft {
         TimeLeft { whole: held.remaining + held.renewed_ago, left: held.remaining.saturating_sub(self.age()) }
     }
 }
 
-/// The time until the leases of a process are free if it dies now.
+/// The time until a process's leases expire unless it renews them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TimeLeft {
-    /// The time after a renewal.
+    /// The time left immediately after a renewal.
     pub whole: Duration,
-    /// What is left of it.
+    /// The time left now.
     pub left: Duration,
 }
 
@@ -156,14 +156,14 @@ impl TimeLeft {
         self.left * 2 < self.whole
     }
 
-    /// The time for people. Nobody knows whether the owner of old data has renewed since.
+    /// The time left as display text, or `?` at zero: the owner may have renewed since the scan.
     #[must_use]
     pub fn text(self) -> String {
         if self.left.is_zero() { "?".to_owned() } else { show(self.left) }
     }
 }
 
-/// A node. A host may have a process for each lease, and they count as one.
+/// A node. Processes with the same label count as one node.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct NodeState {
@@ -171,11 +171,11 @@ pub struct NodeState {
     pub label: String,
     /// Its processes that hold leases or stand by.
     pub processes: usize,
-    /// How many leases they work under.
+    /// The number of leases they hold, excluding internal ones.
     pub leases: usize,
-    /// The names of its hosts, with commas.
+    /// Its host names, comma-separated.
     pub hosts: String,
-    /// The versions of Simba that it runs, with commas.
+    /// The versions of Simba that it runs, comma-separated.
     pub versions: String,
     /// The process with the least time left.
     pub next: HeldRecord,

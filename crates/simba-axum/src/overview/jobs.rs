@@ -18,7 +18,7 @@ pub struct JobState {
     pub name: LeaseName,
     /// The process that leads it.
     pub leader: Option<HeldRecord>,
-    /// When it runs, in the units of people.
+    /// Its interval or cron expression, as display text.
     pub pattern: String,
     /// The last run.
     pub last: Option<LastRunState>,
@@ -26,7 +26,7 @@ pub struct JobState {
     pub next: Option<NextRun>,
     /// Its status.
     pub status: Status,
-    /// What explains its state, such as the reason of a pause. It may be empty, and may contain a user's text.
+    /// Details of its state, such as the reason for a pause. May be empty, and may contain untrusted input.
     pub detail: String,
     record: ScheduleRecord,
 }
@@ -37,9 +37,9 @@ pub struct JobState {
 pub struct LastRunState {
     /// How it ended: `ok`, `running`, `failed, code 3`.
     pub result: String,
-    /// How long ago it was planned.
+    /// How long ago it started, or was scheduled if the start is unknown.
     pub ago: Duration,
-    /// For when it was planned, in the time zone of the schedule.
+    /// Its scheduled time, in the schedule's time zone.
     pub time: String,
 }
 
@@ -49,7 +49,7 @@ pub struct LastRunState {
 pub struct NextRun {
     /// The time until then.
     pub in_time: Duration,
-    /// When it is, in the time zone of the schedule.
+    /// Its scheduled time, in the schedule's time zone.
     pub time: String,
 }
 
@@ -66,7 +66,7 @@ impl JobState {
         Self {
             name: job.name.clone(),
             leader: job.leader.clone(),
-            pattern: job.pattern.as_deref().map_or_else(|| "unknown pattern".to_owned(), pattern),
+            pattern: job.pattern.as_deref().map_or_else(|| "unknown schedule".to_owned(), pattern),
             last,
             next: status.next.map(|next| NextRun { in_time: between(now, next), time: time(job, next) }),
             status,

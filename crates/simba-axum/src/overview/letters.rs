@@ -11,7 +11,7 @@ impl Letters {
         Self(labels.collect::<BTreeSet<_>>().into_iter().map(str::to_owned).collect())
     }
 
-    /// The place of a node among all of them, for example to choose its colour.
+    /// The index of a node, for example to choose its colour.
     #[must_use]
     pub fn place(&self, label: &str) -> usize {
         self.0.binary_search_by(|known| known.as_str().cmp(label)).unwrap_or(self.0.len())

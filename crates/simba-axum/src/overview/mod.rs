@@ -1,4 +1,4 @@
-//! What people look at in a store: chosen, counted and in order. The page and `simba top` show the same.
+//! A summary of a store for display. The web UI and `simba top` both render it.
 //!
 //! ```
 //! use std::time::Duration;
@@ -10,7 +10,7 @@
 //! let observer = Observer::new(&simba.inspect());
 //! let seen = observer.look(Duration::from_secs(5)).await;
 //! if let Some(fleet) = seen.fleet.filter(|_| seen.failure.is_none()) {
-//!     println!("{} leases are held, and {} things are wrong", fleet.held, fleet.troubles.len());
+//!     println!("{} leases are held, and there are {} problems", fleet.held, fleet.troubles.len());
 //! }
 //! # simba.close().await;
 //! # Ok::<(), simba::Error>(())
@@ -40,7 +40,7 @@ use crate::{
     store::{Seen, Store},
 };
 
-/// Looks at a store again and again, and remembers what has changed. It opens no session.
+/// Scans a store on request, and records what changes between scans. It opens no session.
 #[derive(Clone, Debug)]
 pub struct Observer {
     store: Arc<Store>,
@@ -48,20 +48,20 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// Creates an observer that has not looked yet.
+    /// Creates an observer that has not scanned the store yet.
     #[must_use]
     pub fn new(inspector: &Inspector) -> Self {
         let journal = Arc::new(Journal::default());
         Self { store: Store::new(inspector.clone(), Arc::clone(&journal), None), journal }
     }
 
-    /// Looks at the store, and returns what is known after so much time at the latest. Old data have a [failure](Overview::failure), or
-    /// are [late](Overview::is_late).
+    /// Scans the store, waits at most `patience`, and returns the latest known state. A stale result has a [failure](Overview::failure) or
+    /// is [late](Overview::is_late).
     ///
-    /// One scan serves for a second, or longer if the store is slow: each reads every lease.
+    /// A scan reads every lease, so its result is cached for a second, or longer if the store is slow.
     ///
     /// # Panics
-    /// Outside of a tokio runtime.
+    /// Panics outside a tokio runtime.
     pub async fn look(&self, patience: Duration) -> Overview {
         Overview::new(&self.store.seen(patience).await, &self.journal)
     }
@@ -71,7 +71,7 @@ impl Observer {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Overview {
-    /// What the store held. `None` if it has never answered.
+    /// The last snapshot. `None` if the store has never responded.
     pub fleet: Option<Fleet>,
     /// Why the last scan failed.
     pub failure: Option<Arc<str>>,
@@ -101,20 +101,20 @@ impl Overview {
         Self { fleet, failure: seen.failure.clone(), ends, events, letters, late: seen.late() }
     }
 
-    /// Whether the data are so old that the store must have trouble, although no scan has failed yet.
+    /// Whether the data is stale, even if no scan has failed yet.
     #[must_use]
     pub fn is_late(&self) -> bool {
         self.fleet.as_ref().is_some_and(|fleet| fleet.age() > self.late)
     }
 }
 
-/// Whether this character could hide a part of a text, turn it around, or command a terminal: a control character, or a mark of direction.
+/// Whether this is a control or bidirectional formatting character, which could hide or reorder text or control a terminal.
 #[must_use]
 pub fn is_hidden(c: char) -> bool {
     c.is_control() || matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// A time in whole seconds, with its units: these views change about once a second.
+/// Formats a duration in whole seconds, with units.
 #[must_use]
 pub fn show(time: Duration) -> String {
     Roughly(Duration::from_secs(time.as_secs())).to_string()

@@ -44,7 +44,7 @@ pub(super) fn troubles(scan: &Scan, jobs: &[JobState], journal: &Journal) -> Vec
         let text = match free {
             0 => continue,
             _ if group.members.is_empty() => {
-                format!("has no member; {}", advice(scan, &group.name))
+                format!("has no members; {}", advice(scan, &group.name))
             }
             _ => format!("has no owner for {free} of {} partitions", group.partitions),
         };
@@ -53,7 +53,9 @@ pub(super) fn troubles(scan: &Scan, jobs: &[JobState], journal: &Journal) -> Vec
     for (job, record) in jobs.iter().zip(&scan.jobs) {
         let others = record.others.iter().map(|other| {
             let (node, pattern) = (&other.held.owner.node, pattern(&other.pattern));
-            format!("has another pattern on {node}, {pattern}, which does nothing until that node leads")
+            format!(
+                "has a different schedule on {node}, {pattern}, which has no effect until that node leads"
+            )
         });
         let texts = problem(scan, job).into_iter().chain(others);
         all.extend(texts.map(|text| Trouble { name: job.name.to_string(), text, subject: Subject::Job }));
@@ -65,7 +67,7 @@ pub(super) fn troubles(scan: &Scan, jobs: &[JobState], journal: &Journal) -> Vec
 fn advice(scan: &Scan, name: &str) -> String {
     match scan.drained.first() {
         Some(drained) => format!("{} is drained", drained.owner.node),
-        None => format!("start one, or run `simba retire {name}`"),
+        None => format!("start it on a host, or run `simba retire {name}`"),
     }
 }
 
@@ -76,9 +78,9 @@ fn problem(scan: &Scan, job: &JobState) -> Option<String> {
         State::NoLeader if job.status.failures > 0 => {
             "has no leader, and its last run did not succeed".to_owned()
         }
-        State::NoLeader => format!("runs on no host; {}", advice(scan, job.name.as_str())),
+        State::NoLeader => format!("is not running on any host; {}", advice(scan, job.name.as_str())),
         State::Failing => format!("is failing: {}", failure.as_deref().unwrap_or("see its history")),
-        State::Overdue if job.status.is_running => "runs much longer than usual".to_owned(),
+        State::Overdue if job.status.is_running => "is running much longer than usual".to_owned(),
         State::Overdue => "has not run".to_owned(),
         _ => return None,
     };

@@ -10,12 +10,7 @@ impl Page<'_> {
         html.raw("<section id='ends'><h2>Why terms ended</h2>");
         self.list(html, "end", &self.overview.ends, "No term has ended since this server started.");
         html.raw("</section><section id='events'><h2>Latest events</h2>");
-        self.list(
-            html,
-            "event",
-            &self.overview.events,
-            "Nothing else has happened since this server started.",
-        );
+        self.list(html, "event", &self.overview.events, "No other events since this server started.");
         html.raw("</section>");
     }
 

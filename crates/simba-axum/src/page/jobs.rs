@@ -76,7 +76,7 @@ impl Page<'_> {
     }
 
     fn history(&self, html: &mut Html, job: &JobState) {
-        strip(html.section("history", "Runs", "the height of a bar is the duration"), job);
+        strip(html.section("history", "Runs", "bar height shows duration"), job);
         html.table("history", &["Scheduled", "Outcome", "Delay", "Duration", "Node", "Token"]);
         for run in job.runs() {
             html.row(format_args!("run-{}-{}-{}", run.scheduled.as_millis(), run.attempt, run.manual));
@@ -120,8 +120,7 @@ fn strip(html: &mut Html, job: &JobState) {
         job.runs().iter().filter_map(|run| run.duration).max().unwrap_or_default().as_millis().max(1);
     let failed = job.runs().iter().filter(|run| run.outcome.is_failure()).count();
     html.raw("<a class='strip'").attribute("href", format_args!("?job={}", job.name));
-    html.attribute("aria-label", format_args!("{} runs, {failed} without success", job.runs().len()))
-        .raw(">");
+    html.attribute("aria-label", format_args!("{} runs, {failed} unsuccessful", job.runs().len())).raw(">");
     for run in job.runs().iter().rev() {
         let height = run.duration.map_or(4, |duration| duration.as_millis() * 4 / longest);
         let title = format!("{}: {} {}", job.time(run.scheduled), outcome_in_words(run), duration(run));

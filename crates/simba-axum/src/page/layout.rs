@@ -10,8 +10,8 @@ use crate::{
     view::{is_idle, is_slot, millis},
 };
 
-const WELL: &str = "<p id='verdict' class='well'><strong>No problems.</strong> All nodes renew, all partitions and lost leases have an \
-    owner, and no job fails or is overdue.</p>";
+const WELL: &str = "<p id='verdict' class='well'><strong>No problems.</strong> All nodes are renewing, all partitions and lost leases have an \
+    owner, and no job is failing or overdue.</p>";
 
 /// The most names in a list of what this node does.
 const MOST_NAMES: usize = 200;
@@ -112,7 +112,7 @@ impl<'a> Page<'a> {
             }
             (Some(fleet), Some(failure)) => {
                 // Only what stays the same is read out.
-                html.raw("<p id='age' class='stale'><span role='alert'><strong>Old data:</strong> the store has not answered since ");
+                html.raw("<p id='age' class='stale'><span role='alert'><strong>Stale data:</strong> the store has not responded since ");
                 html.element("", fleet.clock(), "</span>").element(
                     ", for ",
                     show(fleet.age()),
@@ -124,7 +124,7 @@ impl<'a> Page<'a> {
                 html.raw("<p id='age' class='stale' role='alert'><strong>No data:</strong> ");
                 html.element(
                     "",
-                    failure.as_deref().unwrap_or("the store has not answered yet"),
+                    failure.as_deref().unwrap_or("the store has not responded yet"),
                     "; retrying.</p>",
                 );
             }

@@ -26,7 +26,7 @@ impl Page<'_> {
             self.band(html.cell("timeline"), axis, spans.iter());
             let last = spans.iter().rev().find_map(|span| Some((self.node_of(span), span.end.as_ref()?)));
             if let Some((node, end)) = last {
-                let verb = if end.level == Level::Error { "lost it" } else { "left" };
+                let verb = if end.level == Level::Error { "lost it" } else { "stopped leading" };
                 html.element("<small>", format_args!("{node} {verb} {} ago", axis.ago(end.at)), "</small>");
             }
             html.cell("for").text(record.held.as_ref().map(held_for).unwrap_or_default()).cell("time");
@@ -53,9 +53,9 @@ impl Page<'_> {
             !fleet.terms.contains_key(record.name.as_str()) && fleet.job(record.name.as_str()).is_none()
         };
         let locks = || fleet.leases.iter().filter(is_lock);
-        html.section("leases", "Locks", "and other leases younger than a minute");
+        html.section("leases", "Locks", "and other leases held for less than a minute");
         if locks().next().is_none() && fleet.sets.is_empty() {
-            html.raw("<p class='none'>None is held.</p>");
+            html.raw("<p class='none'>No locks are held.</p>");
         } else {
             html.raw("<div class='scroll' tabindex='0'>")
                 .table("locks filtered", &["Name", "Owner", "Held for"]);
@@ -75,10 +75,10 @@ impl Page<'_> {
         }
         if fleet.held > fleet.leases.len() {
             html.element("<p class='none'>and ", fleet.held - fleet.leases.len(), " more in ");
-            self.link(html, "api/v1/leases", "the JSON").raw(".</p>");
+            self.link(html, "api/v1/leases", "the JSON API").raw(".</p>");
         }
         if fleet.free > 0 {
-            html.element("<details id='free'><summary>", fleet.free, " free, held before</summary><p>");
+            html.element("<details id='free'><summary>", fleet.free, " free, previously held</summary><p>");
             for name in &fleet.free_names {
                 html.link("lease", name).raw(" ");
             }
@@ -93,7 +93,7 @@ impl Page<'_> {
     pub(super) fn lease_view(&self, html: &mut Html, fleet: &Fleet, name: &str) {
         html.section("lease", name, "lease");
         let Some(record) = fleet.lease(name) else {
-            html.raw("<p class='none'>Nobody has held this lease.</p></section>");
+            html.raw("<p class='none'>This lease has never been held.</p></section>");
             return;
         };
         self.owner(html.raw("<dl><div><dt>Owner<dd>"), fleet, record);

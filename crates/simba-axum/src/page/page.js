@@ -61,16 +61,16 @@
     const limit = setTimeout(() => asking.abort(), PATIENCE);
     try {
       const answer = await fetch(url, { cache: "no-store", signal: asking.signal });
-      if (!answer.ok) throw new Error("the server answers with code " + answer.status);
+      if (!answer.ok) throw new Error("the server responded with status " + answer.status);
       const next = new DOMParser().parseFromString(await answer.text(), "text/html").getElementById("content");
-      if (!next) throw new Error("another server answers");
+      if (!next) throw new Error("the response is not from Simba");
       link(next);
       filter(next);
       patch(content, next);
       received = now();
       failure = "";
     } catch (error) {
-      failure = error instanceof TypeError || error.name === "AbortError" ? "the server of this page does not answer" : error.message;
+      failure = error instanceof TypeError || error.name === "AbortError" ? "the server is not responding" : error.message;
     } finally {
       clearTimeout(limit);
       asking = null;
@@ -85,12 +85,12 @@
     const passed = since(received), age = Number(content.dataset.age) + passed;
     const fresh = document.querySelector("#age.fresh");
     const isOld = passed > Number(content.dataset.late) || failure !== "" && passed > 2 * PERIOD;
-    if (fresh) fresh.textContent = isOld ? "old data" : "live, " + seconds(age) + " old";
+    if (fresh) fresh.textContent = isOld ? "stale data" : "live, " + seconds(age) + " old";
     document.body.classList.toggle("old", isOld);
     cutOff.hidden = !isOld;
     if (isOld) {
       const when = new Date(Date.now() - passed).toISOString().slice(11, 19);
-      const text = `Old data: nothing new since ${when} UTC; ${failure || "no answer yet"}.`;
+      const text = `Stale data: no update since ${when} UTC; ${failure || "no response yet"}.`;
       const [alert, time] = cutOff.children;
       // Only what stays the same is read out.
       if (alert.textContent !== text) alert.textContent = text;
@@ -118,11 +118,11 @@
     try {
       const answer = await fetch(`${location.origin}${folder}api/v1/jobs/${encodeURIComponent(job)}/${action}`,
         { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(fields) });
-      const { error, warning } = await answer.json().catch(() => ({ error: `The server answered with status ${answer.status}.` }));
+      const { error, warning } = await answer.json().catch(() => ({ error: `The server responded with status ${answer.status}.` }));
       outcome.value = error ?? warning ?? "";
       if (!outcome.value) dialog.close();
     } catch {
-      outcome.value = "The server did not answer. Check the job's state before you retry.";
+      outcome.value = "The server did not respond. Check the job's state before you retry.";
     }
     form.elements.confirm.disabled = false;
     refresh();

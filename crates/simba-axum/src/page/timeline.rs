@@ -86,13 +86,15 @@ impl Page<'_> {
     pub(super) fn terms(&self, html: &mut Html, fleet: &Fleet, name: &str) {
         let Some(spans) = fleet.terms.get(name) else { return };
         let axis = Axis::of(fleet, spans.iter());
-        html.raw("<section id='terms'><h2>Terms <small>as far as this server has seen them</small></h2><div class='lanes'>");
+        html.raw(
+            "<section id='terms'><h2>Terms <small>as observed by this server</small></h2><div class='lanes'>",
+        );
         for node in spans.iter().map(|span| self.node_of(span)).collect::<BTreeSet<_>>() {
             self.nodes().label(html, node);
             self.band(html, axis, spans.iter().filter(|span| self.node_of(span) == node));
         }
         html.element("<p class='axis'><small>", axis.length(), " ago</small><small>now</small></p></div>");
-        html.table("terms", &["Node", "Began", "Lasted", "Token", "Why it ended"]);
+        html.table("terms", &["Node", "Started", "Duration", "Token", "Why it ended"]);
         for span in spans.iter().rev() {
             html.row(format_args!("term-{}", span.token));
             self.nodes().label(html, self.node_of(span));

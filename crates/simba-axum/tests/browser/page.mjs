@@ -190,8 +190,8 @@ try {
   // Old data never look fresh.
   server.kill("SIGTERM");
   await server.ended;
-  await page.locator("#cut-off", { hasText: /nothing new since \d\d:\d\d:\d\d UTC; the server of this page does not answer/ }).waitFor();
-  assert.equal(await page.locator("#age").innerText(), "old data");
+  await page.locator("#cut-off", { hasText: /no update since \d\d:\d\d:\d\d UTC; the server is not responding/ }).waitFor();
+  assert.equal(await page.locator("#age").innerText(), "stale data");
   await picture(page, "cut-off");
   start("serve", "--listen", new URL(url).host);
   await page.locator("#cut-off").waitFor({ state: "hidden" });

@@ -20,19 +20,23 @@ pub(crate) fn progress() -> Result<ExitCode, Exit> {
 
 fn ask(socket: Option<OsString>, min: Duration) -> Result<ExitCode, Exit> {
     let Some(path) = socket else {
-        let text = format!("{} is not set; call this in a command that simba runs", term_socket::VARIABLE);
+        let text =
+            format!("{} is not set; this works only inside a command that simba runs", term_socket::VARIABLE);
         return Err(Exit::new(USAGE, text));
     };
     let left = term_socket::ask(Path::new(&path)).map_err(|error| {
-        Exit::new(LOST, format!("the term has ended, or its keeper does not answer ({error}); stop"))
+        Exit::new(LOST, format!("the lease is no longer held, or the simba process that holds it is not responding ({error}); stop working"))
     })?;
     if left.is_zero() || left < min {
-        let text =
-            format!("the term is valid for {}, less than the required {}; stop", show(left), show(min));
+        let text = format!(
+            "the lease is valid for {}, less than the required {}; stop working",
+            show(left),
+            show(min)
+        );
         return Err(Exit::new(LOST, text));
     }
     if log::style().verbose {
-        log::warn(format!("the term is valid for {}", show(left)));
+        log::warn(format!("the lease is valid for {}", show(left)));
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -36,10 +36,10 @@ pub(crate) fn show(settings: &Settings, format: Format) -> Result<ExitCode, Exit
             }
             output::line(match &found {
                 Ok(found) => match found.id() {
-                    Some(id) => format!("the store at {} is {id}", found.place),
-                    None => format!("the store at {} has no identity", found.place),
+                    Some(id) => format!("the store at {} has ID {id}", found.place),
+                    None => format!("the store at {} has no ID", found.place),
                 },
-                Err(exit) => format!("the identity of the store is unknown: {}", exit.message),
+                Err(exit) => format!("cannot read the store ID: {}", exit.message),
             });
         }
     }
@@ -65,6 +65,6 @@ pub(crate) fn check(settings: &Settings) -> Result<ExitCode, Exit> {
     let mut origins: Vec<&str> = settings.shown.iter().map(|setting| setting.origin.as_str()).collect();
     origins.sort_unstable();
     origins.dedup();
-    log::info(format!("no faults found; the settings come from: {}", origins.join(", ")));
+    log::info(format!("the configuration is valid; sources: {}", origins.join(", ")));
     Ok(ExitCode::SUCCESS)
 }

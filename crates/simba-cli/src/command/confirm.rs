@@ -23,7 +23,10 @@ impl Confirm {
     }
 
     fn cannot_ask() -> Exit {
-        Exit::new(USAGE, "cannot ask for a confirmation without a terminal; add --yes to go ahead")
+        Exit::new(
+            USAGE,
+            "cannot prompt for confirmation without a terminal or with --no-input; add --yes to proceed",
+        )
     }
 
     /// Fails unless the user agrees.

@@ -35,7 +35,9 @@ pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> 
             _ => store.identify(None, settings.connect_timeout).await.ok(),
         };
         let unread = || {
-            settings.store_id.map(|_| Finding::fail("cannot read the store's identity to check store_id", ""))
+            settings
+                .store_id
+                .map(|_| Finding::fail("cannot read the store ID to compare it with store_id", ""))
         };
         examined
             .findings
@@ -95,7 +97,7 @@ async fn rehearse(file: &Path, settings: &Settings) -> Examination {
     let examine = async {
         let scratch = tempfile::Builder::new().prefix(".simba-doctor-").tempdir_in(directory);
         let scratch =
-            scratch.map_err(|error| format!("cannot write in {}: {}", directory.display(), error.kind()))?;
+            scratch.map_err(|error| format!("cannot write to {}: {}", directory.display(), error.kind()))?;
         let path = scratch.path().join("store");
         let store = simba::open_store(&SqliteConfig::new(&path).url(), &StoreOptions::default());
         let store = store.map_err(|error| error.to_string())?;
@@ -118,7 +120,7 @@ async fn rehearse(file: &Path, settings: &Settings) -> Examination {
         }
         Err(why) => Examination::failed(
             format!("cannot create the store {}: {why}", file.display()),
-            "create the directory and let this user write there, or choose another store with --url",
+            "create the directory and make it writable for this user, or choose another store with --url",
         ),
     }
 }
@@ -138,14 +140,14 @@ async fn trial(store: &dyn DynBackend, settings: &Settings, is_absent: bool) -> 
         Err(failure) => Err(failure),
     };
     match tried {
-        Ok(()) => Finding::ok("a session opens and closes"),
+        Ok(()) => Finding::ok("opened and closed a test session"),
         // The store is still empty, and the doctor creates nothing.
         Err(failure) if is_absent && failure.kind == FailureKind::Unsuitable => {
             Finding::new(Level::Note, format!("no session was opened: {failure}"), "")
         }
         Err(failure) => Finding::fail(
             format!("cannot open and close a session: {failure}"),
-            "no process gets a lease until the store accepts sessions of this user",
+            "no process can acquire a lease until the store accepts sessions from this user",
         ),
     }
 }
@@ -174,7 +176,8 @@ fn print_promise(promise: &TokenPromise) {
         Survives::Failover => (Level::Ok, "fencing tokens survive a failover of the store"),
     };
     let text = format!("{what}: {}", promise.reason);
-    let after_a_loss = "if a resource refuses every new owner after a loss, run `simba tokens raise`";
+    let after_a_loss =
+        "if a resource rejects every new owner after the store loses data, run `simba tokens raise`";
     let advice = match (promise.survives, promise.advice.as_str()) {
         (Survives::WhileItRuns, "") => after_a_loss.to_owned(),
         (Survives::WhileItRuns, advice) => format!("{advice}; {after_a_loss}"),

@@ -49,7 +49,7 @@ fn when(args: &EveryArgs) -> Result<When, Exit> {
         (_, Some(pattern), _) => When::cron(pattern, &args.tz),
         (.., Some(delay)) => When::after(*delay),
         (None, None, None) => {
-            return Err(Exit::new(USAGE, "no schedule is given; use --every, --cron or --after"));
+            return Err(Exit::new(USAGE, "no schedule specified; use --every, --cron or --after"));
         }
     };
     when.map_err(|error| Exit::new(USAGE, error.to_string()))
@@ -75,7 +75,7 @@ fn show_next(when: &When, count: u32, format: Format) -> Result<ExitCode, Exit> 
             if when.next_after(PlannedInstant::default()).is_none() {
                 return Err(Exit::new(
                     USAGE,
-                    "a fixed delay has no planned instants; use --next with --every or --cron",
+                    "--after has no fixed scheduled times; use --next with --every or --cron",
                 ));
             }
             break;
@@ -205,7 +205,7 @@ async fn stand_by(
             tick.term().revoked().await;
         }
         // A command that exits with 0 after a stop signal may have done its work or not.
-        let unsure = Err("ended with its term".to_owned());
+        let unsure = Err("stopped when the lease was released or lost".to_owned());
         let result = if tick.term().is_valid() { outcome.result() } else { outcome.result().and(unsure) };
         // The receiver may have ended with the term.
         drop(done.send(result));
@@ -222,9 +222,9 @@ async fn run(keeper: &Keeper, signals: &mut Signals, tick: &Tick, keeps_stderr: 
     let (name, planned_at) = (tick.term().name().as_str(), output::instant(tick.planned_instant()));
     let missed = match tick.missed() {
         0 => String::new(),
-        missed => format!(", after {missed} missed instants"),
+        missed => format!(", after {missed} missed runs"),
     };
-    let what = if tick.is_by_hand() { "started by hand at" } else { "planned for" };
+    let what = if tick.is_by_hand() { "triggered manually at" } else { "scheduled for" };
     log::info(format!("running {name:?} {what} {planned_at}, with token {}{missed}", tick.token()));
     let variables = vec![
         ("SIMBA_RUN_ID", Some(format!("{name}@{}", tick.planned_millis()))),

@@ -31,10 +31,10 @@ pub(crate) fn evict(
             // Without leases there is nothing to lose.
             if let Some(first) = of_session.first() {
                 let leases = match of_session.len() {
-                    1 => "Its lease becomes free at once.".to_owned(),
-                    count => format!("Its {count} leases become free at once."),
+                    1 => "Its lease will be released immediately.".to_owned(),
+                    count => format!("Its {count} leases will be released immediately."),
                 };
-                confirm.ask(&format!("end session {session} of {}? {leases}", first.owner))?;
+                confirm.ask(&format!("terminate session {session} of {}? {leases}", first.owner))?;
             }
         }
         Ok(inspector.evict(session).await?)
@@ -44,9 +44,9 @@ pub(crate) fn evict(
     }
     if !ended {
         let text =
-            format!("there is no live session {session}; `simba who NAME` shows the session of an owner");
+            format!("there is no live session {session}; `simba who NAME` shows the owner's session ID");
         return Err(Exit::new(NO, text));
     }
-    log::info(format!("session {session} has ended"));
+    log::info(format!("terminated session {session}"));
     Ok(ExitCode::SUCCESS)
 }

@@ -50,11 +50,11 @@ impl Adapter {
         let code = output
             .status
             .code()
-            .ok_or_else(|| format!("a signal ended the adapter at {}", args.join(" ")))?;
+            .ok_or_else(|| format!("the adapter was killed by a signal during `{}`", args.join(" ")))?;
         if code != 0 && code != REFUSED {
             let said = String::from_utf8_lossy(&output.stderr);
             return Err(format!(
-                "the adapter exited with code {code} at {}: {}",
+                "the adapter exited with code {code} during `{}`: {}",
                 args.join(" "),
                 said.trim()
             ));
@@ -91,7 +91,7 @@ impl<'a> From<&'a Judged> for RuleJson<'a> {
 
 pub(crate) fn fence_test(args: &FenceTestArgs, format: Format) -> Result<ExitCode, Exit> {
     if args.adapter.is_empty() {
-        let text = "no adapter is given; write it behind --, as in: simba fence-test -- ./adapter";
+        let text = "no adapter specified; put it after --, as in: simba fence-test -- ./adapter";
         return Err(Exit::new(USAGE, text));
     }
     let first =

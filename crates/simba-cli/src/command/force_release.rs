@@ -32,8 +32,8 @@ pub(crate) fn force_release(
         if !confirm.yes {
             match inspector.who(name.as_str()).await?.and_then(|found| Some((found.token, found.held?))) {
                 Some((found, held)) if found == token => confirm.ask(&format!(
-                    "free {name}, which {} holds with token {token}? This owner may work on until its next renewal. Until then only \
-                     resources that check the token refuse its writes.",
+                    "release {name}, which {} holds with token {token}? The owner may keep working until its next renewal. Until then, only \
+                     resources that check the fencing token reject its writes.",
                     held.owner
                 ))?,
                 Some((token, _)) => return Ok(Forced::Other { token }),
@@ -73,6 +73,6 @@ pub(crate) fn force_release(
             log::info(format!("{name} is free; the transaction that blocked it is gone"));
             Ok(ExitCode::SUCCESS)
         }
-        Forced::Free => Err(Exit::new(NO, format!("{name} is free already; nothing was changed"))),
+        Forced::Free => Err(Exit::new(NO, format!("{name} is already free; nothing was changed"))),
     }
 }

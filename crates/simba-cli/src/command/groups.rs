@@ -41,7 +41,7 @@ pub(crate) fn groups(settings: &Settings, args: &GroupsArgs, format: Format) -> 
     }
     if all.is_empty() {
         log::info(match &args.group {
-            Some(group) => format!("the group {:?} has no live member", group.as_str()),
+            Some(group) => format!("group {:?} has no live members", group.as_str()),
             None => "no group has a live member".to_owned(),
         });
     }
@@ -73,10 +73,10 @@ pub(crate) fn resize(settings: &Settings, args: &ResizeArgs, format: Format) -> 
     }
     log::info(match had {
         None => format!("created {group} with {partitions} partitions"),
-        Some(had) if had == partitions => format!("{group} has {partitions} partitions already"),
+        Some(had) if had == partitions => format!("{group} already has {partitions} partitions"),
         Some(had) => format!(
-            "{group} now has {partitions} partitions instead of {had}; start members with --partitions {partitions}, since those with {had} \
-             leave the group"
+            "{group} now has {partitions} partitions instead of {had}; restart the members with --partitions {partitions}, because members \
+             with {had} leave the group"
         ),
     });
     Ok(ExitCode::SUCCESS)

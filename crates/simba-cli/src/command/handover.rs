@@ -75,15 +75,15 @@ fn has_ended(answer: &Answer) -> bool {
 fn ask(asking: impl Future<Output = std::io::Result<Vec<Answer>>>) -> Result<Vec<Answer>, Exit> {
     block_on(async {
         asking.await.map_err(|error| {
-            Exit::new(DENIED, format!("cannot reach the processes of this user on this host: {error}"))
+            Exit::new(DENIED, format!("cannot contact this user's simba processes on this host: {error}"))
         })
     })
 }
 
 fn unconfirmed(process: u32, name: &str) -> String {
     format!(
-        "process {process} has ended its work for {name:?}, but the store did not confirm the release; the lease may stay held until its \
-         lease time has passed, see `simba status`"
+        "process {process} has stopped its work for {name:?}, but the store did not confirm the release; the lease may stay held until it \
+         expires; see `simba status`"
     )
 }
 
@@ -102,7 +102,7 @@ pub(crate) fn step_down(settings: &Settings, args: &StepDownArgs, format: Format
                 holder = (!answers.iter().any(is_final)).then_some(found);
             }
             Ok(None) => {}
-            Err(exit) => unread = format!("; cannot look in the store for others: {}", exit.message),
+            Err(exit) => unread = format!("; cannot check the store for other processes: {}", exit.message),
         }
     }
     print(&answers, holder.as_slice(), format);
@@ -120,7 +120,7 @@ pub(crate) fn step_down(settings: &Settings, args: &StepDownArgs, format: Format
                 return Ok(ExitCode::SUCCESS);
             }
             Ok(Reply::Cannot { name, why }) => {
-                return Err(Exit::new(BUSY, format!("process {process} keeps {name:?}: {why}")));
+                return Err(Exit::new(BUSY, format!("process {process} cannot hand over {name:?}: {why}")));
             }
             Ok(Reply::Unconfirmed { name }) => return Err(Exit::new(BUSY, unconfirmed(process, &name))),
             Ok(Reply::DoesNotLead { .. }) => stands_by = true,
@@ -132,7 +132,7 @@ pub(crate) fn step_down(settings: &Settings, args: &StepDownArgs, format: Format
         return Err(Exit::new(BUSY, failed.join("\n")));
     }
     let name = args.name.as_str();
-    let here = if stands_by { " (one stands by)" } else { "" };
+    let here = if stands_by { " (one is a standby)" } else { "" };
     let text = format!(
         "no process on this host leads {name:?} on this store{here}; `simba who {name}` shows the owner{unread}"
     );
@@ -173,11 +173,11 @@ pub(crate) fn drain(
         let why = match reply {
             Ok(Reply::HandedOver { name, .. } | Reply::DoesNotLead { name }) => {
                 done += 1;
-                log::info(format!("process {process} holds nothing of {name:?} now"));
+                log::info(format!("process {process} now holds no lease for {name:?}"));
                 continue;
             }
             Ok(Reply::Unconfirmed { name }) => unconfirmed(*process, name),
-            Ok(Reply::Cannot { name, why }) => format!("process {process} keeps {name:?}: {why}"),
+            Ok(Reply::Cannot { name, why }) => format!("process {process} cannot hand over {name:?}: {why}"),
             Ok(_) => continue,
             Err(error) => format!("process {process}: {error}"),
         };
@@ -188,16 +188,16 @@ pub(crate) fn drain(
     print(&answers, &holders, format);
     left.extend(holders.iter().map(|holder| holder.describe(has_answered(&answers, holder))));
     if let Some(why) = unchecked {
-        log::info(format!("cannot check whether other processes of this host hold leases: {why}"));
+        log::info(format!("cannot check whether other processes on this host hold leases: {why}"));
     }
     let took = BootClock.now().saturating_since(begun);
     if took < args.long {
         let processes = if done == 1 { "process" } else { "processes" };
         let (long, rest) = (show(args.long), show(args.long - took));
-        log::info(format!("{done} {processes} drained for {long}, of which {rest} are left"));
+        log::info(format!("{done} {processes} drained for {long} ({rest} remaining)"));
     } else {
         left.push(format!(
-            "the handovers took {}, longer than the drain of {}, so processes may have started work again; use a longer --for",
+            "the handovers took {}, longer than the drain of {}, so processes may have resumed work; use a longer --for",
             show(took),
             show(args.long)
         ));
@@ -207,7 +207,7 @@ pub(crate) fn drain(
 
 /// The processes of this host that hold leases on the store, and what was not checked.
 fn holders(settings: Result<Settings, Exit>) -> (Vec<Holder>, Option<String>) {
-    let unnamed = "no store is named; add --url, or set SIMBA_URL";
+    let unnamed = "no store is configured; add --url, or set SIMBA_URL";
     let read = settings.and_then(|settings| Ok((read(&settings, "")?, settings.url_is_default)));
     match read {
         Ok((leases, is_default)) => (on_this_host(leases), is_default.then(|| unnamed.to_owned())),
@@ -222,22 +222,28 @@ fn end_drain(args: &DrainArgs, format: Format) -> Result<ExitCode, Exit> {
     let mut left = Vec::new();
     for Answer { process, reply, .. } in answers {
         match reply {
-            Ok(Reply::Resumed { name }) => log::info(format!("process {process} contends for {name:?}")),
+            Ok(Reply::Resumed { name }) => {
+                log::info(format!("process {process} is competing for {name:?} again"))
+            }
             Ok(Reply::Cannot { name, why }) => {
-                left.push(format!("process {process} does not contend for {name:?}: {why}"));
+                left.push(format!("process {process} cannot compete for {name:?}: {why}"));
             }
             Ok(_) => {}
             Err(error) => {
-                left.push(format!("process {process} may stay out for the rest of the drain: {error}"));
+                left.push(format!("process {process} may stay drained until the drain expires: {error}"));
             }
         }
     }
     match control::drained() {
         Some(rest) => left.push(format!(
-            "root has drained this host for {} more; run `simba drain --end` as root to end that",
+            "a drain started by root lasts another {}; run `simba drain --end` as root to cancel it",
             show(rest)
         )),
-        None => log::info(if was_drained { "the drain is over" } else { "this host was not drained" }),
+        None => log::info(if was_drained {
+            "this host is no longer drained"
+        } else {
+            "this host was not drained"
+        }),
     }
     finish(left)
 }

@@ -39,7 +39,7 @@ pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> 
     };
     let answers = block_on(async {
         control::health(args.timeout).await.map_err(|error| {
-            Exit::new(NO, format!("cannot reach the processes of this user on this host: {error}"))
+            Exit::new(NO, format!("cannot contact this user's simba processes on this host: {error}"))
         })
     })?;
     let mut trouble = Vec::new();
@@ -63,8 +63,8 @@ pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> 
             }
             Err(error) => {
                 let error = match error.kind() {
-                    ErrorKind::TimedOut => format!("no answer within {}", show(args.timeout)),
-                    _ => format!("{error}; a process with an older version cannot answer"),
+                    ErrorKind::TimedOut => format!("no response within {}", show(args.timeout)),
+                    _ => format!("{error}; older versions of simba do not support health checks"),
                 };
                 trouble.push(format!("process {process}: {error}"));
                 (None, Some(error))
@@ -75,7 +75,7 @@ pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> 
     if processes.is_empty() {
         let what = args.name.as_ref().map_or_else(String::new, |name| format!(" for {:?}", name.as_str()));
         trouble.push(format!(
-            "no process of this user works here{what} on this store; one that has not reached its store yet does not answer"
+            "no simba process of this user is running{what} on this host with this store, or it has not connected to the store yet"
         ));
     }
     if format == Format::Json {

@@ -41,22 +41,22 @@ impl Holder {
     /// Why it was not asked, and what to do. `has_answered` says whether another client of the process was asked.
     pub(super) fn reason(&self, has_answered: bool) -> String {
         if has_answered {
-            return "it was asked, but a client of it is not drainable, or has taken a lease since; end the process".to_owned();
+            return "it received the request, but one of its clients is not drainable or has acquired a lease since; stop the process".to_owned();
         }
         if !self.may_be_here() {
             return format!(
-                "no process of this number runs here; if it was killed, its leases are free in at most {}; it may also run in a container, or \
-                 on another host of this name",
+                "no process with this PID is running here; if it was killed, its leases expire within {}; it may also be in a container, or \
+                 on another host with the same name",
                 show(self.held.remaining)
             );
         }
         let user = if geteuid().is_root() {
             ""
         } else {
-            "run this command as root or as the user of that process, "
+            "run this command as root or as the user who owns that process, "
         };
         format!(
-            "it could not be asked; {user}set SIMBA_DRAINABLE=true for a program with the Rust library, or end the process"
+            "it could not be contacted; {user}set SIMBA_DRAINABLE=true if it uses the Rust library, or stop the process"
         )
     }
 
@@ -100,6 +100,6 @@ mod tests {
         let found = on_this_host([lease("a", host(), 1), lease("b", elsewhere, 2), lease("c", host(), 1)]);
         assert_eq!(found.iter().map(|holder| &holder.names[..]).collect::<Vec<_>>(), [["a", "c"]]);
         let text = found[0].describe(false);
-        assert!(text.contains("still holds \"a\", \"c\": it could not be asked"), "{text}");
+        assert!(text.contains("still holds \"a\", \"c\": it could not be contacted"), "{text}");
     }
 }

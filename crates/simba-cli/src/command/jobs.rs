@@ -45,12 +45,12 @@ pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Resu
         }
         Format::Text => {
             if jobs.is_empty() {
-                log::info("no schedule has run or leads on this store");
+                log::info("there are no schedules in this store");
                 return Ok(ExitCode::SUCCESS);
             }
             let rows: Vec<_> = jobs.iter().map(|job| row(job, now)).collect();
             output::table(
-                ["JOB", "STATE", "PATTERN", "LAST RUN", "RESULT", "NEXT RUN", "LEADER", "DETAIL"],
+                ["JOB", "STATE", "SCHEDULE", "LAST RUN", "RESULT", "NEXT RUN", "LEADER", "DETAIL"],
                 &rows,
                 &[],
             );
@@ -62,7 +62,7 @@ pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Resu
     for job in &jobs {
         for other in &job.others {
             log::warn(format!(
-                "{:?}: {} stands by with another pattern, {:?}, which does nothing until it leads; start all hosts with the same pattern",
+                "{:?}: {} stands by with a different schedule, {:?}, which has no effect until it leads; start all hosts with the same schedule",
                 job.name.as_str(),
                 other.held.owner,
                 output::pattern(&other.pattern)

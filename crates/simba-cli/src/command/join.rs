@@ -174,12 +174,12 @@ async fn stand_by(
             }
             Some(ended) = commands.join_next() => {
                 let (outcome, lasted) =
-                    ended.map_err(|error| Exit::new(INTERNAL, format!("a task of a partition has ended: {error}")))?;
+                    ended.map_err(|error| Exit::new(INTERNAL, format!("a partition's task failed: {error}")))?;
                 if leaving.is_none()
                     && let Some(long) = absences.after(outcome, lasted, commands.is_empty())
                 {
                     log::warn(format!(
-                        "the command fails on this host; leaving its partitions to other members for at most {}",
+                        "the command keeps failing on this host; leaving its partitions to other members for up to {}",
                         show(long)
                     ));
                     keeper::refuse_all(&mut queue);
@@ -188,7 +188,7 @@ async fn stand_by(
                 }
             }
             work = queue.recv(), if leaving.is_none() => {
-                let (partition, done) = work.ok_or_else(|| Exit::bug("the group has ended"))?;
+                let (partition, done) = work.ok_or_else(|| Exit::bug("the group stopped unexpectedly"))?;
                 let signals = Signals::relayed(relay.subscribe());
                 commands.spawn_local(run(Rc::clone(keeper), partition, signals, done));
             }
@@ -221,10 +221,10 @@ async fn run(
     let lasted = Duration::from_nanos(boot_nanos().saturating_sub(begun));
     let mut result = outcome.result();
     match &result {
-        Ok(()) => log::info(format!("the command of partition {index} has ended")),
+        Ok(()) => log::info(format!("the command for partition {index} has exited")),
         Err(why) => {
             log::failed_run(
-                &format!("the command of partition {index} {why}"),
+                &format!("the command for partition {index} {why}"),
                 name.as_str(),
                 outcome.code(),
                 lasted,

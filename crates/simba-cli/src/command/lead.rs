@@ -179,8 +179,7 @@ async fn run_term(
         if args.on_exit != OnExit::Quit
             && let Some(pause) = failure_streak.after(outcome, lasted)
         {
-            let why =
-                format!("{}; another host can lead, and this one tries again in {}", why(), show(pause));
+            let why = format!("{}; another host can lead, and this one retries in {}", why(), show(pause));
             return TermEnd::GivenUp(pause, why);
         }
         let code = outcome.code();

@@ -19,7 +19,7 @@ pub(super) fn store_is_missing(settings: &Settings) -> bool {
 /// Fails if there is nothing that a view of the whole store could show. A store that is down may come back.
 pub(super) fn check_that_there_is_a_store(settings: &Settings) -> Result<(), Exit> {
     if store_is_missing(settings) {
-        let text = "there is nothing to show: no store is named, and no command of this user has run here yet; name the store with --url";
+        let text = "there is nothing to show: no store is configured, and this user's default store does not exist yet; specify a store with --url";
         return Err(Exit::new(USAGE, text));
     }
     store::check_id(settings, false)
@@ -46,7 +46,7 @@ pub(super) fn describe(name: &str, record: Option<&LeaseRecord>) -> String {
         None => format!("{name}: free, never held"),
         Some(LeaseRecord { token, held: None, .. }) => format!("{name}: free, last token {token}"),
         Some(LeaseRecord { token, held: Some(held), .. }) => format!(
-            "{name}: held by {}, token {token}, for {}\n  session {}, simba {}\n  renewed {} ago; free in at most {} if the owner dies now",
+            "{name}: held by {}, token {token}, for {}\n  session {}, simba {}\n  renewed {} ago; expires in {} unless renewed",
             held.owner,
             show(held.held_for),
             held.session,

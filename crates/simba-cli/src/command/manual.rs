@@ -27,7 +27,7 @@ pub(crate) fn man(verbs: &[String]) -> Result<ExitCode, Exit> {
     }
     let mut text = Vec::new();
     let rendered: io::Result<()> = clap_mangen::Man::new(page).source(SOURCE).render(&mut text);
-    rendered.map_err(|error| Exit::new(INTERNAL, format!("cannot write the page: {error}")))?;
+    rendered.map_err(|error| Exit::new(INTERNAL, format!("cannot render the man page: {error}")))?;
     Ok(print(&text))
 }
 
@@ -38,7 +38,7 @@ fn page_of(command: &clap::Command, verb: &str) -> Result<clap::Command, Exit> {
     }
     let names: Vec<&str> = known().map(clap::Command::get_name).collect();
     let text = match names.len() {
-        0 => format!("{:?} has no subcommands; leave {verb:?} out", command.get_name()),
+        0 => format!("{:?} has no subcommands; remove {verb:?}", command.get_name()),
         _ => format!("{verb:?} is not a command; use one of {}", names.join(", ")),
     };
     Err(Exit::new(USAGE, text))

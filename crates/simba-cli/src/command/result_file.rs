@@ -99,13 +99,16 @@ impl ResultFile {
             Err(error) => return Err(refused(path, &error)),
         };
         match kind {
-            Some(kind) if kind.is_dir() => {
-                Err(Exit::new(USAGE, format!("{} is a folder; name a file in it", path.display())))
-            }
+            Some(kind) if kind.is_dir() => Err(Exit::new(
+                USAGE,
+                format!("cannot write the result to {}: it is a directory; specify a file", path.display()),
+            )),
             Some(kind) if !kind.is_file() => Ok(Self::Stream(target)),
             Some(_) if holds_something_else(&target) => {
-                let text =
-                    format!("{} holds something else than a result; name another file", path.display());
+                let text = format!(
+                    "refusing to overwrite {}: it is not a result file; specify a different file",
+                    path.display()
+                );
                 Err(Exit::new(USAGE, text))
             }
             Some(_) | None => {

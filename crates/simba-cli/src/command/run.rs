@@ -177,7 +177,7 @@ async fn explained(
     let advice = async || {
         let is_schedule = keeper.client.inspect().limit(ONE_ATTEMPT).is_schedule(name).await.unwrap_or(false);
         is_schedule.then(|| {
-            format!("{name:?} is a schedule, whose leader keeps the lease between runs; use `simba trigger {name}` to run it now")
+            format!("{name:?} is a schedule, and its leader holds the lease between runs; use `simba trigger {name}` to run it now")
         })
     };
     let warning = async {
@@ -208,7 +208,7 @@ fn check_drain() -> Result<(), Exit> {
 
 fn while_drained(left: Duration) -> Exit {
     let text = format!(
-        "this host is drained for {}, and runs nothing; use `simba drain --end` to end that",
+        "this host is drained for {}, and accepts no new work; run `simba drain --end` to cancel the drain",
         show(left)
     );
     Exit::new(BUSY, text)
@@ -254,7 +254,7 @@ async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Eve
                     Some(left) => drop(terms.election().step_down(left)),
                 },
                 Some(_) => {}
-                None => return Err(Exit::bug("the client has ended")),
+                None => return Err(Exit::bug("the client stopped unexpectedly")),
             },
             event = events.next() => match event {
                 Some(Event::Drained { left }) if wait.is_none() => return Err(while_drained(left)),
@@ -316,15 +316,14 @@ fn busy(name: &LeaseName, held: &Held) -> String {
                 "another process holds {name:?}, or is ahead in its queue; `simba who` shows the owner or the last token"
             ),
             Some(token) if token.next().is_none() => {
-                format!("the tokens of {name:?} are used up; use another name")
+                format!("the fencing tokens of {name:?} are exhausted; use a different lease name")
             }
             Some(_) => format!("another process holds {name:?}"),
         };
     };
     let token = held.token.map_or_else(String::new, |token| format!(", token {token}"));
-    let left = held
-        .remaining
-        .map_or_else(String::new, |left| format!(", free in at most {} if it dies", show(left)));
+    let left =
+        held.remaining.map_or_else(String::new, |left| format!(", expires in {} unless renewed", show(left)));
     format!("{name:?} is held by {owner}{token}{left}")
 }
 
@@ -335,7 +334,7 @@ async fn hold(term: &Term, left: Duration, progress_timeout: Option<Duration>, s
     }
     if log::style().verbose {
         let name = term.name().as_str();
-        log::warn(format!("the command has ended; holding {name:?} for {} more", show(left)));
+        log::warn(format!("the command has exited; holding {name:?} for another {}", show(left)));
     }
     let report_progress = async {
         loop {
@@ -379,7 +378,7 @@ fn report(
     };
     let name = args.name.as_str();
     if !run.lasted && !run.outcome.is_cut_off() {
-        log::info(format!("the lease {name:?} ended before its release"));
+        log::info(format!("the lease {name:?} was lost before simba released it"));
     }
     match run.outcome {
         Outcome::Exited(code) | Outcome::NotStarted(code) => Ok(ExitCode::from(code)),
@@ -389,11 +388,10 @@ fn report(
         )),
         Outcome::Lost => Err(Exit::new(LOST, loss(&args.name, run.lost))),
         Outcome::NoGuard => {
-            Err(Exit::new(INTERNAL, "the command did not run, because its guard could not start"))
+            Err(Exit::new(INTERNAL, "the command did not run, because its guard process could not start"))
         }
         Outcome::GuardDied => {
-            let text =
-                "the guard of the command was killed or hung; simba ended the command and all its processes";
+            let text = "the command's guard process was killed or hung; simba killed the command and all its processes";
             Err(Exit::new(LOST, text))
         }
     }

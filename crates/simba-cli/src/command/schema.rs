@@ -44,7 +44,7 @@ pub(crate) fn schema(
                     output::line(grants.trim_end());
                 }
                 None => log::info(
-                    "this store has no users; every user that may write the file may use the leases",
+                    "this store has no user accounts; anyone with write permission on the file can use its leases",
                 ),
             }
             Ok(ExitCode::SUCCESS)
@@ -65,7 +65,7 @@ fn identify(settings: &Settings) -> Result<ExitCode, Exit> {
     let inspector = Inspector::new(store::open(settings, Open::Create)?).limit(settings.connect_timeout);
     match block_on(async { Ok(inspector.create_store().await?) }) {
         Ok(found) => identity::report(&found),
-        Err(exit) => log::warn(format!("the identity of the store is unknown: {}", exit.message)),
+        Err(exit) => log::warn(format!("cannot read the store ID: {}", exit.message)),
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -85,7 +85,7 @@ fn apply(
         }
         if found == SchemaState::Present {
             log::info(format!(
-                "the tables of version {version} exist already; installing any missing additions"
+                "the tables already exist (schema version {version}); installing any missing additions"
             ));
             if let Err(failure) = store.apply_schema(limit).await {
                 log::warn(format!("cannot install the additions to the schema: {failure}"));
@@ -98,7 +98,7 @@ fn apply(
         }
         // The store refuses tables of another version.
         store.apply_schema(limit).await.map_err(|failure| Exit::from(&failure))?;
-        log::info(format!("created the tables of version {version}"));
+        log::info(format!("created the tables (schema version {version})"));
         Ok(())
     })
 }
@@ -134,7 +134,7 @@ fn check(settings: &Settings, schema: &Schema, format: Format) -> Result<ExitCod
         }
         SchemaState::Other(found) => {
             let text = format!(
-                "the tables have version {found}, but this program needs {needed}; use a program of that version, or another store"
+                "the tables have schema version {found}, but this simba requires {needed}; use a matching version of simba, or a different store"
             );
             return Err(Exit::new(NO, text));
         }

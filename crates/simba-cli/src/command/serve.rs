@@ -33,8 +33,8 @@ pub(crate) fn serve(settings: &Settings, args: &ServeArgs) -> Result<ExitCode, E
             Err(exit) => return Err(exit),
         }
         let routes = simba_axum::store_router(&inspector, &store::display_name(settings));
-        log::info(format!("the page is at {}", server.url()));
-        ready("serving the page");
+        log::info(format!("serving the web UI at {}", server.url()));
+        ready("serving the web UI");
         tokio::select! {
             () = stop => Ok(ExitCode::SUCCESS),
             ended = server.run(routes) => ended.map(|()| ExitCode::SUCCESS).map_err(Exit::from),

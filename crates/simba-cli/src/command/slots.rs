@@ -28,7 +28,7 @@ pub(crate) fn resize(settings: &Settings, name: &str, slots: u32, format: Format
     }
     log::info(match had {
         None => format!("created {name} with {slots} slots"),
-        Some(had) if had == slots => format!("{name} has {slots} slots already"),
+        Some(had) if had == slots => format!("{name} already has {slots} slots"),
         Some(had) => format!(
             "{name} now has {slots} slots instead of {had}; running commands keep their permits, and new ones need --slots {slots}"
         ),

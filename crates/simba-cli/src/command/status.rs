@@ -75,7 +75,8 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
             .is_ok_and(|store| store.profile().expiry == Expiry::Observed)
     {
         log::info(
-            "a lease counts as free if timestamps say that its owner has stopped renewing; `simba who NAME` says if that is unconfirmed",
+            "on this store, a lease is shown as free if its timestamps indicate that the owner stopped renewing; `simba who NAME` shows \
+             whether that is still unconfirmed",
         );
     }
     Ok(ExitCode::SUCCESS)

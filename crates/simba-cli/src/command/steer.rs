@@ -61,7 +61,7 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
         if duration.is_zero() {
             return Err(Exit::new(
                 USAGE,
-                "--for 0s would not pause anything; give it a time, or leave it out",
+                "--for 0s would not pause anything; use a positive duration, or omit the flag",
             ));
         }
         options = options.duration(duration);
@@ -91,11 +91,11 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
         }
     };
     if paused.running {
-        log::info("a run is in progress, and continues");
+        log::info("a run is in progress and will continue");
     }
     if !ignored_by.is_empty() {
         log::warn(format!(
-            "these processes would ignore the pause if they run {name:?}: {}\nthey have an older version of simba, or no access to \
+            "these processes would ignore the pause if they run {name:?}: {}\nthey run an older version of simba, or lack the privileges to read \
              the store's records; stop or upgrade them, or check `simba schema grants`",
             ignored_by.join(", ")
         ));

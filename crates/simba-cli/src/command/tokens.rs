@@ -41,9 +41,9 @@ fn raise(
         output::json(&serde_json::json!({ "v": 1, "name": name.as_str(), "token": token.to_string() }));
     }
     log::info(if *family {
-        format!("each later owner of a key of {name} gets a token above {above}")
+        format!("every future owner of a key in {name} gets a token above {above}")
     } else {
-        format!("{name} has token {token} now; each later owner gets one above {above}")
+        format!("{name} now has token {token}; every future owner gets a token above {above}")
     });
     Ok(ExitCode::SUCCESS)
 }
@@ -69,8 +69,8 @@ fn forget(settings: &Settings, args: &ForgetArgs, no_input: bool, format: Format
                 return Ok(found);
             }
             confirm.ask(&format!(
-                "forget the last tokens of {} names that nobody has used for {}? Each process on this store needs tokens=clock in its \
-                 URL, or tokens go back.",
+                "delete the stored tokens of {} names that have been unused for {}? Every process on this store must have tokens=clock in \
+                 its URL, or tokens will go backwards.",
                 found.names,
                 show(*unused_for)
             ))?;
@@ -83,9 +83,9 @@ fn forget(settings: &Settings, args: &ForgetArgs, no_input: bool, format: Format
     let undated = match forgotten.undated {
         0 => String::new(),
         some => format!(
-            "; {some} have a token from the time of tokens=counter and stay, until `simba tokens raise` gives them a later one"
+            "; kept {some} whose tokens were issued with tokens=counter and have no timestamp, until `simba tokens raise` gives them a newer one"
         ),
     };
-    log::info(format!("{} names are forgotten{undated}", forgotten.names));
+    log::info(format!("deleted the tokens of {} names{undated}", forgotten.names));
     Ok(ExitCode::SUCCESS)
 }

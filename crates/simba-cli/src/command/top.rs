@@ -25,7 +25,8 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 pub(crate) fn top(settings: &Settings, format: Format) -> Result<ExitCode, Exit> {
     if format == Format::Json {
-        let text = "simba top is for people; programs get the same from `simba status`, `nodes`, `groups` and `jobs` with --json";
+        let text =
+            "simba top has no JSON output; use `simba status`, `nodes`, `groups` or `jobs` with --json";
         return Err(Exit::new(USAGE, text));
     }
     check_that_there_is_a_store(settings)?;

@@ -57,7 +57,7 @@ pub(crate) fn trigger(settings: &Settings, args: &TriggerArgs, format: Format) -
             job => job?,
         };
         if job.is_running() {
-            log::info(format!("a run goes on; waiting at most {} for its end", show(args.timeout)));
+            log::info(format!("a run is in progress; waiting up to {} for it to finish", show(args.timeout)));
         }
         let mut signals = Signals::new(false)?;
         let client =
@@ -80,14 +80,14 @@ async fn request(
         biased;
         signal = signals.ending() => {
             let was_waiting = trigger.withdraw().await.map_err(exit)?;
-            log::info(if was_waiting { "withdrew the request; nothing ran" } else { "the run may have started" });
+            log::info(if was_waiting { "cancelled the request; nothing ran" } else { "the run may have started" });
             return Err(Exit::by_signal(signal));
         }
         run = trigger.start(args.timeout) => run.map_err(exit)?,
     };
     let leader = run.leader().map(ToString::to_string);
-    let at = leader.as_ref().map_or_else(String::new, |leader| format!(" at {leader}"));
-    log::info(format!("{name:?} runs{at}"));
+    let at = leader.as_ref().map_or_else(String::new, |leader| format!(" on {leader}"));
+    log::info(format!("{name:?} started{at}"));
     let (state, code) = if args.wait { wait(&run, signals).await? } else { ("started", None) };
     if format == Format::Json {
         output::json(&TriggerJson { v: 1, name, state, exit_code: code, leader });

@@ -19,10 +19,7 @@ use crate::{
 
 pub(crate) fn wait(settings: &Settings, args: &WaitArgs, format: Format) -> Result<ExitCode, Exit> {
     if args.every < Duration::from_millis(10) {
-        return Err(Exit::new(
-            USAGE,
-            "--every must be at least 10ms, since each look is a call to the store",
-        ));
+        return Err(Exit::new(USAGE, "--every must be at least 10ms, because each poll queries the store"));
     }
     block_on(async {
         let mut tick = tokio::time::interval(args.every);

@@ -35,7 +35,7 @@ struct LeaseChange {
 
 pub(crate) fn watch(settings: &Settings, args: &WatchArgs, format: Format) -> Result<ExitCode, Exit> {
     if args.every < Duration::from_millis(10) {
-        return Err(Exit::new(USAGE, "--every must be at least 10ms, since each look reads all leases"));
+        return Err(Exit::new(USAGE, "--every must be at least 10ms, because each poll reads all leases"));
     }
     let inspector = store::inspector(settings)?;
     block_on(async {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// A record of a node. It prints one per line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// The instant, in nanoseconds of the boot-time clock.
+    /// The time, in nanoseconds of the boot-time clock.
     pub at_ns: u64,
     /// The process.
     pub pid: u32,
@@ -66,7 +66,7 @@ pub enum What {
         /// The highest token that the resource has accepted.
         highest: u64,
     },
-    /// The node has stopped in order.
+    /// The node has shut down gracefully.
     Stopped,
     /// The process that killed the node records this.
     Killed,
@@ -85,14 +85,14 @@ pub struct Verdict {
     pub stale_writes_refused: usize,
     /// Writes that the resource accepted.
     pub writes: usize,
-    /// For each leader that stopped in order, the milliseconds until the next term.
+    /// For each leader that shut down gracefully, the milliseconds until the next term.
     pub handover_ms: Vec<u64>,
-    /// The broken promises.
+    /// The violated guarantees.
     pub faults: Vec<String>,
 }
 
 impl Verdict {
-    /// Whether there are no faults.
+    /// Whether no guarantee was violated.
     #[must_use]
     pub fn is_clean(&self) -> bool {
         self.faults.is_empty()
@@ -140,7 +140,7 @@ fn spans(records: &[Record], verdict: &mut Verdict) -> BTreeMap<u64, TermSpan> {
                 let (pid, at) = (record.pid, record.at_ns);
                 let span = TermSpan { pid, from: at, valid_until: at, ended: None, reason: None };
                 if terms.insert(*token, span).is_some() {
-                    verdict.faults.push(format!("token {token} was given out twice"));
+                    verdict.faults.push(format!("token {token} was issued twice"));
                 }
             }
             What::Valid { token } => match terms.get_mut(token) {
@@ -191,7 +191,7 @@ fn check_writes(records: &[Record], verdict: &mut Verdict) {
             What::Wrote { token, .. } => {
                 verdict.writes += 1;
                 if token < highest {
-                    verdict.faults.push(format!("the resource took token {token} after token {highest}"));
+                    verdict.faults.push(format!("the resource accepted token {token} after token {highest}"));
                 }
                 highest = highest.max(token);
             }
@@ -221,7 +221,7 @@ fn handovers(terms: &BTreeMap<u64, TermSpan>) -> Vec<u64> {
         .collect()
 }
 
-/// The middle value; `None` without values.
+/// The median; `None` if there are no values.
 #[must_use]
 pub fn median(values: &[u64]) -> Option<u64> {
     let mut sorted = values.to_vec();
@@ -282,11 +282,11 @@ mod tests {
         };
         assert!(faults(at(101, 1, valid(1))).contains("valid together"));
         assert!(faults(at(250, 2, valid(2))).contains("after its end"));
-        assert!(faults(at(250, 1, elected(2))).contains("given out twice"));
+        assert!(faults(at(250, 1, elected(2))).contains("issued twice"));
         assert!(faults(at(50, 4, elected(9))).contains("came after"));
         assert!(faults(at(250, 4, elected(9))).contains("never revoked"));
         assert!(faults(at(250, 2, revoked(2, "stopped"))).contains("revoked twice"));
-        assert!(faults(at(250, 1, What::Wrote { token: 1, batch: 9 })).contains("took token 1 after"));
+        assert!(faults(at(250, 1, What::Wrote { token: 1, batch: 9 })).contains("accepted token 1 after"));
         assert!(faults(at(250, 2, What::Rejected { token: 2, highest: 2 })).contains("although"));
         assert!(faults(at(0, 5, revoked(7, "stopped"))).contains("before it was elected"));
         let unkilled: Vec<_> = good().into_iter().filter(|r| r.what != What::Killed).collect();

@@ -59,7 +59,10 @@ impl Folder {
     fn new() -> Result<Self, Exit> {
         let path = env::temp_dir().join(format!("simba-demo-{}-{:x}", std::process::id(), boot_nanos()));
         fs::create_dir(&path).map_err(|error| {
-            Exit::new(INTERNAL, format!("cannot create a folder in {}: {error}", env::temp_dir().display()))
+            Exit::new(
+                INTERNAL,
+                format!("cannot create a directory in {}: {error}", env::temp_dir().display()),
+            )
         })?;
         Ok(Self(path))
     }
@@ -113,7 +116,7 @@ impl<'a> Stage<'a> {
         };
         if format == Format::Text {
             output::line(format!(
-                "simba demo - 3 nodes, lease \"report\", store sqlite:{} (lease time {lease:?})\n",
+                "simba demo - 3 nodes, lease \"report\", store sqlite:{} (lease duration {lease:?})\n",
                 folder.join("simba.db").display()
             ));
         }
@@ -195,23 +198,20 @@ impl<'a> Stage<'a> {
         self.paused_at = Some(boot_nanos());
         self.say(
             "----",
-            &format!(
-                "freezing {} (SIGSTOP), as a long garbage collection or a frozen machine would",
-                self.name(first)
-            ),
+            &format!("pausing {} (SIGSTOP) to simulate a long GC pause or a frozen VM", self.name(first)),
         );
         self.freeze(first).await?;
         let second = self.wait("another leader", |r| r.pid != first && elected(r)).await?.pid;
         self.wait("a write of the new leader", wrote(second)).await?;
 
-        self.say("----", &format!("waking {}", self.name(first)));
+        self.say("----", &format!("resuming {} (SIGCONT)", self.name(first)));
         signal(first, Signal::CONT);
         let late = move |r: &Record| r.pid == first && matches!(r.what, What::Invalid { .. });
-        self.wait("the first read after waking", late).await?;
+        self.wait("the first check after the pause", late).await?;
         let refused = move |r: &Record| r.pid == first && matches!(r.what, What::Rejected { .. });
         self.wait("the late write", refused).await?;
 
-        self.say("----", &format!("clean stop of {} (SIGTERM)", self.name(second)));
+        self.say("----", &format!("stopping {} gracefully (SIGTERM)", self.name(second)));
         self.records.push(Record { at_ns: boot_nanos(), pid: second, what: What::AskedToStop });
         signal(second, Signal::TERM);
         let third = self.wait("the next leader", |r| r.pid != second && elected(r)).await?.pid;
@@ -254,7 +254,7 @@ impl<'a> Stage<'a> {
                 () = &mut timeout => None,
             };
             let Some(record) = record else {
-                return Err(Exit::bug(format!("{what} did not come within {limit:?}")));
+                return Err(Exit::bug(format!("timed out after {limit:?} waiting for {what}")));
             };
             self.show(&record);
             self.records.push(record.clone());
@@ -291,12 +291,12 @@ impl<'a> Stage<'a> {
         }
         let name = self.name(record.pid);
         let text = match &record.what {
-            What::Ready => "session live".to_owned(),
+            What::Ready => "session opened".to_owned(),
             What::Candidate => "candidate".to_owned(),
             What::Elected { token } => {
                 let after = self.paused_at.filter(|_| *token == 2).map_or_else(String::new, |paused| {
                     let seconds = record.at_ns.saturating_sub(paused) as f64 / 1e9;
-                    format!("   ({seconds:.1}s after the freeze: the rest of one lease)")
+                    format!("   ({seconds:.1}s after the pause: the old lease had to expire)")
                 });
                 let stopped = self.records.iter().rev().find(|r| matches!(r.what, What::AskedToStop));
                 let after = stopped.map_or(after, |stop| {
@@ -307,7 +307,9 @@ impl<'a> Stage<'a> {
             }
             What::Wrote { token, batch } => format!("wrote batch {batch} with token {token}"),
             What::Invalid { late_ms, .. } => {
-                format!("first read after waking: term valid = no   (its deadline passed {late_ms} ms ago)")
+                format!(
+                    "first check after the pause: term valid = no   (its deadline passed {late_ms} ms ago)"
+                )
             }
             What::Rejected { token, highest } => {
                 format!("late write with token {token}  ->  REJECTED by the ledger ({token} < {highest})")
@@ -374,7 +376,7 @@ impl<'a> Stage<'a> {
                         tokens.join(" < ")
                     ));
                 } else {
-                    output::line(format!("checked, and found wrong: {}", verdict.faults.join("; ")));
+                    output::line(format!("check failed: {}", verdict.faults.join("; ")));
                 }
                 // `cargo run` says so to its program, which is on no path.
                 let simba = if env::var_os("CARGO").is_some() { "cargo run --" } else { "simba" };

@@ -53,7 +53,7 @@ fn die_with_parent() -> Result<(), Exit> {
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
         .map_err(std::io::Error::from)?;
     let present = rustix::process::getppid().map(|pid| pid.as_raw_nonzero().get());
-    if present == Some(parent) { Ok(()) } else { Err(Exit::new(INTERNAL, "the demo has ended already")) }
+    if present == Some(parent) { Ok(()) } else { Err(Exit::new(INTERNAL, "the demo has already exited")) }
 }
 
 struct Node {

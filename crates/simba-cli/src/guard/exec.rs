@@ -36,13 +36,12 @@ pub(crate) fn exec(args: &ExecArgs) -> ExitCode {
     let parent = getppid().map(|pid| pid.as_raw_nonzero().get().unsigned_abs());
     if set.is_err() || parent != Some(args.guard) {
         // Nobody would end the command in time.
-        log::warn("cannot run the command: its guard has ended");
+        log::warn("cannot run the command: its guard process has exited");
         return ExitCode::from(NOT_EXECUTABLE);
     }
     let error = Command::new(program).args(rest).exec();
     let advice = if error.kind() == ErrorKind::NotFound && Path::new(program).exists() {
-        "; the file is there, and the program that loads it is not: it was built for another system, or its first line names a missing \
-         interpreter"
+        "; the file exists but its interpreter or dynamic loader does not: check its #! line, or whether it was built for another system"
     } else {
         ""
     };

@@ -28,22 +28,22 @@ impl KillReason {
             Self::Lost => return None,
             Self::KeeperGone => {
                 return Some(
-                    " at once: simba was killed, and nobody renews the lease; end simba by TERM to give its command time"
+                    " immediately: simba was killed, so the lease is no longer renewed; stop simba with TERM to give the command a grace period"
                         .to_owned(),
                 );
             }
             Self::AskedTwice => {
                 return Some(
-                    " at once: simba was asked twice to end; ask once to give its command time".to_owned(),
+                    " immediately: simba received a second stop signal; send only one to give the command a grace period".to_owned(),
                 );
             }
             Self::Expiring => (", and the lease was about to expire", "--kill-after"),
-            Self::TooLong => (" for --max-run", "--kill-after"),
+            Self::TooLong => (" sent for --max-run", "--kill-after"),
             Self::Asked => ("", "--lease"),
-            Self::LeftRunning => (" with the command", "--kill-after"),
+            Self::LeftRunning => (" sent when the command exited", "--kill-after"),
         };
         Some(format!(
-            ", still there {} after the request to end{before}; a longer {more} gives more time",
+            ", still running {} after the stop signal{before}; increase {more} to allow more time",
             show(since)
         ))
     }
@@ -57,19 +57,19 @@ impl CommandName {
     pub(super) fn new(program: &OsStr, process: u32) -> Self {
         let program = Path::new(program).file_name().unwrap_or(program).display();
         let lease = env::var("SIMBA_LEASE").unwrap_or_default();
-        Self(format!("the command of {lease:?} ({program}, process {process})"))
+        Self(format!("the command for {lease:?} ({program}, process {process})"))
     }
 
     /// The message about processes that were killed, unless the keeper reports it.
     pub(super) fn killed(&self, why: KillReason, since: Duration, has_ended: bool) -> Option<String> {
-        let what = if has_ended { "what was left of " } else { "" };
+        let what = if has_ended { "the remaining processes of " } else { "" };
         Some(format!("killed {what}{}{}", self.0, why.text(since)?))
     }
 
     /// The message about processes that a command has left running, and that are asked to end.
     pub(super) fn left(&self, processes: &[String]) -> String {
         format!(
-            "{} has ended, and simba ends what it left running: {}; let the command wait for its processes, and start daemons as services",
+            "{} has exited; terminating the processes it left running: {}; make the command wait for its children, and run daemons as separate services",
             self.0,
             list(processes)
         )
@@ -78,7 +78,7 @@ impl CommandName {
     /// The message about processes that could not be killed.
     pub(super) fn survived(&self, processes: &[String]) -> String {
         format!(
-            "cannot kill {}, started by {}: another user's, or stuck in the kernel; they run on without the lease",
+            "cannot kill {}, started by {}: they belong to another user or are in uninterruptible sleep, and keep running without the lease",
             list(processes),
             self.0
         )
@@ -101,13 +101,15 @@ mod tests {
 
     #[test]
     fn a_kill_is_told_with_what_helps() {
-        let name = CommandName("the command of \"job\" (sh, process 7)".to_owned());
+        let name = CommandName("the command for \"job\" (sh, process 7)".to_owned());
         let told = |why, has_ended| name.killed(why, Duration::from_secs(3), has_ended).unwrap_or_default();
         assert_eq!(
             told(KillReason::Asked, false),
-            "killed the command of \"job\" (sh, process 7), still there 3s after the request to end; a longer --lease gives more time"
+            "killed the command for \"job\" (sh, process 7), still running 3s after the stop signal; increase --lease to allow more time"
         );
-        assert!(told(KillReason::LeftRunning, true).starts_with("killed what was left of the command"));
+        assert!(
+            told(KillReason::LeftRunning, true).starts_with("killed the remaining processes of the command")
+        );
         assert_eq!(told(KillReason::Lost, false), "", "the keeper says it");
         let many: Vec<_> = (0..7).map(|n| n.to_string()).collect();
         assert_eq!(list(&many), "0, 1, 2, 3, 4 and 2 more");

@@ -88,7 +88,7 @@ pub(crate) fn guard(args: &GuardArgs) -> ExitCode {
         Ok(Err(error)) => {
             // No command may run without a guard.
             kill_tree(&BTreeSet::new(), |_, _| {});
-            log::warn(format!("the guard of the command failed: {error}"));
+            log::warn(format!("the command's guard process failed: {error}"));
             ExitCode::from(INTERNAL)
         }
         Err(error) => {

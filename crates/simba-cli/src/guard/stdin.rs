@@ -33,7 +33,7 @@ pub(super) fn send_stdin(control: &UnixStream, stdin: Stdin) -> io::Result<()> {
     let mut message = SendAncillaryBuffer::new(&mut space);
     let fds = [fd.as_fd()];
     if !message.push(SendAncillaryMessage::ScmRights(&fds)) {
-        return Err(io::Error::other("a descriptor does not fit into a message"));
+        return Err(io::Error::other("cannot pass the file descriptor of standard input"));
     }
     sendmsg(control, &[IoSlice::new(b"!")], &mut message, SendFlags::NOSIGNAL)?;
     Ok(())
@@ -52,5 +52,5 @@ pub(super) fn receive_stdin(keeper: &UnixStream) -> io::Result<OwnedFd> {
             return Ok(fd);
         }
     }
-    Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the keeper ended too early"))
+    Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the parent simba process exited unexpectedly"))
 }

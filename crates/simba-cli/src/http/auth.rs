@@ -68,14 +68,16 @@ impl Auth {
             }))),
             None if args.allow_actions => Err(Exit::new(
                 USAGE,
-                format!("--allow-actions needs a password; add --password-file FILE, or set {PAGE_PASSWORD}"),
+                format!(
+                    "--allow-actions requires a password; add --password-file FILE, or set {PAGE_PASSWORD}"
+                ),
             )),
             None if address.is_of_this_host() => Ok(Self::LocalHost),
             None => Err(Exit::new(
                 USAGE,
                 format!(
-                    "other hosts can reach {address}, and the page shows names, hosts and errors; put a password into a file and add \
-                     --password-file FILE, set {PAGE_PASSWORD}, or listen on 127.0.0.1:{}",
+                    "listening on {address} requires a password, because the web UI would expose lease names, hosts and errors to other \
+                     hosts; add --password-file FILE, set {PAGE_PASSWORD}, or listen on 127.0.0.1:{}",
                     address.0.port()
                 ),
             )),
@@ -92,8 +94,8 @@ impl Auth {
         match self {
             Self::LocalHost if is_local_host(headers) => None,
             Self::LocalHost => {
-                let text = "this page is only for names and addresses of this host; open it as http://localhost:PORT, let your proxy send \
-                            that name as Host, or start simba with --password-file\n";
+                let text = "without a password, the Host header must be localhost or an IP address; open http://localhost:PORT, make your \
+                 proxy send Host: localhost, or start simba with --password-file\n";
                 Some((StatusCode::MISDIRECTED_REQUEST, text).into_response())
             }
             Self::Password(password) => {
@@ -112,7 +114,7 @@ impl Auth {
                     }
                 }
                 let ask = [(header::WWW_AUTHENTICATE, "Basic realm=\"simba\", charset=\"UTF-8\"")];
-                let text = "a password is needed; the user name does not matter\n";
+                let text = "a password is required; any user name is accepted\n";
                 Some((StatusCode::UNAUTHORIZED, ask, text).into_response())
             }
         }
@@ -161,7 +163,7 @@ fn given(headers: &HeaderMap) -> Option<(String, Vec<u8>)> {
 
 fn read(path: &Path) -> Result<String, Exit> {
     let text = read_text(path).map_err(|error| {
-        Exit::new(DENIED, format!("cannot read the password in {}: {error}", path.display()))
+        Exit::new(DENIED, format!("cannot read the password file {}: {error}", path.display()))
     })?;
     Ok(first_line(&text).trim().to_owned())
 }

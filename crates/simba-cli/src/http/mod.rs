@@ -30,17 +30,19 @@ static ROUTES: OnceLock<OnceLock<Router>> = OnceLock::new();
 pub(crate) fn begin(args: &ListenArgs, settings: &Settings) -> Result<(), Exit> {
     let Some(address) = args.listen else {
         return match args.login.password_file {
-            Some(_) => {
-                Err(Exit::new(crate::exit::USAGE, "--password-file is for the page; add --listen ADDRESS"))
-            }
-            None if args.login.allow_actions => {
-                Err(Exit::new(crate::exit::USAGE, "--allow-actions is for the web UI; add --listen ADDRESS"))
-            }
+            Some(_) => Err(Exit::new(
+                crate::exit::USAGE,
+                "--password-file applies only to the web UI; add --listen ADDRESS",
+            )),
+            None if args.login.allow_actions => Err(Exit::new(
+                crate::exit::USAGE,
+                "--allow-actions applies only to the web UI; add --listen ADDRESS",
+            )),
             None => Ok(()),
         };
     };
     let server = Server::open(address, &args.login, settings)?;
-    log::info(format!("health checks, metrics and a page are at {}", server.url()));
+    log::info(format!("serving health checks, metrics and the web UI at {}", server.url()));
     let routes = ROUTES.get_or_init(OnceLock::new);
     server.run_alone(Router::new().fallback(move |request: Request| answer(routes, request)))
 }

@@ -64,9 +64,11 @@ impl Server {
         };
         let (address, listener) = open().map_err(|error: io::Error| {
             let (code, advice) = match error.kind() {
-                ErrorKind::AddrInUse => (USAGE, "; choose another port, or end the process that has it"),
+                ErrorKind::AddrInUse => {
+                    (USAGE, "; choose another port, or stop the process that is using it")
+                }
                 ErrorKind::AddrNotAvailable => (USAGE, "; choose an address of this host"),
-                ErrorKind::PermissionDenied => (DENIED, "; choose a port from 1024 on"),
+                ErrorKind::PermissionDenied => (DENIED, "; choose port 1024 or higher"),
                 _ => (INTERNAL, ""),
             };
             Exit::new(code, format!("cannot listen on {address}: {error}{advice}"))

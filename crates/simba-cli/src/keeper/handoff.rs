@@ -14,7 +14,7 @@ use crate::{exit::Exit, signals::Signals};
 pub(crate) type Handoff<T> = (T, oneshot::Sender<Result<(), String>>);
 
 /// The result of work that the main task did not start.
-pub(crate) const NOT_STARTED: &str = "this process is ending";
+pub(crate) const NOT_STARTED: &str = "this process is shutting down";
 
 /// Hands work to the main task, and waits for its result. Work that does not start has failed.
 pub(crate) async fn hand_off<T>(work: T, to: mpsc::UnboundedSender<Handoff<T>>) -> Result<(), String> {
@@ -45,7 +45,7 @@ pub(crate) async fn next_work<T>(
             Ok(ControlFlow::Break(Exit::by_signal(signal).into()))
         }
         work = queue.recv() => {
-            work.map(ControlFlow::Continue).ok_or_else(|| Exit::bug("the election has ended"))
+            work.map(ControlFlow::Continue).ok_or_else(|| Exit::bug("the election stopped unexpectedly"))
         }
     }
 }

@@ -17,11 +17,11 @@ impl Lockout {
             while let Some(event) = events.next().await {
                 match (event, &file) {
                     (Event::LockedOut { failure, .. }, Some(file)) => {
-                        log::warn(format!("{failure}; simba reads {file:?} again before each attempt"));
+                        log::warn(format!("{failure}; simba rereads {file:?} before each retry"));
                     }
                     (Event::LockedOut { failure, lasted }, None) => {
                         let text = format!(
-                            "{failure}; the store has refused this for {}, so simba ends; correct its login or rights, and start it again",
+                            "{failure}; the store has denied access for {}, so simba is exiting; fix the credentials or privileges, and restart it",
                             show(lasted)
                         );
                         exit.send_replace(Some(Exit { message: text, ..Exit::from(&failure) }));

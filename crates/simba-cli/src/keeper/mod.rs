@@ -115,7 +115,7 @@ impl Keeper {
     ) -> (Outcome, String) {
         let opened = StderrTail::open();
         let opened = opened
-            .inspect_err(|error| log::warn(format!("cannot keep the command's standard error: {error}")));
+            .inspect_err(|error| log::warn(format!("cannot capture the command's standard error: {error}")));
         let (tail, pipe) = opened.ok().unzip();
         let outcome =
             supervise::supervise(&self.client, &self.settings, &self.plan, term, (variables, pipe), signals)

@@ -52,12 +52,12 @@ impl Plan {
             (Some(line), true) => vec!["/bin/sh".into(), "-c".into(), line.into()],
             (None, false) => args.command.clone(),
             _ => {
-                let text = "there is no command to run; write it behind --, as in: simba ... -- COMMAND ARG";
+                let text = "there is no command to run; put it after --, as in: simba ... -- COMMAND ARG";
                 return Err(Exit::new(USAGE, text));
             }
         };
         if args.max_run == Some(Duration::ZERO) {
-            let text = "--max-run 0s would end every command at once; give it a time, or leave it out";
+            let text = "--max-run 0s would terminate every command immediately; use a positive duration, or omit the flag";
             return Err(Exit::new(USAGE, text));
         }
         if let Some(timeout) = args.progress_timeout.filter(|timeout| *timeout < SHORTEST_PROGRESS) {
@@ -116,7 +116,7 @@ impl Plan {
         {
             self.shortened.call_once(|| {
                 log::warn(format!(
-                    "the store grants leases of at most {}, with no room for --kill-after {}; commands have {} to end",
+                    "the store grants leases of at most {}, too short for --kill-after {}; using a grace period of {} instead",
                     show(granted),
                     show(requested),
                     show(kill_after)
@@ -189,8 +189,8 @@ fn lead(lease: Duration) -> Duration {
 pub(crate) fn check_timing(timing: &Timing) -> Result<(), Exit> {
     check_kill_after(timing, kill_after(timing.lease())).map_err(|exit| {
         let text = format!(
-            "a lease time of {}, renewed every {}, is too short for a command: after a late renewal no time is left to ask the \
-             command to end before the deadline; use a longer --lease",
+            "a lease duration of {}, renewed every {}, is too short to run a command: after a late renewal there would be no time to stop \
+             the command before the lease expires; use a longer --lease",
             Exactly(timing.lease()),
             Exactly(timing.renew())
         );
@@ -212,7 +212,7 @@ fn check_kill_after(timing: &Timing, kill_after: Duration) -> Result<(), Exit> {
     let (most, lead) = (latest(timing.lease(), timing.renew(), timing), lead(timing.lease()));
     if kill_after < lead || kill_after >= most {
         let text = format!(
-            "cannot use --kill-after {} with lease time {} and renew interval {}: the stop signal must come after the next renewal and \
+            "cannot use --kill-after {} with lease duration {} and renew interval {}: the stop signal must come after the next renewal and \
              before the kill; use at least {} and less than {}",
             Exactly(kill_after),
             Exactly(timing.lease()),

@@ -40,7 +40,7 @@ fn find(name: &OsStr, check: fn(&Path) -> Result<(), Exit>) -> Result<(), Exit> 
     }
     // Without a PATH the C library looks in its own places.
     let Some(folders) = env::var_os("PATH") else { return Ok(()) };
-    let mut missing = Err(Exit::new(MISSING, format!("no folder in PATH has the program {name:?}")));
+    let mut missing = Err(Exit::new(MISSING, format!("cannot find the program {name:?} in PATH")));
     for path in env::split_paths(&folders).map(|folder| in_folder(&folder, name)) {
         match check(&path) {
             Ok(()) => return Ok(()),
@@ -121,7 +121,7 @@ impl FirstLine {
         let path = Path::new(&self.interpreter);
         access(path, Access::EXEC_OK).map_err(|error| refused(error, format!("the interpreter {path:?}")))?;
         if self.is_from_windows && !self.argument.is_empty() && self.refuses_unknown_options() {
-            let text = format!("{path:?} refuses the option {:?}", self.argument);
+            let text = format!("{path:?} does not accept the option {:?}", self.argument);
             return Err(Exit::new(NOT_EXECUTABLE, text));
         }
         match self.sought_by_env() {
@@ -149,13 +149,13 @@ impl FirstLine {
     fn explain(&self, script: &Path, why: &str) -> String {
         let advice = if self.is_from_windows {
             format!(
-                "; the line ends with \\r, as Windows ends lines: remove them with `sed -i 's/\\r$//' {}`",
+                "; the file has Windows line endings (\\r): remove them with `sed -i 's/\\r$//' {}`",
                 script.display()
             )
         } else {
             String::new()
         };
-        format!("{script:?} cannot be started by its first line: {why}{advice}")
+        format!("{script:?} has an unusable #! line: {why}{advice}")
     }
 }
 
@@ -188,7 +188,7 @@ mod tests {
             (script("foreign-by-env", "#! /usr/bin/env no-such-python3 \n", 0o755), Some("no-such-python3")),
             ("/nowhere/backup".into(), Some("No such file")),
             ("/tmp".into(), Some("Is a directory")),
-            ("no-such-backup".into(), Some("no folder in PATH")),
+            ("no-such-backup".into(), Some("cannot find the program")),
         ] {
             match (Program(program.clone()).check(), fault) {
                 (Ok(()), None) => {}

@@ -66,19 +66,20 @@ impl Outcome {
             Self::Exited(0) => Ok(()),
             Self::Exited(code) => Err(format!("ended with code {code}")),
             Self::NotStarted(_) => Err("could not be started".to_owned()),
-            Self::TooLong => {
-                Err("ran longer than --max-run, and simba ended it; a longer --max-run gives more time"
-                    .to_owned())
-            }
+            Self::TooLong => Err(
+                "ran longer than --max-run, and simba terminated it; increase --max-run to allow more time"
+                    .to_owned(),
+            ),
             Self::Lost => {
-                Err("lost its lease, and simba ended it; a longer --lease gives more time".to_owned())
+                Err("lost its lease, and simba terminated it; increase --lease to tolerate longer outages"
+                    .to_owned())
             }
             Self::Stalled => {
                 Err("did not call `simba progress` within --progress-timeout, and simba terminated it"
                     .to_owned())
             }
-            Self::GuardDied => Err("lost its guard, which was killed or hung, and simba ended it".to_owned()),
-            Self::NoGuard => Err("did not run, because its guard could not start".to_owned()),
+            Self::GuardDied => Err("was killed by simba because its guard process died or hung".to_owned()),
+            Self::NoGuard => Err("did not run, because its guard process could not start".to_owned()),
         }
     }
 }
@@ -88,16 +89,16 @@ pub(crate) fn loss(name: &LeaseName, reason: Option<RevokeReason>) -> String {
     let why = match reason {
         // The guard acts before the deadline.
         None | Some(RevokeReason::DeadlinePassed) => {
-            "nobody renewed it in time: the store did not answer, or this process was frozen; `simba doctor` checks the store, and a \
-             longer --lease outlasts longer outages"
+            "it was not renewed in time: the store did not respond, or this process was paused; check the store with `simba doctor`, or \
+             increase --lease to tolerate longer outages"
                 .to_owned()
         }
         Some(RevokeReason::SteppedDown) => {
-            "a higher token was given out before, so resources may refuse this one; run it again".to_owned()
+            "a higher fencing token has been issued, so resources may reject this one; run the command again".to_owned()
         }
         Some(reason) => reason.to_string(),
     };
-    format!("lost the lease {:?}, and ended the command ({why})", name.as_str())
+    format!("lost the lease {:?}, and terminated the command ({why})", name.as_str())
 }
 
 /// Runs the command until it has ended. No process of it is left when this returns or is dropped.
@@ -125,7 +126,7 @@ pub(super) async fn supervise(
         match GuardHandle::spawn(&plan.spec(settings, client, term, variables, (deadline, timing)), stderr) {
             Ok(guard) => guard,
             Err(error) => {
-                log::warn(format!("cannot start the guard of the command: {}", refused(&error)));
+                log::warn(format!("cannot start the command's guard process: {}", refused(&error)));
                 return Outcome::NoGuard;
             }
         };

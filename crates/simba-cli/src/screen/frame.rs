@@ -19,7 +19,7 @@ const INDENT: usize = 2;
 /// So many lines more than another part gets the one that the keys move.
 const CHOSEN: usize = 4;
 
-const KEYS: &str = "q quit   Tab next part   \u{2191} \u{2193} PgUp PgDn scroll";
+const KEYS: &str = "q quit   Tab next pane   \u{2191} \u{2193} PgUp PgDn scroll";
 
 /// What the user has chosen to see.
 #[derive(Clone, Copy, Debug)]
@@ -151,13 +151,13 @@ fn head(place: &str, overview: &Overview, columns: usize) -> Vec<Line> {
     };
     let mut first = vec![Piece::new("simba ", Look::Strong), plain(place)];
     let mut more = Vec::new();
-    let failure = || overview.failure.as_deref().unwrap_or("it is slow, or the network is cut");
+    let failure = || overview.failure.as_deref().unwrap_or("it is slow or unreachable");
     match &overview.fleet {
         Some(fleet) if !is_old(overview) => {
             let well = match fleet.troubles.len() {
-                0 => Piece::new("no troubles", Look::Good),
-                1 => Piece::new("1 trouble", Look::Bad),
-                many => Piece::new(format_args!("{many} troubles"), Look::Bad),
+                0 => Piece::new("no problems", Look::Good),
+                1 => Piece::new("1 problem", Look::Bad),
+                many => Piece::new(format_args!("{many} problems"), Look::Bad),
             };
             let right = vec![plain("  "), well, plain(format_args!("  as of {}", fleet.clock()))];
             first = fit(first, columns.min(100).saturating_sub(width(&right)));
@@ -165,7 +165,7 @@ fn head(place: &str, overview: &Overview, columns: usize) -> Vec<Line> {
         }
         Some(fleet) => {
             more = alarm(format!(
-                "OLD DATA: the store has not answered since {}, for {}; retrying. {}",
+                "STALE DATA: the store has not responded since {}, for {}; retrying. {}",
                 fleet.clock(),
                 show(fleet.age()),
                 failure()
@@ -174,7 +174,7 @@ fn head(place: &str, overview: &Overview, columns: usize) -> Vec<Line> {
         None => {
             more = alarm(format!(
                 "NO DATA: {}; retrying.",
-                overview.failure.as_deref().unwrap_or("the store has not answered yet")
+                overview.failure.as_deref().unwrap_or("the store has not responded yet")
             ))
         }
     }

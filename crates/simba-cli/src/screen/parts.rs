@@ -45,8 +45,8 @@ pub(crate) fn part(kind: Kind, seen: &Overview, room: usize, texts: Texts) -> Op
     let new = |title, count: String, lines| Some(Part { title, count, lines });
     if let Kind::Ends | Kind::Events = kind {
         let (title, entries, none) = match kind {
-            Kind::Ends => ("Why terms ended", &seen.ends, "No term has ended since this started."),
-            _ => ("Latest events", &seen.events, "Nothing else has happened since this started."),
+            Kind::Ends => ("Why terms ended", &seen.ends, "No term has ended since simba top started."),
+            _ => ("Latest events", &seen.events, "No other events since simba top started."),
         };
         let lines = entries.iter().flat_map(|entry| event(entry, seen, room, texts)).collect::<Vec<_>>();
         return new(title, String::new(), if lines.is_empty() { vec![vec![faint(none)]] } else { lines });
@@ -63,7 +63,7 @@ pub(crate) fn part(kind: Kind, seen: &Overview, room: usize, texts: Texts) -> Op
                 let name = Piece::new(format_args!("! {} ", trouble.name), Look::Bad);
                 paragraph(vec![name], &trouble.text, 2, room, texts)
             });
-            new("Troubles", fleet.troubles.len().to_string(), lines.collect())
+            new("Problems", fleet.troubles.len().to_string(), lines.collect())
         }
         Kind::Leases => {
             let rows =
@@ -77,12 +77,11 @@ pub(crate) fn part(kind: Kind, seen: &Overview, room: usize, texts: Texts) -> Op
                 ]
             }));
             if fleet.held > fleet.leases.len() {
-                let text =
-                    format!("and {} more, which `simba status` lists", fleet.held - fleet.leases.len());
+                let text = format!("and {} more; see `simba status`", fleet.held - fleet.leases.len());
                 lines.push(vec![faint(text)]);
             }
             if lines.is_empty() {
-                lines.push(vec![faint("Nobody holds a lease.")]);
+                lines.push(vec![faint("No leases are held.")]);
             }
             new("Leases", format!("{} held, {} free", fleet.held, fleet.free), lines)
         }

@@ -63,7 +63,9 @@ pub(super) fn misspelled(name: &str) -> Option<String> {
 
 /// Advice for a variable that may belong to another program.
 pub(super) fn unless_foreign(name: &str) -> String {
-    format!("If another program needs the variable, run simba without it: env -u {name} simba ..")
+    format!(
+        "If another program needs this environment variable, run simba without it: env -u {name} simba .."
+    )
 }
 
 /// Like [`unless_foreign`] for a value that is no setting, if it comes from a variable that other programs may have.

@@ -79,7 +79,7 @@ impl Settings {
         match (faults.into_exit(), settings) {
             (None, Some(settings)) => Ok(settings),
             (Some(exit), _) => Err(exit),
-            (None, None) => Err(Exit::bug("the settings have a fault without a message")),
+            (None, None) => Err(Exit::bug("the configuration is invalid for an unknown reason")),
         }
     }
 
@@ -181,7 +181,7 @@ fn store_options(namespace: Option<&Namespace>) -> StoreOptions {
 fn find_url(sources: &Sources, faults: &mut Faults) -> Option<(String, Option<String>)> {
     match (sources.get("url"), sources.get("url_file")) {
         (Some(url), Some(file)) => {
-            let text = format!("both {} and {} name a store; leave one of them out", url.origin, file.origin);
+            let text = format!("both {} and {} specify a store; remove one of them", url.origin, file.origin);
             faults.add(USAGE, text);
             None
         }
@@ -196,7 +196,7 @@ fn find_url(sources: &Sources, faults: &mut Faults) -> Option<(String, Option<St
         (None, None) => match default_store() {
             Some(path) => Some((SqliteConfig::new(path).url(), None)),
             None => {
-                let text = "cannot choose a store without a home folder; use --url sqlite:/path/to.db, or set SIMBA_URL or HOME";
+                let text = "there is no home directory for the default store; use --url sqlite:/path/to.db, or set SIMBA_URL or HOME";
                 faults.add(USAGE, text);
                 None
             }
@@ -285,8 +285,8 @@ mod tests {
             "simba.toml:2: \"urll\" is not a setting; did you mean \"url\"?",
             "simba.toml:1: \"a/b\" cannot be a node label",
             "simba.toml:4: \"5\" is not a duration: the unit is missing",
-            "simba.toml:5: \"session.margin\" must be a text in quotes",
-            "simba.toml:8: \"at\" must be a text in quotes",
+            "simba.toml:5: \"session.margin\" must be a quoted string",
+            "simba.toml:8: \"at\" must be a quoted string",
             "simba.toml:9: \"evry\" is no setting of a job; did you mean \"every\"?",
         ] {
             assert!(exit.message.contains(part), "{part} in {}", exit.message);

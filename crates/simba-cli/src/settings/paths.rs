@@ -71,14 +71,14 @@ pub(super) fn whole_path(path: &Path, file: Option<&SettingsFile>) -> Result<Pat
     let whole = match (path.strip_prefix("~"), file) {
         (Ok(_), Some(file)) if file.is_shared => {
             return Err(format!(
-                "{} begins at the home folder of the user who runs simba, but several users read this file; write the whole path",
+                "{} is relative to the home directory of whoever runs simba, but several users share this file; use an absolute path",
                 path.display()
             ));
         }
         (Ok(rest), _) => match env::var_os("HOME").filter(|home| !home.is_empty()) {
             Some(home) => Path::new(&home).join(rest),
             None => {
-                return Err(format!("{} needs HOME, which is not set; write the whole path", path.display()));
+                return Err(format!("{} needs HOME, which is not set; use an absolute path", path.display()));
             }
         },
         (Err(_), Some(file)) => file.folder.join(path),
@@ -87,7 +87,7 @@ pub(super) fn whole_path(path: &Path, file: Option<&SettingsFile>) -> Result<Pat
     // Earlier versions began at the working folder.
     match fs::canonicalize(path) {
         Ok(earlier) if whole.canonicalize().ok().as_ref() != Some(&earlier) => Err(format!(
-            "{} now means {}, but earlier versions used {}, which exists; write the whole path of the file to use",
+            "{} now means {}, but earlier versions used {}, which exists; specify the absolute path of the one you want",
             path.display(),
             whole.display(),
             earlier.display()
@@ -115,7 +115,7 @@ mod tests {
         let here = absolute("simba.db").expect("a working folder");
         assert_eq!(whole_url("sqlite:simba.db", None), Ok(SqliteConfig::new(here).url()));
         let refused = whole_url("sqlite:~/simba.db", Some(&shared)).expect_err("it differs by user");
-        assert!(refused.contains("several users read this file"), "{refused}");
+        assert!(refused.contains("several users share this file"), "{refused}");
         let home = env::var("HOME").expect("a home folder");
         let own = whole_url("sqlite:~/simba.db", Some(&file(false)));
         assert_eq!(own, Ok(SqliteConfig::new(Path::new(&home).join("simba.db")).url()));

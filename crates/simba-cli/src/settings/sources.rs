@@ -52,7 +52,7 @@ impl Faults {
         let code = self.0.first()?.0;
         let more = self.0.len().saturating_sub(MOST_FAULTS);
         let texts = self.0.into_iter().map(|(_, text)| text).take(MOST_FAULTS);
-        let more = (more > 0).then(|| format!("and {more} more faults"));
+        let more = (more > 0).then(|| format!("and {more} more errors"));
         let texts: Vec<String> = texts.chain(more).collect();
         Some(Exit::new(code, texts.join("\n")))
     }
@@ -112,14 +112,17 @@ pub(super) fn read(global: &Global, faults: &mut Faults) -> Sources {
             // The home directory is hidden from this process, as by ProtectHome=yes of systemd.
             Err(_) if !must_exist && Some(&path) == of_this_user().as_ref() && is_hidden(&path) => {}
             Err(error) => {
-                let advice =
-                    if must_exist { "" } else { "; to read only another file, use --config or SIMBA_CONFIG" };
+                let advice = if must_exist {
+                    ""
+                } else {
+                    "; to read a different file instead, use --config or SIMBA_CONFIG"
+                };
                 faults.add(USAGE, format!("cannot read {}: {error}{advice}", path.display()));
             }
         }
     }
     if must_exist && global.config.is_none() && faults.count() > faults_before {
-        faults.add(USAGE, format!("SIMBA_CONFIG names this file. {}", unless_foreign("SIMBA_CONFIG")));
+        faults.add(USAGE, format!("SIMBA_CONFIG points to this file. {}", unless_foreign("SIMBA_CONFIG")));
     }
     let names_store = |source: &Source| source.get("url").is_some() || source.get("url_file").is_some();
     if let Some(first) = sources.iter().position(names_store) {
@@ -146,7 +149,7 @@ fn environment(global: &Global, faults: &mut Faults) -> Source {
             // A missing secret must not give every host its own store.
             Ok(text) if text.is_empty() && key.env.starts_with("SIMBA_URL") && !has_flag => {
                 let advice = if env::var_os("SIMBA_LEASE").is_some() {
-                    "a command under simba sees the store's URL only with --keep-url"
+                    "simba passes the store URL to its command only with --keep-url"
                 } else {
                     "set it to the store's URL, or unset it"
                 };
@@ -170,7 +173,7 @@ fn environment(global: &Global, faults: &mut Faults) -> Source {
         && env::var_os("SIMBA_TOKEN").is_none()
     {
         let text = format!(
-            "SIMBA_LEASE={text} does not set the lease time: it names the lease of a command; use SIMBA_SESSION__LEASE_DURATION"
+            "SIMBA_LEASE={text} does not set the lease duration: simba uses it to pass the lease name to a command; use SIMBA_SESSION__LEASE_DURATION"
         );
         faults.add(USAGE, text);
     }
@@ -252,7 +255,7 @@ fn file(path: &Path, text: &str, is_shared: bool, faults: &mut Faults) -> Source
             toml::de::DeValue::Integer(number) => number.to_string(),
             toml::de::DeValue::Float(number) => number.to_string(),
             _ => {
-                faults.add(USAGE, format!("{origin}: {name:?} must be a text in quotes, like \"15s\""));
+                faults.add(USAGE, format!("{origin}: {name:?} must be a quoted string, like \"15s\""));
                 continue;
             }
         };

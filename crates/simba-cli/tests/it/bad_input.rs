@@ -92,7 +92,7 @@ fn urls() {
     assert!(stage.path("other.db").exists());
     refused(&stage.run(&["run", "job", "--url-file", "missing", "--", "true"]), 64, "cannot read");
     let both = stage.run(&["run", "job", "--url", "sqlite:a.db", "--url-file", "url", "--", "true"]);
-    refused(&both, 64, "both --url and --url-file name a store");
+    refused(&both, 64, "both --url and --url-file specify a store");
 }
 
 /// Secrets, editors and Windows add characters that nobody sees. With them a URL would name a second store.
@@ -146,7 +146,7 @@ fn a_relative_path_in_a_settings_file_begins_at_that_file() {
         refused(&ran, 64, "b/my app.db, which exists");
     }
     fs::write(stage.path("settings/app.toml"), "url = \"sqlite:~/simba.db\"\n").expect("a file");
-    refused(&from("a", sources[0]), 64, "several users read this file");
+    refused(&from("a", sources[0]), 64, "several users share this file");
 }
 
 #[test]
@@ -257,7 +257,11 @@ fn every_fault_of_the_settings_is_told_at_once() {
         assert!(shown.contains(part), "{part}: {shown}");
     }
     let checked = stage.run(&["config", "check"]);
-    assert_eq!((checked.code, checked.err.contains("no faults found")), (Some(0), true), "{checked:?}");
+    assert_eq!(
+        (checked.code, checked.err.contains("the configuration is valid")),
+        (Some(0), true),
+        "{checked:?}"
+    );
     assert!(!stage.path("simba.db").exists(), "nothing is made");
 }
 

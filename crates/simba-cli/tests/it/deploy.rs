@@ -161,7 +161,7 @@ fn a_socket_that_was_swept_is_made_anew() {
     assert!(drain.code == Some(0) || drain.code == Some(75) && named, "{drain:?}");
     until("it joins the drain", || held(&stage).is_empty().then_some(()));
     let end = stage.run(&["drain", "--end"]);
-    assert!(end.code == Some(0) && end.err.contains("contends for \"job\""), "{end:?}");
+    assert!(end.code == Some(0) && end.err.contains("is competing for \"job\""), "{end:?}");
     stage.until_held("job");
     leader.end();
 }

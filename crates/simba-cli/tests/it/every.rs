@@ -143,7 +143,7 @@ fn a_run_that_was_cut_off_and_does_not_run_again_is_told() {
     let next = stage.spawn(&every);
     until("another run", || (runs(&stage).len() == 2).then_some(()));
     let err = next.end().err;
-    let told = err.lines().filter(|line| line.contains("does not repeat it")).count();
+    let told = err.lines().filter(|line| line.contains("will not be repeated")).count();
     assert_eq!(told, 1, "{err}");
     assert_ne!(runs(&stage)[0].0, runs(&stage)[1].0, "another instant");
 }
@@ -225,7 +225,7 @@ fn planned_instants_are_shown_and_bad_ones_refused() {
         (&["--every", "5m", "--missed", "some"], "once, skip"),
         (&["--every", "5m", "--cron", "* * * * *"], "cannot be used with"),
         (&["--every=-5m"], "negative"),
-        (&["--after", "1s", "--next", "1"], "fixed delay"),
+        (&["--after", "1s", "--next", "1"], "no fixed scheduled times"),
         (&[], "--cron"),
     ] {
         let mut all = vec!["every", "job"];

@@ -104,7 +104,7 @@ fn a_frozen_keeper_does_not_keep_the_child_alive() {
         keeper.signal(Signal::CONT);
         let ran = keeper.wait();
         assert_eq!(ran.code, Some(79), "{kind}: the lease was lost");
-        assert!(*kind != "ignores TERM" || ran.err.contains("a longer --kill-after"), "{ran:?}");
+        assert!(*kind != "ignores TERM" || ran.err.contains("increase --kill-after"), "{ran:?}");
     });
 }
 
@@ -360,7 +360,7 @@ fn a_polite_end_takes_its_time_and_a_second_signal_cuts_it_short() {
     std::thread::sleep(TOGETHER);
     let killed = keeper.end();
     assert_eq!(killed.code, Some(137), "killed");
-    assert!(killed.err.contains("killed the command of \"polite\""), "{killed:?}");
+    assert!(killed.err.contains("killed the command for \"polite\""), "{killed:?}");
 }
 
 /// What a command leaves running is ended before the lease is released, and its own code is kept.
@@ -372,7 +372,7 @@ fn what_a_command_leaves_behind_is_ended() {
     );
     let ran = stage.run(&["run", "left", LONG_LEASE, "--kill-after", "300ms", "-q", "-c", &line]);
     assert_eq!(ran.code, Some(6), "{ran:?}");
-    for said in ["ends what it left running: sh (process", "killed what was left", "a longer --kill-after"] {
+    for said in ["processes it left running: sh (process", "killed the remaining", "increase --kill-after"] {
         assert!(ran.err.contains(said), "{said}: {ran:?}");
     }
     assert!(stage.processes_of("left").is_empty());
@@ -394,7 +394,7 @@ fn a_store_that_is_gone_ends_the_command_before_the_deadline() {
     let cut = now_ns();
     let ran = keeper.wait();
     assert_eq!(ran.code, Some(79), "{ran:?}");
-    assert!(ran.err.contains("a longer --lease"), "{ran:?}");
+    assert!(ran.err.contains("increase --lease"), "{ran:?}");
     assert_eq!(stage.processes_of("cut"), [0; 0]);
     assert_stopped_at(&stage, cut + LEASE_NS, "ignores TERM");
 }

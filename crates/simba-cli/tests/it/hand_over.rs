@@ -221,7 +221,7 @@ fn a_drain_can_be_ended_early() {
     assert_eq!((refused.code, of_the_hour), (Some(75), true), "{refused:?}");
     assert!(!has("+a", 2) && !has("+g", 3) && !has("+late", 1), "{:?}", log(&stage));
     let ran = stage.run(&["drain", "--end"]);
-    assert_eq!((ran.code, ran.err.contains("the drain is over")), (Some(0), true), "{ran:?}");
+    assert_eq!((ran.code, ran.err.contains("no longer drained")), (Some(0), true), "{ran:?}");
     assert_eq!(stage.run(&["run", "other", "--", "true"]).code, Some(0));
     until("they are back", || (has("+a", 2) && has("+g", 4) && has("+late", 1)).then_some(()));
     let again = stage.run(&["drain", "--end"]);
@@ -327,7 +327,7 @@ fn a_host_on_which_the_command_fails_lets_another_lead() {
         let stage = Stage::new();
         let lead = ["lead", "job", "--on-exit", "restart", LONG_LEASE, OFTEN, "--"];
         let sick = stage.spawn(&[&lead[..], &[command]].concat());
-        sick.until_it_says("another host can lead, and this one tries again in 2s");
+        sick.until_it_says("another host can lead, and this one retries in 2s");
         let well = stage.spawn(&[&lead[..], &["sh", "-c", "touch done; exec sleep 60"]].concat());
         stage.until_there("done");
         well.end();

@@ -75,7 +75,7 @@ mod on_redis {
         leader.until_it_says("leading");
         let before = id_of(on_server);
         assert_eq!(server.cli(&["flushall"]), "OK");
-        leader.until_it_says("is another store than before");
+        leader.until_it_says("was emptied or replaced");
         let now = id_of(on_server);
         assert_ne!(before, now);
         let run = |id: &str| {

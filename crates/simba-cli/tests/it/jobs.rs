@@ -32,7 +32,7 @@ fn a_job_is_started_by_hand_and_everybody_sees_how_it_ended() {
     assert!(job["next"].as_str().is_some_and(|next| next.ends_with("-01-01T03:00:00Z")), "{job}");
     assert_eq!(job["leader"]["pid"], host.pid(), "{job}");
     let table = stage.run(&["jobs"]).out;
-    assert!(table.contains("failed, code 3, by hand"), "{table}");
+    assert!(table.contains("failed, code 3, manual"), "{table}");
     let status = stage.run(&["status", "--json"]).json();
     assert_eq!(status["leases"].as_array().map(Vec::len), Some(1), "{status}");
 
@@ -63,11 +63,11 @@ fn hosts_with_different_patterns_are_named() {
     let old = every("old", "30d");
     stage.until_held("job");
     let new = every("new", "1h");
-    new.until_it_says("\"every 1h\" does nothing until this process leads");
-    assert!(new.err().contains("at its leader, old"), "{}", new.err());
+    new.until_it_says("\"every 1h\" has no effect until this process leads");
+    assert!(new.err().contains("the leader, old"), "{}", new.err());
     let other = until("the other pattern", || job(&stage)["other_patterns"].get(0).cloned());
     assert_eq!((&other["pattern"], &other["owner"]["node"]), (&"every 1h".into(), &"new".into()), "{other}");
-    assert!(stage.run(&["jobs"]).err.contains("stands by with another pattern"));
+    assert!(stage.run(&["jobs"]).err.contains("stands by with a different schedule"));
     assert_eq!(stage.run(&["health"]).code, Some(0), "one that stands by is healthy");
     let nodes = stage.run(&["nodes"]).out;
     assert!(nodes.contains("old/") && nodes.contains("new/"), "{nodes}");

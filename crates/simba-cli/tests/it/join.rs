@@ -107,7 +107,7 @@ fn a_killed_guard_ends_its_own_partition_alone() {
         assert_eq!(log(&stage)[&partition], ["+a"], "partition {partition} goes on");
     }
     let ended = a.end();
-    assert_eq!(ended.err.matches("lost its guard").count(), 1, "{}", ended.err);
+    assert_eq!(ended.err.matches("guard process died").count(), 1, "{}", ended.err);
 }
 
 /// Two members that are asked to end at once, one of which takes three seconds. It wins what the other one has just given back.
@@ -217,6 +217,6 @@ fn a_member_on_which_every_command_fails_leaves_its_partitions_to_the_others() {
     sick.until_it_says("running partition");
     let well = member(&stage, "well");
     until("all partitions", || (last(&stage, "+well") == 4).then_some(()));
-    assert!(sick.end().err.contains("leaving its partitions to other members for at most 1m"));
+    assert!(sick.end().err.contains("leaving its partitions to other members for up to 1m"));
     well.end();
 }

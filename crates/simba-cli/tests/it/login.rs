@@ -47,7 +47,7 @@ mod on_redis {
         for process in [leader, waiting, schedule, member] {
             let ended = process.wait();
             assert_eq!(ended.code, Some(77), "{ended:?}");
-            assert!(ended.err.contains("correct its login or rights, and start it again"), "{ended:?}");
+            assert!(ended.err.contains("fix the credentials or privileges, and restart it"), "{ended:?}");
             assert!(!ended.err.contains("canary"), "{ended:?}");
         }
     }

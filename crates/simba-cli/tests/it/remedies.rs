@@ -24,7 +24,7 @@ fn the_doctor_succeeds_on_a_missing_file_if_a_run_would_and_creates_nothing() {
     let first = Running::of(&mut stage.simba_without_url(&["doctor"])).wait();
     assert!(first.code == Some(0) && first.out.contains("does not exist yet"), "{first:?}");
     assert!(
-        first.out.contains("a session opens and closes") && !first.out.contains(".simba-doctor"),
+        first.out.contains("opened and closed a test session") && !first.out.contains(".simba-doctor"),
         "{first:?}"
     );
     assert_eq!(stage.run(&["doctor"]).code, Some(0));

@@ -78,7 +78,7 @@ fn a_run_that_a_raised_token_ends_is_lost() {
     assert_eq!(stage.run(&["tokens", "raise", "pay", "--above", "100"]).code, Some(0));
     let pay = pay.wait();
     assert_eq!(pay.code, Some(79), "{pay:?}");
-    assert!(pay.err.contains("ended the command (a higher token was given out before"), "{pay:?}");
+    assert!(pay.err.contains("terminated the command (a higher fencing token has been issued"), "{pay:?}");
     let result = fs::read_to_string(stage.path("result")).expect("a result");
     assert!(result.contains("\"lost\"") && result.contains("\"stepped_down\""), "{result}");
 }
@@ -159,7 +159,7 @@ fn a_result_goes_where_a_link_leads_and_over_nothing_else() {
     assert_eq!(stage.run(&["run", "a", "--result-file", "link", "--", "true"]).code, Some(0));
     assert!(fs::read_to_string(stage.path("later")).expect("a result").contains("\"ran\""));
     let slip = stage.run(&["run", "a", "--result-file", "simba.db", "--", "true"]);
-    assert_eq!((slip.code, slip.err.contains("something else")), (Some(64), true), "{slip:?}");
+    assert_eq!((slip.code, slip.err.contains("not a result file")), (Some(64), true), "{slip:?}");
     // The file was left out, and the command's is taken for it; or the flag was the command's own.
     fs::write(stage.path("backup.sh"), "true\n").expect("a file");
     for line in [&["--result-file", "./backup.sh"][..], &["./backup.sh", "--result-file", "backup.sh"]] {

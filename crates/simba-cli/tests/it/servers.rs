@@ -223,7 +223,8 @@ fn a_wait_for_a_server_that_stands_still<S: Server>(server: &S, number: u32) {
     assert_eq!(gave_up.code, Some(69), "{gave_up:?}");
     // It may not even have had its session by then.
     let verdict = |line: &str| {
-        line.contains("timed out after 6s: the store") || line.contains("no session with the store")
+        line.contains("timed out after 6s: the store")
+            || line.contains("cannot open a session with the store")
     };
     assert!(gave_up.err.lines().any(verdict), "{gave_up:?}");
     drop(holder);
@@ -262,7 +263,7 @@ fn an_incident<S: Server>(server: &S, number: u32) {
     console.expect(
         &["force-release", "job", "--token", &raised.to_string(), "--yes"],
         1,
-        "job is free already",
+        "job is already free",
     );
     let next = console.run(&["run", "job", "--wait=80s", "-c", "echo $SIMBA_TOKEN"]);
     // The old owner may have asked once more before it was stopped, and given back what it got.
@@ -272,7 +273,7 @@ fn an_incident<S: Server>(server: &S, number: u32) {
     let holder = console.holder("other");
     let who = console.run(&["who", "other", "-o", "json"]).json();
     let session = who["owner"]["session"].as_str().expect("a session").to_owned();
-    console.expect(&["evict", &session, "--yes"], 0, "has ended");
+    console.expect(&["evict", &session, "--yes"], 0, "terminated session");
     console.expect(&["evict", &session, "--yes"], 1, "no live session");
     console.expect(&["run", "other", "--wait=80s", "-c", "echo $SIMBA_TOKEN"], 0, "");
     let lost = console.ends(holder);
@@ -439,7 +440,7 @@ mod thorough {
         ended(2);
         waiter.signal(Signal::TERM);
         let ran: Ran = console.ends(waiter);
-        assert_eq!(ran.err.matches("cannot listen for releases").count(), 1, "{ran:?}");
+        assert_eq!(ran.err.matches("cannot subscribe to lease releases").count(), 1, "{ran:?}");
     }
 }
 
@@ -501,6 +502,6 @@ mod on_zookeeper {
         assert_eq!((ran.code, ran.err.lines().count()), (Some(0), 1), "only that the store is new: {ran:?}");
         let ran = run(&["--kill-after", "20s", "--", "sleep", "1"]);
         assert_eq!(ran.code, Some(0), "{ran:?}");
-        assert!(ran.err.contains("no room for --kill-after 20s"), "{ran:?}");
+        assert!(ran.err.contains("too short for --kill-after 20s"), "{ran:?}");
     }
 }

@@ -25,7 +25,7 @@ fn run_takes_holds_and_releases() {
     assert_eq!(busy.code, Some(75), "{busy:?}");
     let pid = first.pid();
     assert!(busy.err.contains(&format!("(pid {pid})")), "names the holder: {busy:?}");
-    assert!(busy.err.contains("token 1") && busy.err.contains("free in at most"), "{busy:?}");
+    assert!(busy.err.contains("token 1") && busy.err.contains("unless renewed"), "{busy:?}");
     assert!(busy.err.contains("--wait"), "says what to do: {busy:?}");
     assert_eq!(stage.run(&["run", "job", "--busy-exit-code", "9", "--", "true"]).code, Some(9));
 
@@ -56,10 +56,10 @@ fn a_confirmation_is_for_a_change() {
     for (args, code, part) in [
         (&["force-release", "job", "--token", "1"][..], 64, "add --yes"),
         (&["force-release", "job", "--token", "7"], 1, "is held with token 1, not 7"),
-        (&["force-release", "other", "--token", "1"], 1, "other is free already"),
+        (&["force-release", "other", "--token", "1"], 1, "other is already free"),
         (&["evict", &session.expect("a session")], 64, "add --yes"),
         (&["evict", &"1".repeat(32)], 1, "no live session"),
-        (&["schema", "apply", "--no-input"], 0, "exist already"),
+        (&["schema", "apply", "--no-input"], 0, "already exist"),
     ] {
         let ran = stage.run(args);
         assert_eq!((ran.code, ran.err.contains(part)), (Some(code), true), "{args:?}: {ran:?}");
@@ -81,7 +81,11 @@ fn names_that_are_used_once_are_forgotten_on_redis() {
     let forgotten = run(&["forget", "order.", "--yes", "--json"]);
     assert_eq!((forgotten.code, &forgotten.json()["names"]), (Some(0), &1.into()), "{forgotten:?}");
     let again = run(&["forget", "order."]);
-    assert_eq!((again.code, again.err.contains("0 names are forgotten")), (Some(0), true), "{again:?}");
+    assert_eq!(
+        (again.code, again.err.contains("deleted the tokens of 0 names")),
+        (Some(0), true),
+        "{again:?}"
+    );
     let forget = ["tokens", "forget", "order.", "--yes"];
     let counts = stage.run(&[&forget[..], &["--url", &server.url()]].concat());
     assert_eq!((counts.code, counts.err.contains("add tokens=clock")), (Some(64), true), "{counts:?}");
@@ -216,7 +220,7 @@ fn fence_test_tells_which_rule_a_resource_breaks() {
     let lower = rules.iter().find(|rule| rule["rule"] == "a_lower_token_is_refused_and_changes_nothing");
     assert_eq!(lower.expect("the rule")["kept"], false, "{json}");
     let none = stage.run(&["fence-test"]);
-    assert_eq!((none.code, none.err.contains("behind --")), (Some(64), true), "{none:?}");
+    assert_eq!((none.code, none.err.contains("after --")), (Some(64), true), "{none:?}");
     let missing = stage.run(&["fence-test", "--", "/nowhere/adapter"]);
     assert_eq!((missing.code, missing.err.contains("nothing was tested")), (Some(127), true), "{missing:?}");
 }
@@ -268,7 +272,7 @@ fn a_drain_that_ends_before_its_handovers_is_no_success() {
     stage.until_there("begun");
     let drained = stage.run(&["drain", "--for", "100ms"]);
     assert_eq!(drained.code, Some(75), "{drained:?}");
-    assert!(drained.err.contains("may have started work again"), "{drained:?}");
+    assert!(drained.err.contains("may have resumed work"), "{drained:?}");
     drop(keeper);
 }
 
@@ -330,7 +334,7 @@ fn completions_and_manual_pages() {
     let page = stage.run(&["man", "schema", "apply"]).out;
     assert!(page.contains(".TH simba-schema-apply 1") && page.contains("Do not ask"), "{page}");
     let wrong = stage.run(&["man", "run", "fly"]);
-    assert!(wrong.err.contains("\"run\" has no subcommands; leave \"fly\" out"), "{wrong:?}");
+    assert!(wrong.err.contains("\"run\" has no subcommands; remove \"fly\""), "{wrong:?}");
     let wrong = stage.run(&["man", "fly"]);
     assert_eq!(wrong.code, Some(64));
     assert!(wrong.err.contains("\"fly\" is not a command; use one of run, lead"), "{wrong:?}");
@@ -358,7 +362,7 @@ fn a_host_without_the_program_leaves_the_lease_to_others() {
     let missing =
         stage.run(&["run", "job", "--busy-ok", "--quiet", "--hold-at-least", "5m", "--", "no-such-backup"]);
     assert_eq!(missing.code, Some(127), "{missing:?}");
-    assert!(missing.err.contains("no folder in PATH has the program \"no-such-backup\""), "{missing:?}");
+    assert!(missing.err.contains("cannot find the program \"no-such-backup\" in PATH"), "{missing:?}");
     assert!(!stage.path("simba.db").exists(), "it did not even ask for the lease");
 
     // Only the kernel notices this one, when the host has the lease already.
@@ -528,7 +532,7 @@ fn without_a_url_the_state_folder_is_used() {
     assert_eq!(run(&["status"]).code, Some(0));
     assert!(!stage.path(".local").exists());
     let ran = run(&["run", "job", "--", "true"]);
-    assert!(ran.code == Some(0) && ran.err.contains("this host only"), "{ran:?}");
+    assert!(ran.code == Some(0) && ran.err.contains("local to this user and host"), "{ran:?}");
     assert!(stage.path(".local/state/simba/simba.db").exists());
     let none = run(&["status", "--url", "sqlite:none.db"]);
     assert_eq!(none.code, Some(69), "a store that was named must be there");
@@ -581,7 +585,7 @@ fn a_system_without_a_thread_to_spare_is_named() {
     let mut simba = stage.simba(&["run", "job", "--", "touch", "ran"]);
     let ran = Running::of(simba.env("RUST_MIN_STACK", (1u64 << 60).to_string())).wait();
     assert_eq!(ran.code, Some(70), "{ran:?}");
-    assert!(ran.err.contains("refused a thread") && !ran.err.contains("panicked"), "{ran:?}");
+    assert!(ran.err.contains("cannot start a thread") && !ran.err.contains("panicked"), "{ran:?}");
     assert!(!stage.path("ran").exists());
 }
 

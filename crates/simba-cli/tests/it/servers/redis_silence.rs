@@ -46,7 +46,7 @@ fn whoever_looks_again_and_again_outlives_a_silence() {
     let late = ran(&stage, &server, &[&["wait", "job", "--free"][..], &patience].concat());
     assert_eq!(late.code, Some(69), "{late:?}");
     server.process().thaw();
-    looking.iter().for_each(|verb| verb.until_it_says("answers again"));
+    looking.iter().for_each(|verb| verb.until_it_says("reachable again"));
     fs::write(stage.path("go"), "").expect("a file");
     assert_eq!(holder.wait().code, Some(0));
     let [waits, watches] = looking;
