@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Fails if a program that was written against the libraries of a commit in commits.txt would not compile with those of this tree.
+# Arguments name other commits instead.
 #
 # cargo-semver-checks compares rustdoc's JSON of both. By itself it builds all dependencies for each crate and each side;
 # here one build serves all.
@@ -36,7 +37,8 @@ describe() {
 }
 
 broken=()
-for commit in $(<internal/simba-promises/commits.txt); do
+commits=${*:-$(<internal/simba-promises/commits.txt)}
+for commit in $commits; do
     tree=$(internal/simba-promises/old.sh tree "$commit")
     if [ "$commit" = 8cd6a83 ]; then
         # This method was there for a planted bug.
@@ -58,4 +60,4 @@ if [ ${#broken[@]} -gt 0 ]; then
     echo "Restore the items named above; you may deprecate them." >&2
     exit 1
 fi
-echo "every library has what it had at each commit in commits.txt"
+echo "every library has what it had at ${commits//$'\n'/ }"

@@ -1,5 +1,6 @@
 //! Project automation: `cargo xtask COMMAND`.
 
+mod dist;
 mod git;
 mod mutants;
 mod package;
@@ -35,6 +36,7 @@ const HELP: &str = "cargo xtask COMMAND
   python     build, lint and test only the Python package
   sqlx       test the fenced writers for sqlx, which `test` skips
   package    test the packaged crates in standalone programs, with the latest dependencies
+  dist       build the release files in target/dist, install them, and run a job with each
   mutants    check that the tests catch planted bugs; pass names or suites to select some
   sim ARGS   run the simulator; by default for at least 10,000 simulated hours
   chaos      STORE --seed N --seconds S: run five nodes on real servers, inject faults, and check the history
@@ -87,6 +89,7 @@ fn main() -> ExitCode {
         "python" => tests(&mut report, &root, Extent::Quick, Some("simba-python")),
         "sqlx" => sqlx(&mut report),
         "package" => package::run(&mut report, &root),
+        "dist" => dist::release(&mut report),
         "mutants" => report.check("mutants", || mutants::run(&root, &rest)),
         "bench" => {
             for program in ["engine", "stores"] {
@@ -145,6 +148,7 @@ fn thorough(report: &mut Report, root: &Path) {
 
 fn everything(report: &mut Report, root: &Path) {
     thorough(report, root);
+    dist::rehearse(report);
     report.check("mutants", || mutants::run(root, &[]));
     loom(report);
     report.run("simulation", simulator(vec!["run".into()]));
