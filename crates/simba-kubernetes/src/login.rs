@@ -10,7 +10,7 @@ use kube::{
     config::{KubeConfigOptions, Kubeconfig, KubeconfigError},
 };
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::with_sources;
+use simba_store::{cryptography, with_sources};
 
 use crate::KubernetesConfig;
 
@@ -71,7 +71,7 @@ fn read_kubeconfig(ours: &mut KubernetesConfig) -> Result<Config, KubeconfigErro
 /// Blocks while a credential plugin runs.
 pub(crate) fn log_in(config: Config) -> Result<Client, Failure> {
     // `kube` uses the process's provider, and panics if none is installed and the program links two.
-    drop(rustls::crypto::ring::default_provider().install_default());
+    drop(cryptography().install_default());
     Client::try_from(config).map_err(|error| {
         denial(&error).unwrap_or_else(|| {
             let text: String = with_sources(format!("cannot use the kubeconfig: {error}"), &error);

@@ -95,7 +95,6 @@ const TABLE: &[Allowed] = &[
             "jiff",
             "k8s-openapi",
             "kube",
-            "rustls",
             "serde_json",
             "sha2",
             "tokio",
