@@ -30,9 +30,11 @@ pub struct BucketConfig {
     pub(crate) ca: Option<PathBuf>,
 }
 
-/// Parses the URL of a server.
+/// Parses the URL of a server. It must have no login or query, which could hold a secret that is then shown.
 pub(crate) fn endpoint(text: &str) -> Option<Url> {
-    Url::parse(text).ok().filter(|url| ["http", "https"].contains(&url.scheme()) && url.password().is_none())
+    Url::parse(text)
+        .ok()
+        .filter(|url| ["http", "https"].contains(&url.scheme()) && !text.contains(['@', '?']))
 }
 
 impl BucketConfig {
@@ -129,6 +131,7 @@ mod tests {
             "gs://k:hunter2@b",
             "s3://b?secret=hunter2",
             "s3://b?endpoint=h",
+            "az://c?endpoint=https://h?sig=hunter2",
             "az://c?region=x",
         ] {
             let error: String = BucketConfig::from_url(url).unwrap_err().to_string();

@@ -6,7 +6,7 @@ use std::{
     net::IpAddr,
     path::PathBuf,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicI64, Ordering},
     },
     time::Duration,
@@ -18,7 +18,7 @@ use object_store::{
     ClientOptions,
     client::{HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService},
 };
-use reqwest::{Client, StatusCode, Url, header::DATE, redirect};
+use reqwest::{Client, Method, StatusCode, Url, header::DATE, redirect};
 use rustls::{ClientConfig, RootCertStore};
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::{CertificateCheck, Tls, TlsFiles, TlsParameters, cryptography, with_sources};
@@ -61,10 +61,18 @@ struct Shared {
     is_local: bool,
     has_metadata: bool,
     tls: Tls,
-    /// By route, and by whether they speak TLS.
-    clients: Mutex<Vec<((Route, bool), Client)>>,
+    pool: Mutex<Pool>,
     /// The last `Date` header, in seconds since 1970.
     date: AtomicI64,
+}
+
+/// A client serves one request at a time, so that its connection can be discarded alone.
+#[derive(Debug, Default)]
+struct Pool {
+    /// By route, and by whether they speak TLS.
+    idle: Vec<((Route, bool), Client)>,
+    /// Reading the system's CAs is too slow for each connection.
+    tls: Option<Arc<ClientConfig>>,
 }
 
 impl Http {
@@ -82,7 +90,7 @@ impl Http {
             is_local: endpoint.is_some_and(|url| Route::of(url) == Route::Loopback),
             has_metadata,
             tls: Tls::new(TlsFiles { ca, identity: None }, CertificateCheck::Identity, TlsParameters::USUAL),
-            clients: Mutex::default(),
+            pool: Mutex::default(),
             date: AtomicI64::new(0),
         }))
     }
@@ -96,8 +104,12 @@ impl Http {
         u64::try_from(self.0.date.load(Ordering::Relaxed) - modified + 1).ok().map(Duration::from_secs)
     }
 
+    fn pool(&self) -> MutexGuard<'_, Pool> {
+        self.0.pool.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn reconnect(&self) {
-        self.0.clients.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        *self.pool() = Pool::default();
     }
 
     fn failure(&self, kind: FailureKind, effect: Effect, text: impl std::fmt::Display) -> Failure {
@@ -119,16 +131,21 @@ impl Http {
         }
     }
 
-    fn client(&self, route: Route, has_tls: bool) -> Result<Client, Failure> {
-        let mut clients = self.0.clients.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, client)) = clients.iter().find(|(key, _)| *key == (route, has_tls)) {
-            return Ok(client.clone());
+    /// Takes an idle client out of the pool, or creates one.
+    fn client(&self, (route, has_tls): (Route, bool)) -> Result<Client, Failure> {
+        let mut pool = self.pool();
+        if let Some(last) = pool.idle.iter().rposition(|(kind, _)| *kind == (route, has_tls)) {
+            return Ok(pool.idle.remove(last).1);
         }
         let unfit = |error: &dyn Error| {
             self.failure(FailureKind::Unsuitable, Effect::None, with_sources(error.to_string(), error))
         };
         let tls: ClientConfig = if has_tls {
-            ClientConfig::clone(&self.0.tls.load()?.client)
+            let known = pool
+                .tls
+                .take()
+                .map_or_else(|| Ok(Arc::clone(&self.0.tls.load()?.client)), Ok::<_, Failure>)?;
+            ClientConfig::clone(pool.tls.insert(known))
         } else {
             let builder = ClientConfig::builder_with_provider(cryptography().into())
                 .with_safe_default_protocol_versions();
@@ -144,10 +161,22 @@ impl Http {
             Route::Internet => builder,
         };
         // Servers close idle connections after about 20 s.
-        let client: Client =
-            builder.pool_idle_timeout(Duration::from_secs(15)).build().map_err(|error| unfit(&error))?;
-        clients.push(((route, has_tls), client.clone()));
-        Ok(client)
+        builder.pool_idle_timeout(Duration::from_secs(15)).build().map_err(|error| unfit(&error))
+    }
+
+    fn broken(&self, error: reqwest::Error, route: Route) -> Failure {
+        // The URL may hold a signature.
+        let error: reqwest::Error = error.without_url();
+        let effect: Effect = if error.is_connect() { Effect::None } else { Effect::Unknown };
+        if let Some(why) = self.0.tls.explain(&error).filter(|_| error.is_connect()) {
+            // The next connection reads the CA file again.
+            self.pool().tls = None;
+            return self.failure(FailureKind::Unreachable, effect, why);
+        }
+        if error.is_connect() && route == Route::Metadata {
+            return self.failure(FailureKind::Denied, effect, NO_CREDENTIALS);
+        }
+        self.failure(FailureKind::Unreachable, effect, with_sources(error.to_string(), &error))
     }
 
     async fn send(&self, request: HttpRequest) -> Result<HttpResponse, Failure> {
@@ -156,28 +185,10 @@ impl Http {
         let url = Url::parse(&parts.uri.to_string()).map_err(|error| unsent(&error))?;
         let route: Route = self.route(&url)?;
         let body = body.collect().await.map_err(|error| unsent(&error))?.to_bytes();
-        let request = self
-            .client(route, url.scheme() == "https")?
-            .request(parts.method, url)
-            .headers(parts.headers)
-            .body(body);
-        let broken = |error: reqwest::Error| {
-            // The URL may hold a signature.
-            let error: reqwest::Error = error.without_url();
-            match (error.is_connect(), route) {
-                (true, Route::Metadata) => self.failure(FailureKind::Denied, Effect::None, NO_CREDENTIALS),
-                (true, _) => self.failure(
-                    FailureKind::Unreachable,
-                    Effect::None,
-                    with_sources(error.to_string(), &error),
-                ),
-                (false, _) => self.failure(
-                    FailureKind::Unreachable,
-                    Effect::Unknown,
-                    with_sources(error.to_string(), &error),
-                ),
-            }
-        };
+        let (kind, is_write) = ((route, url.scheme() == "https"), parts.method == Method::PUT);
+        let client: Client = self.client(kind)?;
+        let request = client.request(parts.method, url).headers(parts.headers).body(body);
+        let broken = |error| self.broken(error, route);
         let mut received = request.send().await.map_err(broken)?;
         let (status, headers) = (received.status(), std::mem::take(received.headers_mut()));
         if let Some(date) =
@@ -186,6 +197,14 @@ impl Http {
             self.0.date.store(date.as_second(), Ordering::Relaxed);
         }
         let body = received.bytes().await.map_err(broken)?;
+        // MinIO closes the connection after a refused write, without saying so. The next write on it would have an unknown outcome.
+        if status.is_success() || !is_write {
+            self.pool().idle.push((kind, client));
+        }
+        // An instance without a role.
+        if route == Route::Metadata && status == StatusCode::NOT_FOUND {
+            return Err(self.failure(FailureKind::Denied, Effect::None, NO_CREDENTIALS));
+        }
         if !status.is_success() {
             self.refusal(status, &String::from_utf8_lossy(&body))?;
         }

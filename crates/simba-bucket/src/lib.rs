@@ -13,6 +13,7 @@ mod clouds;
 mod config;
 pub mod fence;
 mod http;
+mod process;
 mod profile;
 
 pub use bucket::Bucket;

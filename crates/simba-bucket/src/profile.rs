@@ -1,51 +1,70 @@
 //! The profile in `~/.aws/credentials` and `~/.aws/config`, which `object_store` does not read.
 
-use std::{collections::BTreeMap, io::ErrorKind, path::PathBuf};
+use std::{
+    collections::BTreeMap,
+    io::ErrorKind::{NotADirectory, NotFound, PermissionDenied},
+    path::PathBuf,
+};
 
 use simba_store::read_file;
 
 /// Environment variables, or the lines of a profile.
 pub(crate) type Settings = BTreeMap<String, String>;
 
-/// The settings of the profile that `AWS_PROFILE` names, or of the default one.
-pub(crate) fn read(environment: &Settings) -> Result<Settings, String> {
-    let name: &str = environment.get("AWS_PROFILE").map_or("default", String::as_str);
-    let in_config: String = if name == "default" { name.to_owned() } else { format!("profile {name}") };
-    let mut settings = Settings::new();
-    for (variable, file, header) in
-        [("AWS_CONFIG_FILE", "config", &*in_config), ("AWS_SHARED_CREDENTIALS_FILE", "credentials", name)]
-    {
-        let usual = || Some(PathBuf::from(environment.get("HOME")?).join(".aws").join(file));
-        let Some(path) = environment.get(variable).map(PathBuf::from).or_else(usual) else { continue };
-        match read_file(&path) {
-            Ok(bytes) => settings.extend(section(&String::from_utf8_lossy(&bytes), header)),
-            // A service may not be allowed to enter its home directory.
-            Err(error)
-                if matches!(
-                    error.kind(),
-                    ErrorKind::NotFound | ErrorKind::PermissionDenied | ErrorKind::NotADirectory
-                ) => {}
-            Err(error) => return Err(format!("cannot read {}: {error}", path.display())),
-        }
-    }
+/// The settings of the profile that `AWS_PROFILE` names, or of the default one. Those of one service are named like `s3.endpoint_url`.
+pub(crate) fn read(env: &Settings) -> Result<Settings, String> {
+    let name: &str = env.get("AWS_PROFILE").map_or("default", String::as_str);
+    let config: String = file(env, "AWS_CONFIG_FILE", "config")?;
+    let mut settings: Settings = section(&config, &format!("profile {name}"));
+    settings.extend(section(&config, name).into_iter().filter(|_| name == "default"));
+    settings.extend(section(&file(env, "AWS_SHARED_CREDENTIALS_FILE", "credentials")?, name));
     if settings.is_empty() && name != "default" {
         return Err(format!(
-            "cannot find the profile {name:?} of AWS_PROFILE in ~/.aws/config or ~/.aws/credentials"
+            "AWS_PROFILE is {name:?}, but neither ~/.aws/config nor ~/.aws/credentials has it"
         ));
     }
+    let services = settings.get("services").map(|name| section(&config, &format!("services {name}")));
+    settings.extend(services.unwrap_or_default());
     Ok(settings)
 }
 
+/// The command that prints a profile's credentials; `None` if it has keys, or no credentials.
+pub(crate) fn credential_command(profile: &Settings) -> Option<&str> {
+    if ["role_arn", "sso_session", "sso_start_url"].iter().any(|name| profile.contains_key(*name)) {
+        return Some("aws configure export-credentials --format process");
+    }
+    profile
+        .get("credential_process")
+        .filter(|_| !profile.contains_key("aws_access_key_id"))
+        .map(String::as_str)
+}
+
+/// A missing file is empty. So is one in a home directory that a service may not enter.
+fn file(env: &Settings, variable: &str, name: &str) -> Result<String, String> {
+    let usual = || Some(PathBuf::from(env.get("HOME")?).join(".aws").join(name));
+    let Some(path) = env.get(variable).map(PathBuf::from).or_else(usual) else { return Ok(String::new()) };
+    match read_file(&path) {
+        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        Err(error) if [NotFound, PermissionDenied, NotADirectory].contains(&error.kind()) => {
+            Ok(String::new())
+        }
+        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
+    }
+}
+
 fn section(text: &str, wanted: &str) -> Settings {
-    let (mut settings, mut is_wanted) = (Settings::new(), false);
-    for line in text.lines() {
+    let (mut settings, mut is_wanted, mut service) = (Settings::new(), false, String::new());
+    for line in text.lines().filter(|line| !line.trim().starts_with(['#', ';'])) {
         if let Some((header, _)) = line.trim().strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-            is_wanted = header.trim() == wanted;
-        // An indented line belongs to one service.
-        } else if let Some((name, value)) =
-            line.split_once('=').filter(|_| is_wanted && !line.starts_with([' ', '\t', '#', ';']))
-        {
-            settings.insert(name.trim().to_ascii_lowercase(), value.trim().to_owned());
+            (is_wanted, service) = (header.trim() == wanted, String::new());
+        } else if let Some((name, value)) = line.split_once('=').filter(|_| is_wanted) {
+            // A name without a value is a service, and the indented lines below it are its settings.
+            service.retain(|_| line.starts_with([' ', '\t']));
+            let name: String = format!("{service}{}", name.trim().to_ascii_lowercase());
+            match value.trim() {
+                "" => service = format!("{name}."),
+                value => drop(settings.insert(name, value.to_owned())),
+            }
         }
     }
     settings
@@ -57,8 +76,24 @@ mod tests {
 
     #[test]
     fn only_the_wanted_section_counts() {
-        let text = "[default]\nregion = a\n[profile ops] # x\r\nregion=b\r\n# output = c\ns3 =\n  region = d\n[other]\nregion = e\n";
-        let expected = Settings::from([("region".into(), "b".into()), ("s3".into(), String::new())]);
-        assert_eq!(section(text, "profile ops"), expected);
+        let text = "[default]\nregion = a\n[profile ops] # x\r\n region=b\r\n# output = c\ns3 =\n  region = d\nkey = e\n[other]\nregion = f\n";
+        let expected = [("region", "b"), ("s3.region", "d"), ("key", "e")];
+        assert_eq!(
+            section(text, "profile ops"),
+            expected.map(|(name, value)| (name.into(), value.into())).into()
+        );
+    }
+
+    #[test]
+    fn a_role_overrides_keys_and_keys_override_a_process() {
+        let command =
+            |lines: &str| credential_command(&section(&format!("[p]\n{lines}"), "p")).map(str::to_owned);
+        assert!(
+            command("aws_access_key_id=k\nrole_arn=r")
+                .unwrap()
+                .starts_with("aws configure export-credentials")
+        );
+        assert_eq!(command("aws_access_key_id=k\ncredential_process=vault"), None);
+        assert_eq!(command("credential_process=vault --x=1").as_deref(), Some("vault --x=1"));
     }
 }

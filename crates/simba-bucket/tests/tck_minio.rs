@@ -1,51 +1,21 @@
 //! The conformance suite on a real MinIO. The cases share it, so none restarts or freezes it; the chaos test does that.
 
-#[path = "../../simba-observed/tests/support/shifted.rs"]
-mod shifted;
+mod support;
 
-use std::{
-    process::ExitCode,
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering},
-    },
-    time::Duration,
-};
+use std::process::ExitCode;
 
-use simba_backend::DynBackend;
-use simba_bucket::{Bucket, BucketConfig};
 use simba_services::Minio;
-use simba_tck::{
-    backend::{Store, run_only},
-    skips,
-};
+use simba_tck::{backend::run_only, skips};
 
-use shifted::{Clocks, is_large};
+use support::{shifted::is_large, stage};
 
-struct Stage(BucketConfig, Clocks);
-
-impl Store for Stage {
-    fn handle(&self) -> Arc<dyn DynBackend> {
-        self.1.backend(Bucket::new(self.0.clone()).unwrap())
-    }
-
-    fn advance(&self, by: Duration) {
-        self.1.advance(by);
-    }
-}
+/// Each of these writes hundreds of objects, which takes MinIO seconds.
+const SLOW: [&str; 5] =
+    ["look_alike", "at_the_same_instant", "two_owners_that_race", "everything_at_once", "never_used_again"];
 
 fn main() -> ExitCode {
-    static NUMBER: AtomicU32 = AtomicU32::new(0);
-    // An empty prefix on another server, such as Azurite. The suite leaves its objects there.
-    let other: Option<String> = std::env::var("SIMBA_TEST_BUCKET").ok();
-    let server: Option<Minio> = other.is_none().then(Minio::start);
-    let url: String = other.or_else(|| Some(server.as_ref()?.url("suite"))).unwrap();
-    let make = move || -> Box<dyn Store> {
-        let namespace: String = format!("case-{}", NUMBER.fetch_add(1, Ordering::Relaxed));
-        Box::new(Stage(
-            BucketConfig::from_url(&url).unwrap().namespace(namespace.parse().unwrap()),
-            Clocks::default(),
-        ))
-    };
-    run_only(make, Some(2), |case| !is_large(case) || !skips("thorough"))
+    let server = Minio::start();
+    let url: String = server.url("suite");
+    let is_quick = |case: &str| !is_large(case) && !SLOW.iter().any(|part| case.contains(part));
+    run_only(move || stage(&url), Some(2), |case| is_quick(case) || !skips("thorough"))
 }

@@ -11,6 +11,7 @@
 //! A test that needs a server whose program is not installed fails, with the package's name: `cargo xtask test` installs
 //! what is missing first, where it may.
 
+mod azurite;
 mod beside;
 mod conda;
 mod etcd;
@@ -27,6 +28,7 @@ mod redis;
 mod tls;
 mod zookeeper;
 
+pub use azurite::Azurite;
 pub use beside::beside;
 pub use conda::install_from_conda;
 pub use etcd::{Etcd, EtcdCluster, GrpcProxy};

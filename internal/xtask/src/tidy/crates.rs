@@ -111,6 +111,7 @@ const TABLE: &[Allowed] = &[
             "object_store",
             "reqwest",
             "rustls",
+            "serde_json",
             "tokio",
         ],
     },

@@ -1,0 +1,40 @@
+//! A bucket as the conformance suite uses it.
+
+#[path = "../../../simba-observed/tests/support/shifted.rs"]
+pub(crate) mod shifted;
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+    time::Duration,
+};
+
+use simba_backend::DynBackend;
+use simba_bucket::{Bucket, BucketConfig};
+use simba_tck::backend::Store;
+
+use shifted::Clocks;
+
+struct Stage(BucketConfig, Clocks);
+
+impl Store for Stage {
+    fn handle(&self) -> Arc<dyn DynBackend> {
+        self.1.backend(Bucket::new(self.0.clone()).unwrap())
+    }
+
+    fn advance(&self, by: Duration) {
+        self.1.advance(by);
+    }
+}
+
+/// A new namespace at this URL.
+pub(crate) fn stage(url: &str) -> Box<dyn Store> {
+    static NUMBER: AtomicU32 = AtomicU32::new(0);
+    let namespace: String = format!("case-{}", NUMBER.fetch_add(1, Ordering::Relaxed));
+    Box::new(Stage(
+        BucketConfig::from_url(url).unwrap().namespace(namespace.parse().unwrap()),
+        Clocks::default(),
+    ))
+}
