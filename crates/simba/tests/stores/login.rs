@@ -17,7 +17,8 @@ async fn renewed(client: &Simba) {
     let mut events = client.events();
     // The first one may have been on its way.
     for _ in 0..2 {
-        soon("renewed", async { while !matches!(events.next().await, Some(Event::Renewed { .. })) {} }).await;
+        let mut next = async || events.next().await.inspect(|event| eprintln!("{event:?}"));
+        soon("renewed", async { while !matches!(next().await, Some(Event::Renewed { .. })) {} }).await;
     }
 }
 
