@@ -78,7 +78,7 @@ def test_admit_needs_a_transaction_and_a_column_of_whole_numbers(engine, ledger)
         table.ensure(db, "a")
         with pytest.raises(simba.FenceError, match="same transaction"):
             table.admit(db, "a", 1)
-        with pytest.raises(Exception, match=r"whole numbers|character varying"):
+        with pytest.raises(Exception, match=r"as integers|character varying"):
             simba.FencedTable(ledger.name, token_column="100%").write(db, "a", 1, {})
 
 

@@ -200,7 +200,7 @@ async fn a_reader_learns_why_a_term_was_lost_and_misses_nothing() -> Tested {
     );
     let (_, lost) = later.last().expect("the loss");
     assert_eq!((&lost["event"], &lost["lease"]), (&"revoked".into(), &"report".into()), "{lost}");
-    assert!(lost["text"].as_str().is_some_and(|text| text.contains("cut this node off")), "{lost}");
+    assert!(lost["text"].as_str().is_some_and(|text| text.contains("disconnected this node")), "{lost}");
 
     let page = get(&app, "/ops/simba").await.text;
     assert!(page.contains("&lt;script&gt;alert(&#39;a&#39;)&lt;/script&gt;"), "{page}");
@@ -230,7 +230,7 @@ async fn data_from_before_an_outage_are_no_answer() -> Tested {
         after = leases().await;
     }
     assert_eq!(
-        (after.status, after.text.contains("cut this node off")),
+        (after.status, after.text.contains("disconnected this node")),
         (StatusCode::SERVICE_UNAVAILABLE, true)
     );
     let page = get(&app, "/ops/simba").await.text;

@@ -99,7 +99,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// Takes a session out of the queues of `names`. If it was its turn, the store notifies the next waiter.
     ///
     /// # Errors
-    /// A [`Failure`]. Then the session keeps its places, and the queue goes on without it when its turn has passed.
+    /// A [`Failure`]. Then the session keeps its places, and the queue moves on without it when its turn has passed.
     fn leave_queues(
         &self,
         session: SessionId,
@@ -110,7 +110,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         core::future::ready(Ok(()))
     }
 
-    /// The turnstile for crowded locks. A store that keeps queues needs none.
+    /// The turnstile for contended locks. A store that keeps queues needs none.
     fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
         None
     }
@@ -132,7 +132,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// A [`Failure`].
     fn close(&self, session: SessionId, limit: Duration) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// Lists leases for people. Needs no session and changes nothing.
+    /// Lists leases for operators. Needs no session and changes nothing.
     ///
     /// # Errors
     /// A [`Failure`].
@@ -221,9 +221,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         core::future::ready(Err(cannot_forget()))
     }
 
-    /// Claims an instant of a schedule before its run, so that no other term runs it too. The schedule has the name
-    /// of the lease in `grant`. The store checks the ownership of the lease and the last claim in one atomic step
-    /// (C14).
+    /// Claims a scheduled time of a schedule before its run, so that no other term runs it too. The schedule has the name of the lease in
+    /// `grant`. The store checks the ownership of the lease and the last claim in one atomic step (C14).
     ///
     /// # Errors
     /// A [`Failure`]. If its effect is unknown, the caller may repeat the claim. The store grants it again if it had
@@ -237,8 +236,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         limit: Duration,
     ) -> impl Future<Output = Result<Claimed, Failure>> + Send;
 
-    /// Records the end of a run, if its instant is still the last one claimed, and by this token. Returns whether the
-    /// record now says so. Needs no session, because a run stays finished after its term.
+    /// Records the end of a run, if its scheduled time is still the last one claimed, and by this token. Returns whether the record now
+    /// says so. Needs no session, because a run stays finished after its term.
     ///
     /// # Errors
     /// A [`Failure`]. The caller may repeat the call.
@@ -355,7 +354,6 @@ pub(crate) fn cannot_raise() -> Failure {
 }
 
 pub(crate) fn cannot_forget() -> Failure {
-    let text = "this store keeps the last token of each name, and cannot forget any; use a limited number of names again, such as \
-                order % 1000";
+    let text = "this store keeps the last token of each name, and cannot forget any; reuse a bounded set of names, such as order % 1000";
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
 }

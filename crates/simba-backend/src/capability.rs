@@ -17,8 +17,7 @@ pub struct Capabilities {
     pub broadcast: bool,
     /// Each new token is the last one plus one.
     pub consecutive_tokens: bool,
-    /// A change of a lease record past this contract, for example by a person at the store's prompt, raises the
-    /// owner's [`Version`](crate::Version) too.
+    /// A change of a lease record that bypasses this contract, such as a manual edit, raises the owner's [`Version`](crate::Version) too.
     pub sees_foreign_changes: bool,
 }
 

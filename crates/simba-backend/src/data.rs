@@ -21,7 +21,7 @@ impl<T, F: fmt::Display> Visitor<'_> for Text<T, F> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a text, such as {:?}", self.0)
+        write!(f, "a string, such as {:?}", self.0)
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<T, E> {
@@ -230,6 +230,6 @@ mod tests {
         assert_eq!(FencingToken::deserialize(text).map(FencingToken::get), Ok(9_007_199_254_740_993));
         let number: U64Deserializer<ValueError> = 7_u64.into_deserializer();
         let error = FencingToken::deserialize(number).unwrap_err().to_string();
-        assert!(error.contains("expected a text, such as \"7\""), "{error}");
+        assert!(error.contains("expected a string, such as \"7\""), "{error}");
     }
 }

@@ -21,7 +21,7 @@ pub enum Expiry {
 impl Expiry {
     /// How long a caller that tries only once must wait before it tries again; `None` if the refusal is final.
     ///
-    /// With observed expiry a crashed owner would keep its lease for ever if every caller left after one refusal.
+    /// With observed expiry a crashed owner would keep its lease forever if every caller left after one refusal.
     ///
     /// ```
     /// use core::time::Duration;

@@ -3,7 +3,7 @@
 use alloc::string::String;
 use core::fmt;
 
-/// What a failed call left behind on the store.
+/// The effect of a failed call on the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Effect {
     /// The store has done nothing.
@@ -30,7 +30,7 @@ pub enum FailureKind {
 
 /// A failed call.
 ///
-/// `message` is for people. It says what failed, why, and what to do. It never contains a secret.
+/// `message` is human-readable. It says what failed, why, and what to do. It never contains a secret.
 ///
 /// ```
 /// use simba_backend::{Effect, Failure, FailureKind};
@@ -42,9 +42,9 @@ pub enum FailureKind {
 pub struct Failure {
     /// Why.
     pub kind: FailureKind,
-    /// What it left behind on the store.
+    /// Its effect on the store.
     pub effect: Effect,
-    /// The text for people.
+    /// The human-readable message.
     pub message: String,
 }
 

@@ -59,8 +59,8 @@ impl fmt::Display for StaleWrite {
         let Self { highest } = self;
         write!(
             f,
-            "the resource refused the write, because token {highest} has written since; this term is over, stop; if the store \
-             of the leases has lost data, run `simba tokens raise NAME --above {highest}`"
+            "the resource refused the write, because token {highest} has written since; this term is over, so stop writing; if the \
+             lease store has lost data, run `simba tokens raise NAME --above {highest}`"
         )
     }
 }

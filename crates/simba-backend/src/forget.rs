@@ -21,7 +21,7 @@ pub struct ForgetQuery {
 pub struct Forgotten {
     /// How many names have lost their last token, or would have.
     pub names: u64,
-    /// How many free names keep theirs, because it does not tell when it was granted.
+    /// How many free names keep theirs, because it does not show when it was granted.
     pub undated: u64,
     /// The last name of the page, if more may follow.
     pub last: Option<LeaseName>,

@@ -45,7 +45,7 @@ impl fmt::Debug for StoreId {
     }
 }
 
-/// A text that is no identity of a store.
+/// A string that is not a valid store identity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreIdError;
 
@@ -72,8 +72,8 @@ impl FromStr for StoreId {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Identity {
-    /// Where the store is, for people: its servers, and its place on them. It never contains a secret. It is empty if the
-    /// backend has no identities.
+    /// Where the store is, for operators: its servers, and its place on them. It never contains a secret. It is empty if the backend has no
+    /// identities.
     pub place: String,
     /// The identity, and how the store got it.
     pub state: IdentityState,
@@ -108,8 +108,8 @@ impl Identity {
                      the identity of the new store there, if the store was emptied or replaced on purpose"
                 ),
                 Some(id) => format!(
-                    "{place} is another store: its identity is {id}, and store_id is {wanted}; check the URL, or set store_id to {id} \
-                     if the store was emptied or replaced on purpose"
+                    "{place} is a different store: its identity is {id}, and store_id is {wanted}; check the URL, or set store_id to \
+                     {id} if the store was emptied or replaced on purpose"
                 ),
                 None if *state == IdentityState::Absent => format!(
                     "there is no store at {place}, and store_id is {wanted}; check the URL; if the store was removed on purpose, unset \

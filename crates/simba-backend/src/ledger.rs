@@ -3,7 +3,7 @@
 use crate::FencingToken;
 use core::fmt;
 
-/// A planned instant of a schedule, in milliseconds since the start of 1970, UTC, up to the end of the year 9999.
+/// A scheduled time of a schedule, in milliseconds since the Unix epoch, up to the end of the year 9999.
 ///
 /// ```
 /// use simba_backend::PlannedInstant;
@@ -19,13 +19,13 @@ impl PlannedInstant {
     /// The last one: the end of the year 9999. Numbers in the scripts of some stores are exact only up to 2^53.
     pub const MAX: Self = Self(253_402_300_799_999);
 
-    /// Creates an instant from its milliseconds, up to [`MAX`](Self::MAX).
+    /// Creates a scheduled time from its milliseconds, up to [`MAX`](Self::MAX).
     #[must_use]
     pub const fn from_millis(millis: u64) -> Option<Self> {
         if millis <= Self::MAX.0 { Some(Self(millis)) } else { None }
     }
 
-    /// Creates an instant from the signed number in a store's column.
+    /// Creates a scheduled time from the signed number in a store's column.
     #[must_use]
     pub const fn from_i64(millis: i64) -> Option<Self> {
         if millis >= 0 { Self::from_millis(millis.unsigned_abs()) } else { None }
@@ -53,7 +53,7 @@ impl fmt::Debug for PlannedInstant {
 /// The last claim of a schedule, as the store records it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
-    /// The claimed instant.
+    /// The claimed scheduled time.
     pub planned: PlannedInstant,
     /// The token of the term that claimed it.
     pub token: FencingToken,
@@ -87,20 +87,20 @@ impl Claim {
     }
 }
 
-/// Whether a later term may claim an unfinished instant again.
+/// Whether a later term may claim an unfinished scheduled time again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Repeat {
-    /// No. Each instant runs at most once.
+    /// No. Each scheduled time runs at most once.
     #[default]
     Never,
-    /// Yes. Each instant runs at least once, as long as some node leads.
+    /// Yes. Each scheduled time runs at least once, as long as some node leads.
     Unfinished,
 }
 
 /// The reply to a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claimed {
-    /// The caller owns the instant, through this call or an earlier one of the same term.
+    /// The caller owns the scheduled time, through this call or an earlier one of the same term.
     Granted,
     /// This earlier claim prevents it.
     Refused(Claim),

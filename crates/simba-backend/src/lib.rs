@@ -38,10 +38,9 @@
 //!   the store knows it. If the backend claims to broadcast, a watch reports each release.
 //! * **C13 operators.** A forced release frees exactly the term with the given token, and raises the record's token
 //!   in the same step. An eviction ends exactly one session. The former owner's calls then fail as after an expiry.
-//! * **C14 claims.** The store decides on a claim and on the ownership of its lease in one atomic step. It grants the
-//!   claim only to a session that owns the lease with that token, and is alive as in C3. For one schedule it grants strictly rising
-//!   instants; [`Claim::gives_way`] lists the exceptions. The record survives sessions, terms and restarts, as tokens
-//!   do.
+//! * **C14 claims.** The store decides on a claim and on the ownership of its lease in one atomic step. It grants the claim only to a
+//!   session that owns the lease with that token, and is alive as in C3. For one schedule it grants strictly increasing scheduled times;
+//!   [`Claim::gives_way`] lists the exceptions. The record survives sessions, terms and restarts, as tokens do.
 //! * **C15 raised tokens.** A raise changes nothing if the record's token is high enough. Otherwise each later term gets
 //!   a token above the given one. If a living session owns the lease, it still owns it after the raise, under a new
 //!   token: its version rises, its list has that token, and so has its next acquire. No other session can get the lease

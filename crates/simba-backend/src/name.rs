@@ -70,7 +70,7 @@ impl Namespace {
     }
 }
 
-/// The label of a node, which shows people who owns a lease: 1 to 128 characters of `[A-Za-z0-9._:@-]`.
+/// The label of a node, which shows operators who owns a lease: 1 to 128 characters of `[A-Za-z0-9._:@-]`.
 ///
 /// Several nodes may have the same label.
 ///
@@ -207,7 +207,7 @@ impl fmt::Display for NameError {
         write!(f, "{:?} cannot be a {what}: ", self.given)?;
         match self.fault {
             Fault::Empty => write!(f, "it is empty")?,
-            Fault::Dots => write!(f, "it means a folder in a path")?,
+            Fault::Dots => write!(f, "it means a directory in a path")?,
             Fault::TooLong | Fault::LongKey => write!(f, "it has {} characters", self.length)?,
             Fault::Character { at, found } => write!(f, "{found:?} at position {at} is not allowed")?,
         }

@@ -262,7 +262,6 @@ pub struct NoRecords {
 pub type IfRecords<T> = Result<T, NoRecords>;
 
 pub(crate) fn unsupported<T>() -> IfRecords<T> {
-    let advice = "this store's backend keeps no records; its author can implement Backend::read_records, write_record and \
-                  claim_unless";
+    let advice = "this store's backend does not support records; its author can implement Backend::read_records, write_record and claim_unless";
     Err(NoRecords { advice: advice.into() })
 }

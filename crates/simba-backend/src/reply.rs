@@ -57,7 +57,7 @@ pub enum KeepAlive {
         /// Its leases, as of the instant of the renewal.
         owned: Owned,
     },
-    /// The session is over, for ever.
+    /// The session is over, forever.
     Expired,
 }
 
@@ -85,7 +85,7 @@ pub enum Acquired {
         /// One outcome for each name, in the order of the call.
         outcomes: Vec<Outcome>,
     },
-    /// The session is over, for ever. It has acquired nothing.
+    /// The session is over, forever. It has acquired nothing.
     Expired,
 }
 
@@ -156,7 +156,7 @@ pub struct Inspection {
     pub more: bool,
 }
 
-/// A lease, for people.
+/// A lease, for operators.
 ///
 /// With the feature `serde` it has the form of `simba status --json`: its token is text, and its times are whole milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -171,7 +171,7 @@ pub struct LeaseRecord {
     pub held: Option<HeldRecord>,
 }
 
-/// The current owner of a lease, for people.
+/// The current owner of a lease, for operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(into = "crate::data::HeldForm", from = "crate::data::HeldForm"))]

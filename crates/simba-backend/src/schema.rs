@@ -2,14 +2,14 @@
 
 use alloc::string::String;
 
-/// The statements that create a store's tables and grant access to them, for people who run them by hand.
+/// The statements that create a store's tables and grant access to them, for applying them manually.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schema {
     /// The schema version of this library.
     pub version: u32,
-    /// The statements that create the tables. They run unchanged at the store's own prompt.
+    /// The statements that create the tables. They run unchanged in the store's own command-line client.
     pub sql: String,
-    /// The statements that grant a user exactly the rights that leases need; `None` on a store without users.
+    /// The statements that grant a user exactly the privileges that leases need; `None` on a store without users.
     pub grants: Option<String>,
 }
 

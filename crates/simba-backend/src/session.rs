@@ -44,13 +44,13 @@ impl fmt::Debug for SessionId {
     }
 }
 
-/// A text that is no session id.
+/// A string that is not a valid session id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionIdError;
 
 impl fmt::Display for SessionIdError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a session id is 32 hexadecimal digits in lower case")
+        write!(f, "a session id is 32 lowercase hexadecimal digits")
     }
 }
 
@@ -68,7 +68,7 @@ impl FromStr for SessionId {
     }
 }
 
-/// The process that opened a session. The store keeps it for people; it has no effect.
+/// The process that opened a session. The store keeps it for operators; it has no effect.
 ///
 /// ```
 /// use simba_backend::{NodeLabel, Owner};

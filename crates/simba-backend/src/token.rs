@@ -72,7 +72,7 @@ impl fmt::Debug for FencingToken {
     }
 }
 
-/// A text that is no fencing token.
+/// A string that is not a valid fencing token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TokenError;
 

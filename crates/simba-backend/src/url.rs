@@ -5,7 +5,7 @@
 
 use core::fmt;
 
-/// Returns a store's URL without the blanks, invisible characters and quotes around it.
+/// Returns a store's URL without the whitespace, invisible characters and quotes around it.
 ///
 /// ```
 /// assert_eq!(simba_backend::trim_url("\u{feff} \"redis://cache\"\r\n"), "redis://cache");
@@ -15,13 +15,13 @@ pub fn trim_url(text: &str) -> &str {
     text.trim_matches(|c: char| c == ' ' || is_hidden(c) || is_quote(c))
 }
 
-/// Returns the first invisible character of a text. A blank is not one of them.
+/// Returns the first invisible character of a string. A space is not one of them.
 #[must_use]
 pub fn hidden_in(text: &str) -> Option<HiddenCharacter> {
     text.chars().find(|c| is_hidden(*c)).map(HiddenCharacter)
 }
 
-/// Whether a character is a quote, of a program or of a text.
+/// Whether a character is a quote, straight or typographic.
 #[must_use]
 pub const fn is_quote(c: char) -> bool {
     matches!(c, '"' | '\'' | '`' | '´' | '«' | '»' | '\u{2018}'..='\u{201f}' | '\u{2039}' | '\u{203a}')

@@ -53,7 +53,7 @@ pub struct Call {
     pub id: CallId,
     /// The call.
     pub request: Request,
-    /// The call's time limit.
+    /// The call's timeout.
     pub patience: Duration,
 }
 

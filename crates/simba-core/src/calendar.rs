@@ -2,11 +2,11 @@
 
 use simba_backend::PlannedInstant;
 
-/// The planned instants of a schedule. All nodes must get the same results.
+/// The scheduled times of a schedule. All nodes must get the same results.
 pub trait Calendar {
-    /// The first planned instant after this one, if there is one.
+    /// The first scheduled time after this one, if there is one.
     fn next_after(&self, instant: PlannedInstant) -> Option<PlannedInstant>;
 
-    /// The last planned instant at or before this one, if there is one.
+    /// The last scheduled time at or before this one, if there is one.
     fn last_until(&self, instant: PlannedInstant) -> Option<PlannedInstant>;
 }

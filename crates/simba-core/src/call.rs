@@ -15,7 +15,7 @@ pub struct CallId(pub(crate) u64);
 pub enum Request {
     /// Opens a session.
     Open {
-        /// The lease time to request.
+        /// The lease duration to request.
         lease: Duration,
     },
     /// Renews the session.

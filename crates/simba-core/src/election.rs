@@ -52,7 +52,7 @@ impl fmt::Display for StartError {
                 f,
                 "this client already has an election for \"{name}\"; stop it and await the stop, or use another name"
             ),
-            Self::Closed => write!(f, "this client is closed; build a new one"),
+            Self::Closed => write!(f, "this client is closed; create a new one"),
         }
     }
 }

@@ -257,9 +257,8 @@ impl Engine {
         self.settle();
     }
 
-    /// The driver could not deliver this term to its listener. No work starts, and the election steps down for one
-    /// lease time. The engine sends no [`Output::Revoked`] for the term. The driver drops one that is already in the
-    /// queue.
+    /// The driver could not deliver this term to its listener. No work starts, and the election steps down for one lease duration. The
+    /// engine sends no [`Output::Revoked`] for the term. The driver drops one that is already in the queue.
     pub fn handle_delivery_refused(&mut self, now: Instant, term: TermId) {
         self.advance(now);
         self.on_delivery_refused(term);

@@ -158,7 +158,7 @@ impl Run {
 pub struct RecordedPlan {
     /// The cron expression or interval.
     pub pattern: String,
-    /// Since when leaders have used this pattern.
+    /// Since when leaders have used this schedule.
     #[cfg_attr(feature = "serde", serde(rename = "since_ms"))]
     pub since: PlannedInstant,
     /// The token of that leader.

@@ -87,9 +87,9 @@ impl RunEnd {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LastRun {
-    /// The planned instant, or the second in which a run by hand started.
+    /// The scheduled time, or the second in which a manual run started.
     pub at: PlannedInstant,
-    /// Whether somebody started it by hand.
+    /// Whether somebody started it manually.
     pub by_hand: bool,
     /// Whether its end was recorded. Otherwise it still runs, or was interrupted.
     pub is_over: bool,
@@ -137,8 +137,7 @@ impl LastRun {
         }
     }
 
-    /// The instant to claim after the run of `start`, so that the record says how it ended. `None` if something is
-    /// planned before it.
+    /// The scheduled time to claim after the run of `start`, so that the record says how it ended. `None` if something is scheduled before it.
     pub fn mark(calendar: &impl Calendar, start: PlannedInstant, end: RunEnd) -> Option<PlannedInstant> {
         let within = start.as_millis() % 1_000;
         let mark = PlannedInstant::from_millis(start.as_millis() + 1 + end.to_number())?;

@@ -29,7 +29,7 @@
 //! | `progress` | when a leader whose work hangs steps down |
 //! | [`batch`] | which calls go out together |
 //! | [`group`] | which member owns which partition |
-//! | [`schedule`] | which planned run is next |
+//! | [`schedule`] | which scheduled run is next |
 //! | [`semaphore`] | which slot a task tries, and when it is a permit |
 //!
 //! [`Engine`] shows the loop around it.

@@ -22,7 +22,7 @@ pub enum Notice {
     SessionOpened {
         /// The session.
         session: SessionId,
-        /// The lease time that the store granted.
+        /// The lease duration that the store granted.
         granted: Duration,
         /// The period of its keep-alives.
         period: Duration,
@@ -39,9 +39,9 @@ pub enum Notice {
     LeaseShortened {
         /// The session.
         session: SessionId,
-        /// The lease time requested.
+        /// The lease duration requested.
         requested: Duration,
-        /// The lease time granted.
+        /// The lease duration granted.
         granted: Duration,
         /// The period in effect: a third of the time that this node may rely on.
         period: Duration,

@@ -22,8 +22,7 @@ pub enum Output {
         id: CallId,
         /// The call.
         request: Request,
-        /// The call's time limit. After it the engine waits no longer. The driver may cancel the call then, and
-        /// report a failure of unknown effect.
+        /// The call's timeout. After it the engine waits no longer. The driver may cancel the call then, and report a failure of unknown effect.
         patience: Duration,
     },
     /// A term has begun. Notify the listener, and start the work.

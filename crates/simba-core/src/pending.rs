@@ -175,15 +175,11 @@ impl Pending {
 
 /// The failure of a call without a reply.
 pub(crate) fn timed_out() -> Failure {
-    Failure::new(
-        FailureKind::TimedOut,
-        Effect::Unknown,
-        "the store did not reply within the call's time limit",
-    )
+    Failure::new(FailureKind::TimedOut, Effect::Unknown, "the store did not reply within the call's timeout")
 }
 
 /// The failure of a call whose reply belongs to another kind of call.
 pub(crate) fn wrong_reply() -> Failure {
-    let text = "the store replied as if to another call; its backend is faulty";
+    let text = "the store sent a reply that does not match the call; its backend is faulty";
     Failure::new(FailureKind::Unsuitable, Effect::Unknown, text)
 }

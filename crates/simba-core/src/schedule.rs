@@ -42,7 +42,7 @@ pub use crate::{
 };
 use crate::{last_run::BY_HAND, pause::KnownPause};
 
-/// What to do about instants that passed while nobody led, or during an earlier run.
+/// What to do about scheduled times that passed while nobody led, or during an earlier run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Missed {
@@ -69,29 +69,28 @@ pub struct Manner {
 /// What a leader does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The schedule has no record yet. Claim this instant and finish it at once, without a run.
+    /// The schedule has no record yet. Claim this scheduled time and finish it at once, without a run.
     Begin(PlannedInstant),
-    /// Claim this instant. If the store grants it, run the work.
+    /// Claim this scheduled time. If the store grants it, run the work.
     Claim {
-        /// The instant.
+        /// The scheduled time.
         planned: PlannedInstant,
-        /// How many missed instants before it do not run, counted up to [`Agenda::COUNTED`].
+        /// How many missed scheduled times before it do not run, counted up to [`Agenda::COUNTED`].
         missed: u32,
     },
-    /// Nothing is due before this instant.
+    /// Nothing is due before this time.
     Wait(PlannedInstant),
     /// As [`Wait`](Self::Wait), but the last claim lies ahead of the clock. Either this clock is behind, or that of
     /// an earlier leader was ahead.
     Ahead {
-        /// The claimed instant.
+        /// The claimed scheduled time.
         claimed: PlannedInstant,
-        /// The next planned instant.
+        /// The next scheduled time.
         next: Option<PlannedInstant>,
     },
-    /// A term with a higher token has claimed an instant. So this term is over, or the store has lost tokens. A later
-    /// term may continue.
+    /// A term with a higher token has claimed a scheduled time. So this term is over, or the store has lost tokens. A later term may continue.
     Superseded(Claim),
-    /// There are no more planned instants.
+    /// There are no more scheduled times.
     Never,
 }
 
@@ -161,7 +160,7 @@ struct Counted {
 /// What follows from the reply to a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// This term owns the instant: run the work.
+    /// This term owns the scheduled time: run the work.
     Run,
     /// Run nothing, and ask for the next step.
     GoOn,
@@ -170,11 +169,11 @@ pub enum Verdict {
 }
 
 impl<C: Calendar> Agenda<C> {
-    /// Missed instants are counted up to this number.
+    /// Missed scheduled times are counted up to this number.
     pub const COUNTED: u32 = 1_000;
 
-    /// How late a wait may end on a busy machine. If it ends later, the clock was set or the process was frozen, and
-    /// the instant counts as missed.
+    /// How late a wait may end on a busy machine. If it ends later, the clock was set or the process was paused, and the scheduled time
+    /// counts as missed.
     pub const LATE: Duration = Duration::from_secs(60);
 
     /// Creates the agenda of a term that finds this record.
@@ -221,7 +220,7 @@ impl<C: Calendar> Agenda<C> {
         self.unfinished = if foreign && repeats { Some(last.planned) } else { None };
     }
 
-    /// Returns what to do at this instant of the wall clock.
+    /// Returns what to do at this wall-clock time.
     pub fn step(&mut self, now: PlannedInstant) -> Step {
         if let Some(claim) = self.superseded {
             return Step::Superseded(claim);
@@ -307,13 +306,13 @@ impl<C: Calendar> Agenda<C> {
         self.pause.is_active
     }
 
-    /// Whether an instant that a step has returned is still due after a read of the pause.
+    /// Whether a scheduled time that a step has returned is still due after a read of the pause.
     #[must_use]
     pub fn is_still_due(&self, planned: PlannedInstant) -> bool {
         !self.is_paused() && (self.restarts(planned) || Some(planned) > self.pause.skips_until)
     }
 
-    /// Whether a run of this instant would restart one that was interrupted.
+    /// Whether a run of this scheduled time would restart one that was interrupted.
     #[must_use]
     pub fn restarts(&self, planned: PlannedInstant) -> bool {
         self.unfinished == Some(planned)
@@ -324,23 +323,23 @@ impl<C: Calendar> Agenda<C> {
         self.pause.skips_until.map_or(claimed, |until| until.max(claimed))
     }
 
-    /// The first instant after the last claim and the last pause. If a step counts missed instants, they begin here.
+    /// The first scheduled time after the last claim and the last pause. If a step counts missed scheduled times, they begin here.
     #[must_use]
     pub fn first_unclaimed(&self) -> Option<PlannedInstant> {
         self.calendar.next_after(self.unpaused(self.base?))
     }
 
-    /// How many instants the schedule has decided to skip since the last claim, up to [`COUNTED`](Self::COUNTED).
+    /// How many scheduled times the schedule has decided to skip since the last claim, up to [`COUNTED`](Self::COUNTED).
     #[must_use]
     pub fn skipped(&self) -> u32 {
         self.passed.map_or(0, |passed| passed.count)
     }
 
-    /// Returns an instant to claim for a run by hand. `None` if the claim would replace that of a run that is due or must restart. Then
-    /// the run needs none.
+    /// Returns a scheduled time to claim for a manual run. `None` if the claim would replace that of a run that is due or must restart.
+    /// Then the run needs none.
     ///
-    /// The run may take longer than the time to the next planned instant. That is due afterwards, or counts as missed if it
-    /// is [late](Self::LATE) by then.
+    /// The run may take longer than the time to the next scheduled time. That is due afterwards, or counts as missed if it is
+    /// [late](Self::LATE) by then.
     pub fn by_hand(&self, now: PlannedInstant) -> Option<PlannedInstant> {
         if self.unfinished.is_some_and(|planned| !self.is_beginning(planned)) {
             return None;
@@ -360,7 +359,7 @@ impl<C: Calendar> Agenda<C> {
         middle.chain(moment.filter(|at| is_free(*at))).next()
     }
 
-    /// Records that a run by hand starts. The instant that was waited for is due after it, and not missed.
+    /// Records that a manual run starts. The scheduled time that was waited for is due after it, and not missed.
     pub fn starts_by_hand(&mut self) {
         self.awaited = self.first_unclaimed();
     }
@@ -431,8 +430,8 @@ impl<C: Calendar> Agenda<C> {
         count
     }
 
-    /// The instant that an earlier term has claimed but not finished, if nobody will run it again. Its run was
-    /// interrupted, or never started.
+    /// The scheduled time that an earlier term has claimed but not finished, if nobody will run it again. Its run was interrupted, or never
+    /// started.
     #[must_use]
     pub fn cut_off(&self, last: Claim) -> Option<PlannedInstant> {
         let foreign = !last.finished && last.token < self.token;
@@ -442,16 +441,16 @@ impl<C: Calendar> Agenda<C> {
         (foreign && (by_hand || !kept)).then_some(last.planned)
     }
 
-    /// Whether an unfinished instant may be claimed again.
+    /// Whether an unfinished scheduled time may be claimed again.
     #[must_use]
     pub const fn repeat(&self) -> Repeat {
         self.manner.repeat
     }
 
-    /// Takes the store's reply to the claim of an instant, and returns what follows.
+    /// Takes the store's reply to the claim of a scheduled time, and returns what follows.
     ///
-    /// `valid` says whether the term was still valid when the reply arrived. A slow reply may grant an instant to a
-    /// term that has ended since. Then this term must not run it.
+    /// `valid` says whether the term was still valid when the reply arrived. A slow reply may grant a scheduled time to a term that has
+    /// ended since. Then this term must not run it.
     pub fn claimed(&mut self, planned: PlannedInstant, claimed: Claimed, valid: bool) -> Verdict {
         self.awaited = None;
         match claimed {

@@ -427,23 +427,23 @@ fn next_renewal(periodic: Instant, now: Instant, live: &Live, least: Duration) -
 
 fn no_session_within(limit: Duration) -> Failure {
     let text = alloc::format!(
-        "the store opened no session within {}, the renew interval; a store that always needs longer needs a lease time of more than three \
-         times what it needs",
+        "the store did not open a session within {}, the renew interval; if the store is always this slow, use a lease duration of more \
+         than three times its response time",
         Roughly(limit)
     );
     Failure::new(FailureKind::TimedOut, Effect::Unknown, text)
 }
 
 fn over_at_once() -> Failure {
-    let text = "the store opens sessions and ends them at once; check that only one server leads, and that nobody \
-                evicts this client's sessions";
+    let text = "the store opens sessions and expires them immediately; check that only one server is the primary, and that nobody \
+        evicts this client's sessions";
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
 }
 
 fn grant_too_short(requested: Duration, granted: Duration) -> Failure {
     let text = alloc::format!(
-        "the store grants a lease time of {} instead of {}, and drift and margin leave too little of it; raise the \
-         store's limit, or use a smaller margin",
+        "the store grants a lease duration of {} instead of {}, and drift and margin leave too little of it; raise the store's limit, \
+         or use a smaller margin",
         Exactly(granted),
         Exactly(requested)
     );

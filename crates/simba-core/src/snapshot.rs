@@ -56,7 +56,7 @@ pub struct SessionView {
     pub status: SessionStatus,
     /// Its id, while there is one.
     pub id: Option<SessionId>,
-    /// The lease time granted, while there is one.
+    /// The lease duration granted, while there is one.
     pub granted: Option<Duration>,
     /// The period of the keep-alives, while there is one.
     pub period: Option<Duration>,

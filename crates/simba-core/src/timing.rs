@@ -12,9 +12,9 @@ const MILLISECOND: Duration = Duration::from_millis(1);
 const ROUND_TRIP: Duration = Duration::from_millis(100);
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// The greatest difference between the clock rates of this node and the store, as a fraction in `[0, 0.5)`.
+/// The maximum difference between the clock rates of this node and the store, as a fraction in `[0, 0.5)`.
 ///
-/// It is kept in parts of 10^9, so that no deadline depends on floating point numbers.
+/// It is kept in parts per billion, so that no deadline depends on floating point numbers.
 ///
 /// ```
 /// use simba_core::Drift;
@@ -36,7 +36,7 @@ impl Drift {
     /// One percent: far more than any quartz drifts, and enough for a virtual machine whose clock is adjusted.
     pub const DEFAULT: Self = Self(BILLION / 100);
 
-    /// The difference in parts of 10^9.
+    /// The difference in parts per billion.
     #[must_use]
     pub const fn parts_per_billion(self) -> u32 {
         self.0
@@ -91,7 +91,7 @@ impl fmt::Debug for Drift {
     }
 }
 
-/// A value that is no [`Drift`].
+/// A value that is not a valid [`Drift`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DriftError {
     given: String,
@@ -114,19 +114,19 @@ impl core::error::Error for DriftError {}
 ///
 /// | | default | meaning |
 /// |---|---|---|
-/// | lease | 15 s | the store ends a session this long after its last keep-alive |
-/// | renew | lease / 3 | the period of the keep-alives |
-/// | drift | 0.01 | the greatest difference between clock rates, in [0, 0.5) |
+/// | lease | 15 s | the lease duration (TTL): a session expires this long after its last keep-alive |
+/// | renew | lease / 3 | the interval between keep-alives |
+/// | drift | 0.01 | the maximum difference between clock rates, in [0, 0.5) |
 /// | margin | 50 ms | shortens every deadline |
 /// | retry jitter | renew / 2 | candidates retry after renew / 2 plus a random part of this |
 /// | min backoff | 100 ms | the shortest wait after a failed keep-alive |
 /// | spread | 4 ms | when a lease becomes free, each candidate waits for a random part of this |
 ///
-/// The builder guarantees two rules. Two renew periods fit into the lease. The part of a lease that a node may rely
-/// on, lease x (1 - drift) - margin, is longer than a renew period.
+/// The builder guarantees two rules. Two renew intervals fit into the lease. The part of a lease that a node may rely on, lease x (1 -
+/// drift) - margin, is longer than a renew interval.
 ///
-/// With the feature `serde` it has the words and values of the table `[session]` in `simba.toml`, such as `lease_duration = "30s"`. What is
-/// left out has its default. A timing that is read passes the same checks.
+/// With the feature `serde` it has the keys and values of the table `[session]` in `simba.toml`, such as `lease_duration = "30s"`. Omitted
+/// keys have their defaults. A deserialized timing passes the same checks.
 ///
 /// ```
 /// use core::time::Duration;
@@ -138,8 +138,8 @@ impl core::error::Error for DriftError {}
 /// let error = Timing::builder().lease(Duration::from_secs(5)).renew(Duration::from_secs(4)).build().unwrap_err();
 /// assert_eq!(
 ///     error.to_string(),
-///     "cannot use lease time 5s with renew interval 4s: two keep-alives must fit before the deadline, and \
-///      2 x 4s > 5s; use a renew interval of at most 2.5s, or leave it out (a third of the lease time)"
+///     "cannot use lease duration 5s with renew interval 4s: two keep-alives must fit before the deadline, and \
+///      2 x 4s > 5s; use a renew interval of at most 2.5s, or omit it (a third of the lease duration)"
 /// );
 /// # Ok::<(), simba_core::TimingError>(())
 /// ```
@@ -191,20 +191,20 @@ impl Timing {
         }
     }
 
-    /// The store ends a session this long after its last keep-alive. It bounds the failover after a crash. A shorter
+    /// The lease duration (TTL): a session expires this long after its last keep-alive. It bounds the failover after a crash. A shorter
     /// lease means a faster failover, and less tolerance for slow nodes, networks and stores.
     #[must_use]
     pub const fn lease(&self) -> Duration {
         self.lease
     }
 
-    /// The period of the keep-alives, and the time limit of each call.
+    /// The renew interval: the time between keep-alives, and the timeout of each call.
     #[must_use]
     pub const fn renew(&self) -> Duration {
         self.renew
     }
 
-    /// The greatest difference between the clock rates of this node and the store.
+    /// The maximum difference between the clock rates of this node and the store.
     #[must_use]
     pub const fn drift(&self) -> Drift {
         self.drift
@@ -235,7 +235,7 @@ impl Timing {
         self.spread
     }
 
-    /// Returns what is legal in this timing and will still cost terms. A client logs it when it starts.
+    /// Returns warnings about values that are valid, but will cause lost leases. A client logs them when it starts.
     ///
     /// ```
     /// use core::time::Duration;
@@ -251,8 +251,8 @@ impl Timing {
     ///     .build()?;
     /// assert_eq!(
     ///     timing.warnings()[0].to_string(),
-    ///     "lease time 2s with renew interval 1s, drift 0.0 and margin 999ms leaves 1ms for each renewal: a slower reply \
-    ///      ends every term; use a longer lease, or a smaller renew interval or margin, so that 100ms are left"
+    ///     "lease duration 2s with renew interval 1s, drift 0.0 and margin 999ms leaves 1ms for each renewal: a slower reply \
+    ///      loses every lease; use a longer lease, or a smaller renew interval or margin, so that 100ms are left"
     /// );
     /// # Ok::<(), simba_core::TimingError>(())
     /// ```
@@ -333,7 +333,7 @@ impl TimingBuilder {
             spread: self.spread.unwrap_or(plain.spread),
         };
         for (what, value, least) in [
-            ("lease time", timing.lease, MILLISECOND),
+            ("lease duration", timing.lease, MILLISECOND),
             ("renew interval", timing.renew, if self.renew.is_some() { MILLISECOND } else { Duration::ZERO }),
             ("margin", timing.margin, Duration::ZERO),
             ("retry jitter", timing.retry_jitter, Duration::ZERO),
@@ -355,7 +355,7 @@ impl TimingBuilder {
     }
 }
 
-/// Something in a [`Timing`] that will cost terms; see [`Timing::warnings`].
+/// Something in a [`Timing`] that will cause lost leases; see [`Timing::warnings`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TimingWarning {
@@ -373,8 +373,8 @@ impl fmt::Display for TimingWarning {
         let Self::NoRoomToRenew { timing, room } = self;
         write!(
             f,
-            "lease time {} with renew interval {}, drift {} and margin {} leaves {} for each renewal: a slower reply \
-             ends every term; use a longer lease, or a smaller renew interval or margin, so that {} are left",
+            "lease duration {} with renew interval {}, drift {} and margin {} leaves {} for each renewal: a slower reply loses every \
+             lease; use a longer lease, or a smaller renew interval or margin, so that {} are left",
             Exactly(timing.lease),
             Exactly(timing.renew),
             timing.drift,
@@ -385,7 +385,7 @@ impl fmt::Display for TimingWarning {
     }
 }
 
-/// Values that do not fit together.
+/// Values that are invalid, or conflict with each other.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TimingError {
     /// A value is out of its range.
@@ -394,18 +394,17 @@ pub enum TimingError {
         what: &'static str,
         /// The value.
         given: Duration,
-        /// The least value allowed; the largest is 365 days.
+        /// The minimum; the maximum is 365 days.
         least: Duration,
     },
-    /// Two renew periods do not fit into the lease.
+    /// Two renew intervals do not fit into the lease.
     TwoRenewals {
         /// The lease.
         lease: Duration,
         /// The renew interval.
         renew: Duration,
     },
-    /// Drift and margin leave no more of the lease than a renew period, so every term would end between two
-    /// keep-alives.
+    /// Drift and margin leave no more of the lease than a renew interval, so every term would expire between two keep-alives.
     NoValidity {
         /// All values.
         timing: Timing,
@@ -425,18 +424,16 @@ impl fmt::Display for TimingError {
             ),
             Self::TwoRenewals { lease, renew } => write!(
                 f,
-                "cannot use lease time {lease} with renew interval {renew}: two keep-alives must fit before \
-                 the deadline, and 2 x {renew} > {lease}; use a renew interval of at most {}, or leave it \
-                 out (a third of the lease time)",
+                "cannot use lease duration {lease} with renew interval {renew}: two keep-alives must fit before the deadline, and 2 x \
+                 {renew} > {lease}; use a renew interval of at most {}, or omit it (a third of the lease duration)",
                 Exactly(*lease / 2),
                 lease = Exactly(*lease),
                 renew = Exactly(*renew),
             ),
             Self::NoValidity { timing, validity } => write!(
                 f,
-                "cannot use lease time {} with renew interval {}, drift {} and margin {}: drift and margin \
-                 leave {} of the lease, which must be longer than a renew interval; use a longer lease, \
-                 or a smaller margin or renew interval",
+                "cannot use lease duration {} with renew interval {}, drift {} and margin {}: drift and margin leave {} of the lease, \
+                 which must be longer than a renew interval; use a longer lease, or a smaller margin or renew interval",
                 Exactly(timing.lease),
                 Exactly(timing.renew),
                 timing.drift,

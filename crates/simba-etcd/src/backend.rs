@@ -61,8 +61,8 @@ impl EtcdBackend {
         Self::on(config, Arc::default(), Arc::default())
     }
 
-    /// The same store with another login, other certificates or more hosts. Running sessions go on, and it stays with the cluster that
-    /// `self` knows.
+    /// The same store with other credentials, other certificates or more hosts. Running sessions continue, and it stays with the cluster
+    /// that `self` knows.
     ///
     /// # Errors
     /// None at present.
@@ -158,7 +158,7 @@ impl Backend for EtcdBackend {
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
         if lease > LONGEST_LEASE || lease.is_zero() {
             let text = format!(
-                "cannot use the lease time {}; it must be above 0 and at most 365 days",
+                "cannot use the lease duration {}; it must be above 0 and at most 365 days",
                 Exactly(lease)
             );
             return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
@@ -353,7 +353,7 @@ impl Backend for EtcdBackend {
         doctor::examine(&self.0.context, &self.0.admin, limit).await
     }
 
-    /// etcd has no tables, only rights.
+    /// etcd has no tables, only permissions.
     fn schema(&self) -> Option<Schema> {
         let grants = format!(
             "# A user with only the rights that leases need; etcdctl asks for its password.\n\

@@ -6,7 +6,7 @@ use simba_store::{Address, CertificateCheck, Kind, Password, StoreUrl, Tls, TlsP
 const KIND: Kind =
     Kind { name: "etcd", example: "etcd://host:2379,host:2379/namespace, or etcds:// for TLS" };
 
-/// The settings of a store on etcd. Their `Debug` form shows no password.
+/// The configuration of an etcd store. Its `Debug` output shows no password.
 ///
 /// ```
 /// use simba_etcd::EtcdConfig;
@@ -17,7 +17,7 @@ const KIND: Kind =
 /// # Ok::<(), simba_etcd::UrlError>(())
 /// ```
 #[derive(Clone, Debug)]
-#[must_use = "a configuration alone does nothing"]
+#[must_use = "a configuration does nothing until it is passed to a backend"]
 pub struct EtcdConfig {
     pub(crate) addresses: Vec<Address>,
     pub(crate) user: Option<(String, Password)>,
@@ -32,16 +32,16 @@ pub struct EtcdConfig {
 const PORT: u16 = 2379;
 
 impl EtcdConfig {
-    /// Reads a URL: `etcd://[USER:PASSWORD@]HOST[:PORT][,HOST[:PORT]..][/NAMESPACE]`. Write `etcds` if the members
-    /// speak TLS. Name every member: if one fails, calls go to the next one in the URL, and to no other.
+    /// Parses a URL: `etcd://[USER:PASSWORD@]HOST[:PORT][,HOST[:PORT]..][/NAMESPACE]`. Write `etcds` if the members use TLS. List every
+    /// member: if one fails, calls go to the next one in the URL, and to no other.
     ///
     /// | parameter | default | meaning |
     /// |---|---|---|
-    /// | `prefix` | `simba/` | the beginning of all keys |
+    /// | `prefix` | `simba/` | the prefix of all keys |
     /// | `broadcast` | `on` | `off` finds releases by polling only |
     /// | `versions` | `safe` | `any` accepts clusters of versions with [faulty leases](Self::any_version) |
-    /// | `ca` | the system's | a PEM file of the authorities to trust |
-    /// | `cert`, `key` | none | PEM files of the certificate to show |
+    /// | `ca` | the system's | a PEM file of the CAs to trust |
+    /// | `cert`, `key` | none | PEM files of the client certificate and its key |
     ///
     /// # Errors
     /// [`UrlError`] says what is wrong. It never shows the URL, which may hold a password.
@@ -78,7 +78,7 @@ impl EtcdConfig {
             ("broadcast", _) => self.broadcast = KIND.switch(name, value)?,
             ("versions", "safe") => self.any_version = false,
             ("versions", "any") => self.any_version = true,
-            ("versions", _) => return Err(KIND.refuse("versions is safe or any")),
+            ("versions", _) => return Err(KIND.refuse("versions must be safe or any")),
             _ => return Err(KIND.unknown(name, "prefix, broadcast, versions, ca, cert, key")),
         }
         Ok(())
@@ -102,15 +102,14 @@ impl EtcdConfig {
         self
     }
 
-    /// Whether to accept a cluster of a version with faulty leases. Such a cluster may end a session that it has
-    /// promised to keep. Then a lease may have two owners for a while.
+    /// Whether to accept a cluster of a version with faulty leases. Such a cluster may expire a session that it has promised to keep. Then
+    /// a lease may have two owners for a while.
     pub const fn any_version(mut self, any: bool) -> Self {
         self.any_version = any;
         self
     }
 
-    /// The beginning of all keys. Without a namespace nothing stands between the slashes, and no namespace has that
-    /// prefix.
+    /// The prefix of all keys. Without a namespace there is nothing between the slashes, and no namespace has that prefix.
     #[must_use]
     pub fn prefix(&self) -> String {
         let namespace = self.namespace.as_ref().map_or("", Namespace::as_str);
@@ -168,10 +167,10 @@ mod tests {
             ("etcd://a:hunt/hunter2@h", "%2F"),
             ("etcd://a:hunter2@h?pool=3", "\"pool\" is not known"),
             ("etcd://a:hunter2@h?versions=old", "safe or any"),
-            ("etcd://a:hunter2@h?ca=/x", "speak TLS"),
-            ("etcds://a:hunter2@h?cert=/x", "go together"),
+            ("etcd://a:hunter2@h?ca=/x", "require a TLS connection"),
+            ("etcds://a:hunter2@h?cert=/x", "must be set together"),
             ("etcd://a:hunter2@h?prefix=", "prefix"),
-            ("etcd://a:hunter2@h i", "no host has"),
+            ("etcd://a:hunter2@h i", "invalid character"),
         ] {
             let error = EtcdConfig::from_url(url).unwrap_err().to_string();
             assert!(error.contains(word) && error.contains("write etcd://"), "{url}: {error}");

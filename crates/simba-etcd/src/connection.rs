@@ -122,7 +122,7 @@ where
 
 fn foreign(at: &Address) -> Failure {
     let text = format!(
-        "{at} belongs to another cluster than the member before, and does not know its leases; add it to that cluster, or remove \
+        "{at} belongs to a different cluster than the previous member, and does not know its leases; add it to that cluster, or remove \
          it from the URL"
     );
     Failure::new(FailureKind::Unreachable, Effect::None, text)
@@ -161,7 +161,9 @@ pub(crate) async fn reach(config: &EtcdConfig, at: &Address, lasting: bool) -> R
         let login = AuthenticateRequest { name: name.clone(), password: password.0.clone() };
         let session = client.call(login).await.map_err(|error| before(config, &error))?;
         let token = session.token.parse();
-        client = client.with_user(token.map_err(|_| unsuitable(format!("{at}: its token is no text")))?);
+        client = client.with_user(
+            token.map_err(|_| unsuitable(format!("{at}: its authentication token is not valid text")))?,
+        );
     }
     Ok(client)
 }

@@ -41,7 +41,7 @@ pub(crate) async fn examine(context: &Context, connection: &Connection, limit: D
     times.sort_unstable();
     let median = times[times.len() / 2];
     let mut findings = vec![Finding::ok(format!(
-        "{}: reachable, 9 reads by a majority took {:.2} ms in the median",
+        "{}: reachable, {:.2} ms median latency of 9 quorum reads",
         config.shown(),
         median.as_secs_f64() * 1e3
     ))];
@@ -64,8 +64,8 @@ pub(crate) async fn examine(context: &Context, connection: &Connection, limit: D
     if is_relayed {
         findings.push(Finding::new(
             Level::Note,
-            "the URL names an etcd grpc-proxy, which hides the members: this is the status of one of them",
-            "name the members themselves to examine all; renewals are quicker then too",
+            "the URL points to an etcd grpc-proxy, which hides the members: this is the status of one of them",
+            "list the members in the URL to check all of them; renewals are then faster too",
         ));
     }
     findings.extend(split(config, Need::All, deadline.left()).await);
@@ -106,14 +106,14 @@ fn judge(
                     Finding::new(
                         Level::Note,
                         format!("{at}: {fault}"),
-                        "upgrade to the last patch of 3.5 or 3.6",
+                        "upgrade to the latest patch release of 3.5 or 3.6",
                     )
                 }));
                 findings.push(size(at, status));
                 if status.leader == 0 {
                     findings.push(Finding::fail(
                         format!("{at} has no leader"),
-                        "a majority of the members must run and reach each other",
+                        "a quorum of the members must be running and able to reach each other",
                     ));
                 }
                 if status.is_learner {
@@ -151,7 +151,7 @@ fn judge(
         "waiting nodes find releases by polling"
     }));
     findings.push(Finding::ok(
-        "the leader measures leases by its monotonic clock; a new leader begins each lease anew",
+        "leases expire by the etcd leader's monotonic clock; a new leader restarts the countdown of every lease",
     ));
     findings
 }
@@ -188,7 +188,7 @@ fn size(at: &str, status: &StatusResponse) -> Finding {
     let text = format!("{at}: the database takes {} MiB, {percent} % of {of}", status.db_size / (1 << 20));
     if percent >= 80 {
         let advice =
-            "compact and defragment it, or raise --quota-backend-bytes; a full database opens no session";
+            "compact and defragment it, or raise --quota-backend-bytes; a full database cannot open sessions";
         return Finding::new(Level::Warn, text, advice);
     }
     Finding::ok(text)
@@ -208,7 +208,7 @@ fn compaction(first: &Result<RangeResponse, Status>) -> Option<Finding> {
                 format!(
                     "cannot see whether etcd compacts old revisions; so far it has kept all, up to {kept}"
                 ),
-                "look for --auto-compaction-retention on the members' command line; without it the database fills up",
+                "check for --auto-compaction-retention on the members' command line; without it the database fills up",
             ))
         }
     }
@@ -218,7 +218,7 @@ fn count(named: usize, members: Option<&MemberListResponse>) -> Finding {
     let Some(list) = members else {
         return Finding::new(
             Level::Note,
-            "cannot see the list of members",
+            "cannot read the member list",
             "run `etcdctl member list` on one of them, and compare it with the URL",
         );
     };
@@ -227,19 +227,18 @@ fn count(named: usize, members: Option<&MemberListResponse>) -> Finding {
         _ if named > list.members.len() => Finding::new(
             Level::Warn,
             format!(
-                "the URL names {named} servers, and the cluster lists {}: if another server is a cluster of its own, one lease \
-                 may have two owners",
+                "the URL lists {named} servers, but the cluster reports {}: if another server is a separate cluster, one lease may have two owners",
                 list.members.len()
             ),
-            "compare `etcdctl member list` of each server, and name each member once",
+            "compare `etcdctl member list` of each server, and list each member once",
         ),
         0 | 1 => {
             Finding::new(Level::Note, "one member: while it is down, no lease can be acquired or renewed", "")
         }
         n if named < n => Finding::new(
             Level::Note,
-            format!("the URL names {named} of {n} members; Simba never uses the others"),
-            "name all of them",
+            format!("the URL lists {named} of {n} members; Simba never uses the others"),
+            "list all of them in the URL",
         ),
         n if n % 2 == 0 => Finding::new(
             Level::Note,
@@ -255,7 +254,7 @@ fn alarm(alarms: Option<&AlarmResponse>) -> Vec<Finding> {
         return vec![Finding::new(
             Level::Note,
             "cannot read the alarms",
-            "run `etcdctl alarm list` as a user with the right to do so",
+            "run `etcdctl alarm list` as a user with permission to do so",
         )];
     };
     if alarms.alarms.is_empty() {
@@ -266,9 +265,10 @@ fn alarm(alarms: Option<&AlarmResponse>) -> Vec<Finding> {
             "the database is full (alarm NOSPACE): no session can be opened, and no run claimed",
             FULL,
         ),
-        AlarmType::Corrupt => {
-            Finding::fail("the members disagree (alarm CORRUPT)", "see etcd's page on corruption")
-        }
+        AlarmType::Corrupt => Finding::fail(
+            "the members' data is inconsistent (alarm CORRUPT)",
+            "see etcd's documentation on data corruption",
+        ),
         AlarmType::None => Finding::new(Level::Note, "an unknown alarm", ""),
     });
     raised.collect()
@@ -276,7 +276,7 @@ fn alarm(alarms: Option<&AlarmResponse>) -> Vec<Finding> {
 
 fn promise(members: usize) -> TokenPromise {
     let reason =
-        "tokens are revisions of the cluster, and a majority writes each to disk before etcd returns it";
+        "tokens are revisions of the cluster, and a quorum writes each to disk before etcd returns it";
     let restore = "a restored backup has its old revisions, so raise them: etcdutl snapshot restore FILE --bump-revision 1000000000 \
                    --mark-compacted (etcd 3.5 or later)";
     if members > 1 {

@@ -81,8 +81,7 @@ pub(crate) fn is_over(error: &Status) -> bool {
 }
 
 /// A server that speaks TLS closes a plain connection without a reason, and the other way round.
-const REACH: &str =
-    "check that it runs and that this host can reach it; write etcds:// if it speaks TLS, and etcd:// if not";
+const REACH: &str = "check that the server is running and reachable from this host; use etcds:// if it uses TLS, and etcd:// if not";
 
 /// The remedy for a full database. An eviction only deletes keys, so etcd accepts it.
 pub(crate) const FULL: &str = "compact and defragment it or raise --quota-backend-bytes, then run `etcdctl alarm disarm`; to free a lease \
@@ -92,7 +91,7 @@ pub(crate) const FULL: &str = "compact and defragment it or raise --quota-backen
 fn judge(code: Code, text: &str) -> (FailureKind, Effect, &'static str) {
     const USER: &str = "check the user and the password in the URL";
     const PASSES: &str = "this is temporary";
-    const NEW_TOKEN: &str = "this is temporary: the next call gets a new token";
+    const NEW_TOKEN: &str = "this is temporary: the next call gets a new authentication token";
     let known: [(&str, FailureKind, &str); 14] = [
         ("invalid user ID or password", FailureKind::Denied, USER),
         ("user name is empty", FailureKind::Denied, USER),
@@ -108,7 +107,7 @@ fn judge(code: Code, text: &str) -> (FailureKind, Effect, &'static str) {
         (
             "permission denied",
             FailureKind::Denied,
-            "give the user the rights that `simba schema grants` lists",
+            "grant the user the privileges that `simba schema grants` lists",
         ),
         ("database space exceeded", FailureKind::Busy, FULL),
         ("too many requests", FailureKind::Busy, PASSES),
@@ -117,8 +116,16 @@ fn judge(code: Code, text: &str) -> (FailureKind, Effect, &'static str) {
             FailureKind::Unsuitable,
             "leave --max-txn-ops at 128, or raise it",
         ),
-        ("no leader", FailureKind::Busy, "a majority of the members must run and reach each other"),
-        ("corrupt cluster", FailureKind::Unsuitable, "the members disagree: see etcd's page on corruption"),
+        (
+            "no leader",
+            FailureKind::Busy,
+            "a quorum of the members must be running and able to reach each other",
+        ),
+        (
+            "corrupt cluster",
+            FailureKind::Unsuitable,
+            "the members' data is inconsistent: see etcd's documentation on data corruption",
+        ),
         ("unhealthy cluster", FailureKind::Busy, PASSES),
     ];
     if let Some(&(_, kind, advice)) = known.iter().find(|(words, ..)| text.contains(words)) {
@@ -137,7 +144,7 @@ fn judge(code: Code, text: &str) -> (FailureKind, Effect, &'static str) {
     }
 }
 
-const SLOW: &str = "it may be overloaded, cut off or without a majority, or the URL may be wrong about TLS";
+const SLOW: &str = "the server may be overloaded, unreachable or without a quorum, or the URL may have the wrong TLS setting";
 
 /// The call's time is over.
 pub(crate) fn timed_out(config: &EtcdConfig, effect: Effect) -> Failure {

@@ -1,4 +1,4 @@
-//! A fenced writer: it writes to a key of your own, and refuses stale owners.
+//! A fenced writer: it writes to a key of your own, and rejects stale owners.
 //!
 //! A second key with `/fencing_token` after the name holds the highest accepted token. One transaction writes both
 //! keys, and compares that the token has not changed since it was read. A retry within a term has the same token, and
@@ -39,7 +39,7 @@ use crate::{
     rpc::{Client, TxnRequest, get, put, read_at, written_at},
 };
 
-/// The end of the name of a token's key.
+/// The suffix of a token's key.
 pub const TOKEN: &str = "/fencing_token";
 
 /// Writes the key `key`, without the store's own prefix, if `token` is at least the highest accepted one.
@@ -49,7 +49,7 @@ pub const TOKEN: &str = "/fencing_token";
 /// the token's key holds no token, because another program has written it, and if `key` ends in [`TOKEN`].
 ///
 /// # Cancel safety
-/// A dropped call may have written the key or not. A retry under the same token is harmless.
+/// A dropped call may or may not have written the key. A retry under the same token is harmless.
 pub async fn write(
     store: &EtcdBackend,
     key: &str,
@@ -94,7 +94,7 @@ async fn write_fenced(
             match highest.filter(|highest| Some(highest.to_string().as_str()) == text) {
                 Some(highest) if highest > token => return Ok(Written::Stale { highest }),
                 Some(_) => {}
-                None => return Err("the key of the fencing token holds no token".into()),
+                None => return Err("the key of the fencing token does not hold a valid token".into()),
             }
         }
         let request = TxnRequest {

@@ -56,7 +56,7 @@ async fn find(layout: &Layout, mut client: Client, new: Option<StoreId>) -> Resu
 
 fn parse(kv: &KeyValue) -> Result<StoreId, &'static str> {
     let text = std::str::from_utf8(&kv.value).ok().and_then(|text| text.parse().ok());
-    text.ok_or("the store's identity has another format")
+    text.ok_or("the store's identity has an unknown format")
 }
 
 /// Compares the members of the URL.

@@ -185,7 +185,7 @@ fn owned(
     }
     let keys = read_at(&committed.responses, OWNED);
     let leases = grants(keys, &context.layout.all_owned(lease))?;
-    let revision = committed.header.as_ref().ok_or("an answer has no head")?.revision;
+    let revision = committed.header.as_ref().ok_or("a response has no header")?.revision;
     let seen = Seen::new(revision, read_at(&committed.responses, SLOTS));
     let listed = leases.iter().zip(keys.iter().map(|key| key.lease));
     context.session(lease, |own| {

@@ -89,7 +89,7 @@ fn count(context: &Context, lease: i64, n: usize) -> RequestOp {
 
 /// The version of the session after a transaction of `count` names, and the transaction's revision.
 fn after(context: &Context, lease: i64, result: &TxnResponse, count: usize) -> Parsed<(Version, i64)> {
-    let revision = result.header.as_ref().ok_or("an answer has no head")?.revision;
+    let revision = result.header.as_ref().ok_or("a response has no header")?.revision;
     let seen = Seen::new(revision, read_at(&result.responses, count));
     context.session(lease, |own| own.see(seen));
     Ok((seen.version, revision))
@@ -268,7 +268,7 @@ async fn attempt<'a>(
             let joined = refusal.joined;
             let attempt =
                 read_attempt([lease, carrier], era_after(*last, *family), judged, refusal, revision)?;
-            let attempt = attempt.or(family.map(|_| Attempt::Changed)).ok_or("nobody holds what is held")?;
+            let attempt = attempt.or(family.map(|_| Attempt::Changed)).ok_or("a held lease has no owner")?;
             match attempt {
                 Attempt::Won { .. } => context.places.leave(lease, name),
                 // The session needs its turn for the second round.

@@ -30,19 +30,19 @@ impl SessionRecord {
     }
 
     pub(crate) fn read(kv: &KeyValue) -> Parsed<Self> {
-        let text = std::str::from_utf8(&kv.value).map_err(|_| "a session is no text")?;
+        let text = std::str::from_utf8(&kv.value).map_err(|_| "a session is not valid UTF-8")?;
         let parts: Vec<&str> = text.splitn(6, '\n').collect();
         let [format, millis, pid, node, host, version] = parts.as_slice() else {
-            return Err("a session has other parts");
+            return Err("a session has an unexpected number of fields");
         };
         if *format != FORMAT {
-            return Err("a session has another format");
+            return Err("a session has an unknown format");
         }
-        let millis = millis.parse().map_err(|_| "a lease time is no number")?;
+        let millis = millis.parse().map_err(|_| "a lease duration is not a number")?;
         let owner = Owner {
             node: NodeLabel::sanitized(node),
             host: NodeLabel::sanitized(host),
-            pid: pid.parse().map_err(|_| "a process id is no number")?,
+            pid: pid.parse().map_err(|_| "a process id is not a number")?,
             version: (*version).to_owned(),
         };
         Ok(Self { granted: Duration::from_millis(millis), owner: Arc::new(owner) })
@@ -51,13 +51,13 @@ impl SessionRecord {
 
 /// The lease name after a key's prefix.
 pub(crate) fn name(kv: &KeyValue, prefix: &str) -> Parsed<LeaseName> {
-    let rest = kv.key.strip_prefix(prefix.as_bytes()).ok_or("a key has another prefix")?;
-    let text = std::str::from_utf8(rest).map_err(|_| "a name is no text")?;
-    LeaseName::stored(text).map_err(|_| "a name is no name of a lease")
+    let rest = kv.key.strip_prefix(prefix.as_bytes()).ok_or("a key has an unexpected prefix")?;
+    let text = std::str::from_utf8(rest).map_err(|_| "a name is not valid UTF-8")?;
+    LeaseName::stored(text).map_err(|_| "a lease name is invalid")
 }
 
 pub(crate) fn token(era: Era, revision: i64) -> Parsed<FencingToken> {
-    era.token(revision).ok_or("a revision is no token")
+    era.token(revision).ok_or("a revision is not a valid token")
 }
 
 /// The value of `h/NAME` and `o/SESSION/NAME`: nothing in the first era, and its number in a later one.
@@ -71,7 +71,7 @@ pub(crate) fn read_era(kv: &KeyValue) -> Parsed<Era> {
         return Ok(Era::default());
     }
     let number = std::str::from_utf8(&kv.value).ok().and_then(|text| text.parse().ok());
-    number.map(Era::new).ok_or("an era is no number")
+    number.map(Era::new).ok_or("an era is not a number")
 }
 
 /// The value of `l/NAME`: the last term of the name.
@@ -110,22 +110,22 @@ impl LastTerm {
     }
 
     pub(crate) fn read(kv: &KeyValue) -> Parsed<Self> {
-        let text = std::str::from_utf8(&kv.value).map_err(|_| "a token is no text")?;
+        let text = std::str::from_utf8(&kv.value).map_err(|_| "a token is not valid UTF-8")?;
         let Some(owned) = text.strip_prefix(Self::OWNED) else {
             return Ok(Self {
-                token: text.parse().map_err(|_| "a token is no token")?,
+                token: text.parse().map_err(|_| "a token is invalid")?,
                 written: kv.mod_revision,
                 owner: None,
                 since: 0,
             });
         };
-        let (session, since) = owned.split_once(' ').ok_or("an owner has other parts")?;
-        let since: u64 = since.parse().map_err(|_| "a time is no number")?;
+        let (session, since) = owned.split_once(' ').ok_or("an owner has an unexpected number of fields")?;
+        let since: u64 = since.parse().map_err(|_| "a time is not a number")?;
         let era = Era::new(usize::try_from(since / Self::ERA).unwrap_or(usize::MAX));
         Ok(Self {
             token: token(era, kv.mod_revision)?,
             written: kv.mod_revision,
-            owner: Some(i64::from_str_radix(session, 16).map_err(|_| "an owner is no session")?),
+            owner: Some(i64::from_str_radix(session, 16).map_err(|_| "an owner is not a valid session id")?),
             since: since % Self::ERA,
         })
     }
@@ -144,13 +144,15 @@ pub(crate) fn write_claim(claim: &Claim) -> String {
 }
 
 pub(crate) fn read_claim(kv: &KeyValue) -> Parsed<Claim> {
-    let text = std::str::from_utf8(&kv.value).map_err(|_| "a claim is no text")?;
+    let text = std::str::from_utf8(&kv.value).map_err(|_| "a claim is not valid UTF-8")?;
     let parts: Vec<&str> = text.split(' ').collect();
-    let [at, token, done] = parts.as_slice() else { return Err("a claim has other parts") };
+    let [at, token, done] = parts.as_slice() else {
+        return Err("a claim has an unexpected number of fields");
+    };
     let planned = at.parse().ok().and_then(PlannedInstant::from_millis);
     Ok(Claim {
-        planned: planned.ok_or("a planned instant is no instant")?,
-        token: token.parse().map_err(|_| "a token is no token")?,
+        planned: planned.ok_or("a scheduled time is invalid")?,
+        token: token.parse().map_err(|_| "a token is invalid")?,
         finished: *done == "1",
     })
 }

@@ -62,8 +62,8 @@ async fn unsafe_version(context: &Context, client: &mut Client) -> Option<Failur
         return None;
     }
     let text = format!(
-        "{}: a cluster of {count} members with version {version}: {fault}; upgrade to 3.4.31, 3.5.13, 3.6 or later, or accept \
-         the fault with versions=any in the URL",
+        "{}: a cluster of {count} members with version {version}: {fault}; upgrade to 3.4.31, 3.5.13, 3.6 or later, or accept the risk \
+         with versions=any in the URL",
         context.config.shown(),
     );
     Some(Failure::new(FailureKind::Unsuitable, Effect::None, text))

@@ -28,7 +28,7 @@ pub(crate) async fn read(
     let record = |kv: &KeyValue| {
         let version = RecordVersion(kv.mod_revision.cast_unsigned());
         let record = Record::unpack(name(kv, &all)?, version, &String::from_utf8_lossy(&kv.value));
-        record.ok_or(Fault::Unreadable("a record has another format"))
+        record.ok_or(Fault::Unreadable("a record has an unknown format"))
     };
     read_at(&response.responses, 0).iter().map(record).collect()
 }

@@ -33,10 +33,12 @@ pub(crate) fn other_faults(version: &str) -> Vec<&'static str> {
         found.push("a keep-alive of a revoked lease may succeed; Simba does not count it");
     }
     if before([42, 28, 9]) {
-        found.push("a read after a pause of the member may return old data; Simba decides nothing by a read");
+        found.push(
+            "a read after a pause of the member may return stale data; Simba bases no decision on a read",
+        );
     }
     if matches!(numbers, (3, 5, 0..=2)) {
-        found.push("the members may disagree after one was killed under load");
+        found.push("the members' data may be inconsistent after one was killed under load");
     }
     found
 }

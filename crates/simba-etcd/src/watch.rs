@@ -66,7 +66,7 @@ pub(crate) async fn watch(context: &Context, sink: HintSink) -> Failure {
 }
 
 fn ended(context: &Context) -> Failure {
-    let text = format!("{}: the watch has ended; it starts again", context.config.shown());
+    let text = format!("{}: the watch was interrupted; restarting it", context.config.shown());
     Failure::new(FailureKind::Unreachable, Effect::None, text)
 }
 
@@ -115,7 +115,7 @@ async fn receive(
 fn cancelled(context: &Context, reason: &str) -> Failure {
     let is_denied = reason.contains("permission denied");
     let kind = if is_denied { FailureKind::Denied } else { FailureKind::Busy };
-    let text = format!("{}: etcd has ended the watch: {reason}", context.config.shown());
+    let text = format!("{}: etcd cancelled the watch: {reason}", context.config.shown());
     Failure::new(kind, Effect::None, text)
 }
 

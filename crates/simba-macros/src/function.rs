@@ -53,7 +53,7 @@ impl Function {
         if self.is_async() {
             return Ok(());
         }
-        Err(Error::new(self.item.sig.fn_token.span(), "the work of a partition must be an async fn"))
+        Err(Error::new(self.item.sig.fn_token.span(), "a partitioned job must be an async fn"))
     }
 
     /// Returns the function and the type of the job. A struct with braces is no value, so both can have the same

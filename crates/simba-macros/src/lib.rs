@@ -17,9 +17,8 @@ use function::Function;
 /// Creates a job from a function that takes a `Tick` and optionally a state: `#[scheduled(lease = "clean-up", every =
 /// "60s")]`.
 ///
-/// A function that is not `async` runs on a thread of its own. The table in `simba::jobs` lists the keys. Faulty
-/// settings do not compile, for example an unknown key or time zone, a pattern that no day fits, or two of `every`,
-/// `cron` and `delay`.
+/// A function that is not `async` runs on a dedicated thread. The table in `simba::jobs` lists the keys. Invalid settings do not compile,
+/// for example an unknown key or time zone, a cron expression that matches no date, or two of `every`, `cron` and `delay`.
 #[proc_macro_attribute]
 pub fn scheduled(attribute: TokenStream, item: TokenStream) -> TokenStream {
     let expanded = || {

@@ -277,7 +277,7 @@ impl Store {
         alive
     }
 
-    /// Claims an instant of the schedule with the lease of `grant`.
+    /// Claims a scheduled time of the schedule with the lease of `grant`.
     pub fn claim(
         &mut self,
         now: u64,
@@ -330,7 +330,7 @@ impl Store {
         self.claims.get(name).copied()
     }
 
-    /// A page of leases for people.
+    /// A page of leases for operators.
     #[must_use]
     pub fn inspect(&self, now: u64, query: &InspectQuery) -> Inspection {
         let from = match &query.after {
@@ -461,7 +461,7 @@ impl Store {
         self.least = Some(least);
     }
 
-    /// Frees a lease like a person at the store's own prompt. The owner's version rises.
+    /// Frees a lease as a manual edit of the store would. The owner's version rises.
     pub fn tamper_free(&mut self, name: &LeaseName) {
         self.free(name);
     }

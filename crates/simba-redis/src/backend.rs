@@ -59,8 +59,8 @@ impl RedisBackend {
         Self::on(config, Arc::default(), Arc::default())
     }
 
-    /// The same store with another login, other certificates or more hosts. Running sessions go on, and a master that `self` knows as
-    /// replaced stays replaced.
+    /// The same store with other credentials, other certificates or more hosts. Running sessions continue, and a master that `self` knows
+    /// as replaced stays replaced.
     ///
     /// # Errors
     /// None at present.

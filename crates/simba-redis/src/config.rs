@@ -59,7 +59,7 @@ impl RedisConfig {
         self
     }
 
-    /// Sets whether waiting clients learn of a release at once.
+    /// Sets whether waiting clients are notified of releases.
     pub const fn broadcast(mut self, broadcast: bool) -> Self {
         self.broadcast = broadcast;
         self

@@ -29,12 +29,15 @@ pub(crate) async fn examine(
         Ok(median) => median.as_secs_f64() * 1e3,
         Err(failure) => return Examination::failed(failure.message, ""),
     };
-    let mut findings = vec![Finding::ok(format!("{} reachable, {median:.2} ms median of 9", config.shown()))];
+    let mut findings = vec![Finding::ok(format!(
+        "{} reachable, {median:.2} ms median latency of 9 requests",
+        config.shown()
+    ))];
     let facts = call(slot, deadline.left(), facts).await.unwrap_or_else(|failure| {
         findings.push(Finding::new(
             Level::Note,
             format!("cannot read the server's settings: {}", failure.message),
-            "give the user the rights info and config|get",
+            "grant the user the ACL permissions +info and +config|get",
         ));
         Facts::default()
     });
@@ -104,8 +107,8 @@ impl Facts {
 /// A setting that this user cannot see, and its right value.
 fn unseen(what: &str, right: &str) -> Finding {
     let advice = format!(
-        "look where the server is configured, such as the parameters of a managed service: {right} is right; or give the user the \
-         right config|get"
+        "check that the server's configuration, such as the parameters of a managed service, has {right}; or grant the user the ACL \
+         permission +config|get"
     );
     Finding::new(Level::Note, format!("this user cannot see {what}"), advice)
 }
@@ -116,23 +119,28 @@ fn judge(config: &RedisConfig, facts: &Facts) -> Vec<Finding> {
     let mut findings = vec![match major {
         Some(..5) => Finding::fail(format!("server version {version}"), "use Redis 5 or later"),
         Some(_) => Finding::ok(format!("server version {version}")),
-        None => Finding::new(Level::Note, "the server does not say its version", "use Redis 5 or later"),
+        None => Finding::new(Level::Note, "the server does not report its version", "use Redis 5 or later"),
     }];
     findings.push(match facts.get("role") {
         "master" => {
             Finding::ok(format!("the server is a master with {} replicas", facts.number("connected_slaves")))
         }
-        "" => Finding::new(Level::Note, "the server does not say whether it is a master", "name the master"),
-        role => {
-            Finding::fail(format!("the server's role is {role}"), "name the master, or use redis+sentinel:")
-        }
+        "" => Finding::new(
+            Level::Note,
+            "the server does not report whether it is a master",
+            "put the master in the URL",
+        ),
+        role => Finding::fail(
+            format!("the server's role is {role}"),
+            "put the master in the URL, or use redis+sentinel:",
+        ),
     });
     findings.push(match facts.get("maxmemory-policy") {
-        "noeviction" => Finding::ok("the server never evicts records (maxmemory-policy noeviction)"),
-        "" => unseen("whether the server evicts records when its memory is full", "maxmemory-policy noeviction"),
+        "noeviction" => Finding::ok("the server never evicts keys (maxmemory-policy noeviction)"),
+        "" => unseen("whether the server evicts keys when its memory is full", "maxmemory-policy noeviction"),
         policy => {
             let text = format!(
-                "the server evicts records when its memory is full (maxmemory-policy {policy}), and may then grant a lease twice"
+                "the server evicts keys when its memory is full (maxmemory-policy {policy}), and may then grant a lease twice"
             );
             Finding::new(Level::Warn, text, "set maxmemory-policy noeviction, or use another server for leases")
         }
@@ -140,22 +148,22 @@ fn judge(config: &RedisConfig, facts: &Facts) -> Vec<Finding> {
     findings.push(judge_log(config, facts));
     if facts.number("connected_slaves") > 0 && facts.number("min-replicas-to-write") == 0 {
         let text = "a master that loses its replicas still accepts writes, and a failover loses them";
-        let advice = "set min-replicas-to-write 1 and min-replicas-max-lag below the lease time";
+        let advice = "set min-replicas-to-write 1 and min-replicas-max-lag below the lease duration";
         findings.push(Finding::new(Level::Note, text, advice));
     }
     findings.push(match &config.topology {
         Topology::Alone => Finding::new(
             Level::Note,
-            "single server: while it is down, no client can acquire or renew a lease",
+            "single server: while it is down, no node can acquire or renew a lease",
             "",
         ),
         Topology::Sentinel(_) => Finding::ok("the Sentinels report the master"),
-        Topology::Cluster => Finding::ok(format!("all keys are in the slot of {}", config.prefix())),
+        Topology::Cluster => Finding::ok(format!("all keys are in the hash slot of {}", config.prefix())),
     });
     findings.push(Finding::ok(if config.broadcast {
-        "waiting clients learn of a release at once"
+        "waiting nodes are notified of releases immediately"
     } else {
-        "waiting clients find released leases by polling"
+        "waiting nodes find released leases by polling"
     }));
     findings
 }
@@ -164,24 +172,24 @@ fn judge(config: &RedisConfig, facts: &Facts) -> Vec<Finding> {
 fn judge_log(config: &RedisConfig, facts: &Facts) -> Finding {
     let or_clock = if config.tokens == Tokens::Clock { "" } else { ", or use tokens=clock" };
     match (facts.get("appendonly"), facts.get("appendfsync")) {
-        ("yes", "always") => Finding::ok("the server syncs each write to the disk before it answers"),
-        ("yes", "") => unseen("when the server syncs its writes to the disk", "appendfsync always"),
+        ("yes", "always") => Finding::ok("the server syncs each write to disk before it replies"),
+        ("yes", "") => unseen("when the server syncs its writes to disk", "appendfsync always"),
         ("yes", sync) => Finding::new(
             Level::Note,
             format!(
-                "the server syncs writes to the disk later (appendfsync {sync}), so a crash loses the last ones"
+                "the server syncs writes to disk later (appendfsync {sync}), so a crash loses the last ones"
             ),
             format!("set appendfsync always{or_clock}"),
         ),
-        ("", _) => unseen("whether the server keeps its writes", "appendonly yes with appendfsync always"),
+        ("", _) => unseen("whether the server persists its writes", "appendonly yes with appendfsync always"),
         _ => Finding::new(
             Level::Warn,
             match config.tokens {
                 Tokens::Counter => {
-                    "the server writes snapshots at most, so tokens may restart at 1 after a restart"
+                    "the server has no append-only file, so tokens may restart at 1 after a restart"
                 }
                 Tokens::Clock => {
-                    "the server writes snapshots at most, so a crash may give a lease a second owner"
+                    "the server has no append-only file, so a crash may give a lease a second owner"
                 }
             },
             format!("set appendonly yes with appendfsync always{or_clock}"),
@@ -194,20 +202,20 @@ fn promise(config: &RedisConfig, facts: &Facts) -> TokenPromise {
         return TokenPromise {
             survives: Survives::Failover,
             reason: "tokens follow the server's clock, so they rise even if writes are lost".into(),
-            advice: "synchronize the servers' clocks: a clock that is behind by more than a term breaks this"
+            advice: "synchronize the servers' clocks: a clock that is behind by more than a term breaks this guarantee"
                 .into(),
         };
     }
     let (survives, reason, advice) = match (facts.get("appendonly"), facts.get("appendfsync")) {
         ("yes", "always") => (
             Survives::Crash,
-            "the server writes each token to the disk before it answers; a failover may lose the last ones",
+            "the server writes each token to disk before it replies; a failover may lose the most recent ones",
             "use tokens=clock to survive a failover",
         ),
         ("yes", "") | ("", _) => (
             Survives::WhileItRuns,
-            "this user cannot see whether the server writes each token to the disk before it answers",
-            "use tokens=clock, or look up whether the server has appendonly yes with appendfsync always",
+            "this user cannot see whether the server writes each token to disk before it replies",
+            "use tokens=clock, or check whether the server has appendonly yes with appendfsync always",
         ),
         ("yes", _) => (Survives::WhileItRuns, LOSES, "use tokens=clock, or appendfsync always"),
         _ => (Survives::WhileItRuns, LOSES, "use tokens=clock, or appendonly yes with appendfsync always"),
@@ -216,7 +224,7 @@ fn promise(config: &RedisConfig, facts: &Facts) -> TokenPromise {
 }
 
 const LOSES: &str =
-    "a crash or a failover loses the last writes, and the server may grant the same token twice";
+    "a crash or a failover loses the most recent writes, and the server may grant the same token twice";
 
 #[cfg(test)]
 mod tests {
@@ -237,7 +245,7 @@ mod tests {
     #[test]
     fn what_a_user_cannot_see_is_neither_praised_nor_blamed() {
         let nothing = said("redis://h", &[("redis_version", "7.1.0"), ("role", "master")], &[]);
-        assert!(!nothing.contains("never evicts") && !nothing.contains("snapshots at most"), "{nothing}");
+        assert!(!nothing.contains("never evicts") && !nothing.contains("no append-only file"), "{nothing}");
         assert!(
             nothing.contains("cannot see whether the server evicts") && !nothing.contains("Fail"),
             "{nothing}"
@@ -246,7 +254,7 @@ mod tests {
         let managed = said("redis://h", &managed, &[]);
         assert!(managed.contains("never evicts") && managed.contains("cannot see when"), "{managed}");
         let evicts = said("redis://h", &[("maxmemory_policy", "volatile-lru")], &[]);
-        assert!(evicts.contains("evicts records when its memory is full"), "{evicts}");
+        assert!(evicts.contains("evicts keys when its memory is full"), "{evicts}");
     }
 
     #[test]

@@ -22,7 +22,7 @@ pub(crate) fn of_auth(config: &RedisConfig, error: &RedisError) -> Failure {
 }
 
 const LOGIN: &str =
-    "check the user and the password of the URL; a password without a user is written :PASSWORD@HOST";
+    "check the user and password in the URL; a password without a user is written :PASSWORD@HOST";
 
 /// An error of a call.
 pub(crate) fn during(config: &RedisConfig, error: &RedisError) -> Failure {
@@ -58,9 +58,13 @@ pub(crate) fn during(config: &RedisConfig, error: &RedisError) -> Failure {
         _ if config.tls.as_ref().is_some_and(|tls| tls.files.identity.is_none()) => (
             FailureKind::Unreachable,
             Effect::Unknown,
-            "check that it runs, that this host reaches it, and whether it needs a client certificate (?cert=FILE&key=FILE)",
+            "check that the server is running and reachable from this host, and whether it needs a client certificate (?cert=FILE&key=FILE)",
         ),
-        _ => (FailureKind::Unreachable, Effect::Unknown, "check that it runs and that this host reaches it"),
+        _ => (
+            FailureKind::Unreachable,
+            Effect::Unknown,
+            "check that the server is running and reachable from this host",
+        ),
     };
     Failure::new(kind, effect, format!("{at}: {error}; {advice}"))
 }
@@ -97,9 +101,9 @@ fn of_words(text: &str) -> Option<(FailureKind, &'static str)> {
     const KNOWN: [(&str, FailureKind, &str); 6] = [
         ("Authentication required", FailureKind::Denied, LOGIN),
         // The words behind it differ in a Cluster.
-        ("max number of clients", FailureKind::Busy, "retrying; raise maxclients if this lasts"),
+        ("max number of clients", FailureKind::Busy, "retrying; raise maxclients if this persists"),
         // Envoy's words.
-        ("upstream", FailureKind::Busy, "the proxy has no server behind it now; retrying"),
+        ("upstream", FailureKind::Busy, "the proxy has no backend server available; retrying"),
         (
             "DB index is out of range",
             FailureKind::Unsuitable,
@@ -108,12 +112,12 @@ fn of_words(text: &str) -> Option<(FailureKind, &'static str)> {
         (
             "SENTINEL', with args",
             FailureKind::Unsuitable,
-            "this server is no Sentinel: name the Sentinels and their ports, or write redis:// for a single server",
+            "this server is not a Sentinel: list the Sentinels and their ports in the URL, or write redis:// for a single server",
         ),
         (
             "cluster support disabled",
             FailureKind::Unsuitable,
-            "this server is no part of a Cluster: write redis:// for a single server",
+            "this server is not part of a Cluster: write redis:// for a single server",
         ),
     ];
     KNOWN.iter().find(|(words, ..)| text.contains(words)).map(|&(_, kind, advice)| (kind, advice))
@@ -151,7 +155,7 @@ const fn of_server(kind: ServerErrorKind, code: Option<&str>) -> (FailureKind, &
             (FailureKind::Busy, "retrying")
         }
         ServerErrorKind::Moved | ServerErrorKind::Ask | ServerErrorKind::TryAgain => {
-            (FailureKind::Busy, "the slot has moved; the next call looks for its master")
+            (FailureKind::Busy, "the hash slot has moved; the next call looks for its master")
         }
         ServerErrorKind::CrossSlot => {
             (FailureKind::Unsuitable, "use redis+cluster: with a prefix that has one {tag}")
@@ -167,16 +171,19 @@ const fn of_server(kind: ServerErrorKind, code: Option<&str>) -> (FailureKind, &
 }
 
 const fn of_code(code: Option<&str>) -> (FailureKind, &'static str) {
-    let Some(code) = code else { return (FailureKind::Unsuitable, "see the message of the server") };
+    let Some(code) = code else { return (FailureKind::Unsuitable, "see the server's message") };
     match code.as_bytes() {
         b"NOAUTH" | b"WRONGPASS" => (FailureKind::Denied, LOGIN),
-        b"OOM" => (FailureKind::Busy, "the memory is full: raise maxmemory, and keep the policy noeviction"),
+        b"OOM" => (
+            FailureKind::Busy,
+            "the server is out of memory: raise maxmemory, and keep the policy noeviction",
+        ),
         b"MISCONF" | b"NOREPLICAS" | b"BUSY" | b"UNKILLABLE" => (FailureKind::Busy, "retrying"),
         b"WRONGTYPE" => (
             FailureKind::Unsuitable,
             "another program uses a key of this name: choose another prefix in the URL",
         ),
-        _ => (FailureKind::Unsuitable, "see the message of the server"),
+        _ => (FailureKind::Unsuitable, "see the server's message"),
     }
 }
 

@@ -34,7 +34,7 @@ const TOKEN: &str = "fencing_token";
 ///
 /// # Errors
 /// * [`InvalidClientConfig`](redis::ErrorKind::InvalidClientConfig): `set` has the field `fencing_token`. Nothing was written.
-/// * [`UnexpectedReturnType`](redis::ErrorKind::UnexpectedReturnType): the recorded token is not one, so another program has
+/// * [`UnexpectedReturnType`](redis::ErrorKind::UnexpectedReturnType): the recorded value is not a valid token, so another program has
 ///   written the field. Nothing was written.
 /// * Any other error of the library: the fields may or may not have been written. It says nothing about the token.
 ///

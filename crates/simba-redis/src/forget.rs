@@ -60,7 +60,7 @@ pub(crate) fn page(reply: &[String]) -> Parsed<Result<Forgotten, Failure>> {
 
 fn counts(lease: &str, owner: &Owner) -> Failure {
     refusal(format!(
-        "{owner} holds {lease:?} with a token of tokens=counter, and would begin forgotten names with 1 again; add tokens=clock to its \
-         URL, restart it, and repeat this"
+        "{owner} holds {lease:?} with a token of tokens=counter, and would restart the tokens of forgotten names at 1; add tokens=clock \
+         to its URL, restart it, and try again"
     ))
 }

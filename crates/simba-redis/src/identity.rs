@@ -16,7 +16,7 @@ use crate::{
 /// An empty text stands for no identity.
 pub(crate) fn parse(text: String) -> Parsed<Option<StoreId>> {
     let found = Some(text).filter(|text| !text.is_empty()).map(|text| text.parse()).transpose();
-    found.map_err(|_| "the store's identity has another format")
+    found.map_err(|_| "the store's identity has an unknown format")
 }
 
 /// The store, for people.

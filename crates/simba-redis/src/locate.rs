@@ -163,7 +163,7 @@ async fn ask_cluster(config: &RedisConfig, at: &Endpoint) -> Result<Master, Fail
         answers.and_then(|(slot, slots): (RedisResult<i64>, RedisResult<Value>)| Ok((slot?, slots?)));
     let (slot, slots) = answers.map_err(|error| before(config, &error))?;
     owner_of(&slots, slot, at).ok_or_else(|| {
-        let text = format!("{}: {at} knows no master now; retrying", config.shown());
+        let text = format!("{}: {at} currently knows no master; retrying", config.shown());
         Failure::new(FailureKind::Busy, Effect::None, text)
     })
 }

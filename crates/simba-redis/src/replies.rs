@@ -38,7 +38,7 @@ pub(crate) fn owner(node: &str, host: &str, pid: &str, client: &str) -> Parsed<O
 
 pub(crate) fn keep_alive(reply: Option<Vec<String>>) -> Parsed<KeepAlive> {
     let Some(reply) = reply else { return Ok(KeepAlive::Expired) };
-    let [lease, rest @ ..] = reply.as_slice() else { return Err("the lease time is missing") };
+    let [lease, rest @ ..] = reply.as_slice() else { return Err("the lease duration is missing") };
     let owned = match rest {
         [] => Owned::Unchanged,
         [known, leases @ ..] => {
@@ -133,12 +133,12 @@ pub(crate) fn record(reply: &[String]) -> Parsed<Record> {
     let (lease, parts) = (name(lease)?, value.split_once(' '));
     let record = parts
         .and_then(|(version, packed)| Record::unpack(lease, RecordVersion(version.parse().ok()?), packed));
-    record.ok_or("a record has another format")
+    record.ok_or("a record has an unknown format")
 }
 
 pub(crate) fn claim(record: &[String]) -> Parsed<Claim> {
     let [at, tok, done] = record else { return Err("a claim has an unexpected number of fields") };
     let millis = at.parse().ok().and_then(PlannedInstant::from_millis);
-    let planned = millis.ok_or("a planned instant is invalid")?;
+    let planned = millis.ok_or("a scheduled time is invalid")?;
     Ok(Claim { planned, token: token(tok)?, finished: done == "1" })
 }

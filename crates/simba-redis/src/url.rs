@@ -65,7 +65,7 @@ fn form(scheme: &str) -> Result<(bool, Form), UrlError> {
         Some("sentinel") => Form::Sentinel,
         Some("cluster") => Form::Cluster,
         Some("unix") if !tls => Form::Socket,
-        Some("unix") => return Err(KIND.refuse("a socket stays on this host and has no TLS")),
+        Some("unix") => return Err(KIND.refuse("a Unix socket does not use TLS")),
         Some(_) => return Err(KIND.refuse("redis may be followed by +sentinel, +cluster or +unix only")),
     };
     Ok((tls, form))
@@ -75,7 +75,7 @@ fn form(scheme: &str) -> Result<(bool, Form), UrlError> {
 fn place(url: &StoreUrl<'_>, form: Form) -> Result<(Topology, Vec<Endpoint>, Option<String>), UrlError> {
     if form == Form::Socket {
         if !url.has_no_host() || url.path.is_empty() {
-            return Err(KIND.refuse("the path of a socket begins with a slash, behind unix://"));
+            return Err(KIND.refuse("the socket path after unix:// must begin with a slash"));
         }
         let path = PathBuf::from(format!("/{}", url.decoded_path()));
         return Ok((Topology::Alone, vec![Endpoint::Socket(path)], None));
@@ -144,12 +144,13 @@ fn read_tls(url: &mut StoreUrl<'_>, tls: bool, insecure: bool) -> Result<Option<
         [flag("ssl_cert_reqs")?, flag("skip_verify")?.map(|skips| !skips), insecure.then_some(false)];
     let demands = verifies.contains(&Some(true)) || checks_name == Some(true);
     if !tls && (demands || insecure) {
-        return Err(KIND
-            .refuse("#insecure and the parameters that verify a certificate need rediss, which speaks TLS"));
+        return Err(
+            KIND.refuse("#insecure and the parameters that verify a certificate require TLS; use rediss")
+        );
     }
     let check = match (verifies.contains(&Some(false)), checks_name) {
         (true, _) if demands => {
-            return Err(KIND.refuse("it both demands and skips a check of the certificate; keep one"));
+            return Err(KIND.refuse("it both requires and disables certificate verification; keep one"));
         }
         (true, _) => CertificateCheck::Nothing,
         (false, Some(false)) => CertificateCheck::Authority,
@@ -165,7 +166,7 @@ fn set(config: &mut RedisConfig, name: &str, value: &str) -> Result<(), UrlError
             let prefix = KIND.prefix(value)?;
             if config.topology == Topology::Cluster && !has_one_tag(value) {
                 return Err(KIND.refuse(
-                    "a Cluster needs all keys in one slot: give the prefix exactly one {tag}, such as {simba}:",
+                    "a Cluster needs all keys in one hash slot: give the prefix exactly one {tag}, such as {simba}:",
                 ));
             }
             config.prefix = prefix;
@@ -192,7 +193,7 @@ impl RedisConfig {
     /// |---|---|
     /// | `redis://[USER:PASSWORD@]HOST[:PORT][/DB]` | one server |
     /// | `redis+sentinel://[USER:PASSWORD@]HOST[:PORT],HOST../MASTER[/DB]` | the master that the Sentinels report |
-    /// | `redis+cluster://[USER:PASSWORD@]HOST[:PORT],HOST..` | the master of one slot of a Cluster |
+    /// | `redis+cluster://[USER:PASSWORD@]HOST[:PORT],HOST..` | the master of one hash slot of a Cluster |
     /// | `unix://[USER:PASSWORD@]/PATH[?db=DB]` | one server, at its socket on this host |
     ///
     /// Write `rediss` instead of `redis` for TLS. `valkey` means the same as `redis`. Parameters:
@@ -201,11 +202,11 @@ impl RedisConfig {
     /// |---|---|
     /// | `prefix` | the prefix of all keys; by default `simba:`, in a Cluster `{simba}:` |
     /// | `tokens` | `counter` (the default) or `clock`; see [`Tokens`] |
-    /// | `broadcast` | `on` (the default) or `off`: whether waiting clients learn of a release at once |
-    /// | `ca` | with `rediss`: a PEM file of the authorities to trust instead of those of the system |
+    /// | `broadcast` | `on` (the default) or `off`: whether waiting clients are notified of releases |
+    /// | `ca` | with `rediss`: a PEM file of the CAs to trust instead of those of the system |
     /// | `cert`, `key` | with `rediss`: PEM files of the client certificate and its key |
     ///
-    /// The parameters of `redis-py` and `redis-rs` for the database, the login and TLS work too, and so does `#insecure`.
+    /// The parameters of `redis-py` and `redis-rs` for the database, the credentials and TLS work too, and so does `#insecure`.
     ///
     /// # Errors
     /// [`UrlError`] says what is wrong with the URL. It does not show the URL, which may hold a password.
@@ -221,7 +222,7 @@ impl RedisConfig {
         let prefix = if topology == Topology::Cluster { "{simba}:" } else { "simba:" }.to_owned();
         let db = number_of(url.take_parameter("db"), db)?;
         if topology == Topology::Cluster && db != 0 {
-            return Err(KIND.refuse("a Cluster has one database only: leave out its number"));
+            return Err(KIND.refuse("a Cluster has one database only: remove the database number"));
         }
         let mut config = Self {
             topology,
@@ -241,7 +242,7 @@ impl RedisConfig {
         Ok(config)
     }
 
-    /// The shortest URL of the same leases, without the login and without TLS. It is the same for every URL of them with these hosts.
+    /// The shortest URL of the same leases, without credentials and without TLS. It is the same for every URL of them with these hosts.
     ///
     /// ```
     /// use simba_redis::RedisConfig;
@@ -392,13 +393,13 @@ mod tests {
             ("redis://a:hunter2@h/1?db=2", "two databases"),
             ("redis://a:hunter2@h?password=hunter22", "two values"),
             ("redis://a:hunter2@h?tokens=uuid", "counter or clock"),
-            ("redis://a:hunter2@h?ca=/x", "speak TLS"),
+            ("redis://a:hunter2@h?ca=/x", "require a TLS connection"),
             ("redis://a:hunter2@h#insecure", "rediss"),
-            ("redis://a:hunter2@h?ssl_cert_reqs=required", "need rediss"),
-            ("redis://a:hunter2@h?ssl_check_hostname=true", "need rediss"),
+            ("redis://a:hunter2@h?ssl_cert_reqs=required", "use rediss"),
+            ("redis://a:hunter2@h?ssl_check_hostname=true", "use rediss"),
             ("rediss://a:hunter2@h?ssl_cert_reqs=required&skip_verify=true", "keep one"),
-            ("rediss+unix:///a?pass=hunter2", "no TLS"),
-            ("unix://a/b?pass=hunter2", "begins with a slash"),
+            ("rediss+unix:///a?pass=hunter2", "does not use TLS"),
+            ("unix://a/b?pass=hunter2", "must begin with a slash"),
             ("redis+cluster://a:hunter2@h/1", "one database"),
             ("redis+cluster://a:hunter2@h?prefix=simba:", "{tag}"),
             ("redis+cluster://a:hunter2@h?prefix={a}{b}:", "{tag}"),

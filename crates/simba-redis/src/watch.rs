@@ -31,7 +31,7 @@ pub(crate) async fn watch(
 ) -> Failure {
     match listen(config, hosts, channel, &sink).await {
         Ok(()) => {
-            let text = format!("{}: the subscription ended; subscribing again", config.shown());
+            let text = format!("{}: the subscription was interrupted; resubscribing", config.shown());
             Failure::new(FailureKind::Unreachable, Effect::None, text)
         }
         Err(failure) => failure,

@@ -76,8 +76,8 @@ impl Cron {
     pub(crate) fn caution(&self) -> Option<String> {
         self.combines_days.then(|| {
             format!(
-                "{:?} runs only on days that fit both the day of the month and the day of the week, because \
-                 one of them begins with *, as in cron; older versions of simba ran it on days that fit either",
+                "{:?} runs only on days that match both the day of the month and the day of the week, because one of them begins with \
+                 *, as in cron; older versions of simba ran it on days that match either",
                 self.pattern.as_str()
             )
         })

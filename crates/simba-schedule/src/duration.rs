@@ -93,7 +93,7 @@ fn thousands(text: &str) -> Option<String> {
         }
         let whole = number.replaced(&number.digits.replace(['.', ','], ""));
         if groups.len() > 3 {
-            return Some(format!("it has separators between thousands; write {whole}"));
+            return Some(format!("it has thousands separators; write {whole}"));
         }
         // Programs print milliseconds like this.
         if number.digits.contains('.') && number.unit().starts_with('s') {
@@ -102,7 +102,7 @@ fn thousands(text: &str) -> Option<String> {
         let fraction = groups.trim_end_matches('0');
         let point = if fraction.is_empty() { "" } else { "." };
         let part = number.replaced(&format!("{first}{point}{fraction}"));
-        Some(format!("it can be read in two ways; write {whole} or {part}"))
+        Some(format!("it is ambiguous; write {whole} or {part}"))
     })
 }
 
@@ -119,7 +119,7 @@ fn fault(text: &str) -> String {
         return format!("the unit is missing; {ADVICE}");
     }
     if let Some(meant) = simpler(text) {
-        return format!("it has an unknown form; write {meant}");
+        return format!("it has an unknown format; write {meant}");
     }
     let has_exponent = |number: Number<'_>| {
         let behind = number.behind.strip_prefix(['e', 'E']).unwrap_or_default();
@@ -133,7 +133,7 @@ fn fault(text: &str) -> String {
             "only hours and smaller units can have a fraction"
         }
         _ if are_durations(text) => "the larger unit must come first, and each unit once",
-        _ => "it has an unknown form, or is too long",
+        _ => "it has an unknown format, or is too long",
     };
     format!("{why}; {ADVICE}")
 }

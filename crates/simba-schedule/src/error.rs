@@ -10,7 +10,7 @@ use simba_backend::Exactly;
 pub enum ScheduleError {
     /// The time between two runs is too short, too long or not in whole milliseconds.
     #[error(
-        "{} between two runs cannot be kept; use whole milliseconds, at least 1ms and at most 366 days",
+        "cannot use an interval of {}; use whole milliseconds, at least 1ms and at most 366 days",
         Exactly(*.given)
     )]
     Period {
@@ -19,7 +19,7 @@ pub enum ScheduleError {
     },
     /// The offset is not below the period, or not in whole milliseconds.
     #[error(
-        "an offset of {} does not fit; it must be below the {} between two runs, in whole milliseconds",
+        "an offset of {} is out of range; it must be less than the interval of {}, in whole milliseconds",
         Exactly(*.given),
         Exactly(*.period)
     )]
@@ -29,25 +29,26 @@ pub enum ScheduleError {
         /// The period.
         period: Duration,
     },
-    /// The text is no cron pattern.
+    /// The string is not a valid cron expression.
     #[error(
-        "{pattern:?} is no cron pattern: {why}; it has five fields, minute (0-59) hour (0-23) day (1-31) month (1-12) weekday (0-7), as in \"0 3 * * *\""
+        "{pattern:?} is not a valid cron expression: {why}; it needs five fields, minute (0-59) hour (0-23) day (1-31) month (1-12) \
+         weekday (0-7), as in \"0 3 * * *\""
     )]
     Pattern {
-        /// The pattern.
+        /// The cron expression.
         pattern: Box<str>,
         /// The fault.
         why: Box<str>,
     },
-    /// No day fits the cron pattern.
-    #[error("{pattern:?} never comes: no day fits it; check its day and month")]
+    /// No date matches the cron expression.
+    #[error("{pattern:?} never runs: no date matches it; check its day and month")]
     NeverDue {
-        /// The pattern.
+        /// The cron expression.
         pattern: Box<str>,
     },
     /// No time zone has this name.
-    #[error("{zone:?} is no time zone{}; use a name such as \"Europe/Berlin\", or \"UTC\"",
-        .near.as_ref().map_or_else(String::new, |near| format!(" (is it {near:?}?)")))]
+    #[error("{zone:?} is not a known time zone{}; use a name such as \"Europe/Berlin\", or \"UTC\"",
+        .near.as_ref().map_or_else(String::new, |near| format!(" (did you mean {near:?}?)")))]
     Zone {
         /// The name.
         zone: Box<str>,

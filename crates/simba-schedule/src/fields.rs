@@ -47,7 +47,7 @@ impl Fields {
         let pattern = if pattern.starts_with('@') { whole(pattern)? } else { pattern };
         let texts: Vec<&str> = pattern.split_whitespace().collect();
         let Ok(texts) = <[&str; 5]>::try_from(texts.as_slice()) else {
-            return Err(format!("{} fields are given", texts.len()));
+            return Err(format!("found {} fields", texts.len()));
         };
         let mut fields: [String; 5] = Default::default();
         for ((field, text), read) in FIELDS.iter().zip(texts).zip(&mut fields) {
@@ -81,10 +81,10 @@ fn whole(pattern: &str) -> Result<&'static str, String> {
         return Ok(fields);
     }
     if pattern.eq_ignore_ascii_case("@reboot") {
-        return Err("@reboot has no planned time; use a service that starts with the host".to_owned());
+        return Err("@reboot has no scheduled time; use a service that starts with the host".to_owned());
     }
     let names: Vec<_> = WHOLE.iter().map(|(name, _)| *name).collect();
-    Err(format!("the names for whole patterns are {}", names.join(", ")))
+    Err(format!("the supported shortcuts are {}", names.join(", ")))
 }
 
 fn search(pattern: &str, both_days: bool) -> Result<Cron, String> {
@@ -132,7 +132,8 @@ impl Field {
     fn part(&self, part: &str) -> Result<String, String> {
         if part.contains('~') {
             return Err(
-                "each host would choose another random time; use a fixed one, and spread the runs".to_owned()
+                "each host would choose a different random time; use a fixed one, and spread the runs"
+                    .to_owned(),
             );
         }
         let (range, step) = part.split_once('/').map_or((part, None), |(range, step)| (range, Some(step)));
@@ -145,7 +146,10 @@ impl Field {
             && let (Ok(first), Ok(last)) = (first.parse::<u32>(), last.parse::<u32>())
             && first > last
         {
-            return Err(format!("a range goes up; write {first}-{},{}-{last}", self.most, self.least));
+            return Err(format!(
+                "a range must be ascending; write {first}-{},{}-{last}",
+                self.most, self.least
+            ));
         }
         let Some(step) = step else { return Ok(ends.join("-")) };
         if let [first] = ends.as_slice()
@@ -161,7 +165,7 @@ impl Field {
                 Err(format!("a step of {step} is too long for a field that ends at {}; {advice}", self.most))
             }
             Ok(step @ 1..) => Ok(format!("{}/{step}", ends.join("-"))),
-            Ok(0) | Err(_) => Err(format!("a step is a number from 1 to {}", self.most)),
+            Ok(0) | Err(_) => Err(format!("a step must be a number from 1 to {}", self.most)),
         }
     }
 

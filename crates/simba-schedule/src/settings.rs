@@ -87,7 +87,7 @@ impl<'a> Reader<'a> {
             if !known.contains(key) {
                 let near = nearest(key, 3, known.iter().copied());
                 let near = near.map_or_else(String::new, |near| format!("; did you mean {near:?}?"));
-                reader.fault(Some(at), format!("{key:?} is none of {}{near}", known.join(", ")));
+                reader.fault(Some(at), format!("{key:?} is not one of {}{near}", known.join(", ")));
             } else if said[..at].iter().any(|(earlier, _)| earlier == key) {
                 reader.fault(Some(at), format!("{key:?} is given twice; remove one"));
             }
@@ -136,12 +136,12 @@ impl<'a> Reader<'a> {
 }
 
 fn yes_or_no(text: &str) -> Result<bool, String> {
-    text.parse().map_err(|_| format!("{text:?} is neither true nor false"))
+    text.parse().map_err(|_| format!("{text:?} must be true or false"))
 }
 
 fn count(text: &str, least: u32, most: u32) -> Result<u32, String> {
     let number = text.trim().parse().ok().filter(|number| (least..=most).contains(number));
-    number.ok_or_else(|| format!("{text:?} is no number from {least} to {most}"))
+    number.ok_or_else(|| format!("{text:?} is not a number from {least} to {most}"))
 }
 
 fn restarts(text: &str) -> Result<u32, String> {
@@ -223,12 +223,12 @@ impl Reader<'_> {
                 self.read("cron", |pattern| cron(pattern, zone))
             }
             [] => {
-                let text = "nothing says when it runs; add one of every, cron and delay";
+                let text = "it has no schedule; add one of every, cron and delay";
                 self.fault(None, text.to_owned());
                 None
             }
             [_, second, ..] => {
-                let text = format!("{} say when it runs; keep one of them", said.join(" and "));
+                let text = format!("{} each define a schedule; keep only one", said.join(" and "));
                 let at = self.find(second).map(|(at, _)| at);
                 self.fault(at, text);
                 None
@@ -245,7 +245,7 @@ fn cron(pattern: &str, zone: &str) -> Result<When, String> {
 
 #[cfg(not(feature = "cron"))]
 fn cron(pattern: &str, _: &str) -> Result<When, String> {
-    Err(format!("{pattern:?} is a cron pattern; enable the feature \"cron\" of simba-lease to use it"))
+    Err(format!("{pattern:?} is a cron expression; enable the feature \"cron\" of simba-lease to use it"))
 }
 
 impl Partitioned {
@@ -267,7 +267,10 @@ impl Partitioned {
         let enabled = reader.read("enabled", yes_or_no).unwrap_or(true);
         let partitions = reader.read("partitions", |text| count(text, 1, MOST_PARTITIONS));
         if reader.find("partitions").is_none() {
-            reader.fault(None, "\"partitions\" is missing; set their number, the same on every node".into());
+            reader.fault(
+                None,
+                "\"partitions\" is missing; set the number of partitions, the same on every node".into(),
+            );
         }
         if let Some(Err(error)) = partitions.map(|partitions| NameTooLong::check(group, partitions)) {
             reader.fault(None, error.to_string());
@@ -352,13 +355,13 @@ mod tests {
             (&[("every", "0s")], Some(0), "at least 1ms"),
             (&[("every", "-5s")], Some(0), "it is negative"),
             (&[("every", "5m"), ("tz", "UTC")], Some(1), "without \"cron\""),
-            (&[("every", "5m"), ("at", "6m")], Some(1), "must be below"),
+            (&[("every", "5m"), ("at", "6m")], Some(1), "must be less than"),
             (&[("every", "5m"), ("every", "6m")], Some(1), "twice"),
-            (&[("every", "5m"), ("missed", "never")], Some(1), "none of once, skip"),
+            (&[("every", "5m"), ("missed", "never")], Some(1), "not one of once, skip"),
             (&[("delay", "5m"), ("at_least_once", "true")], Some(1), "never misses"),
-            (&[("every", "5m"), ("enabled", "yes")], Some(1), "neither true nor false"),
+            (&[("every", "5m"), ("enabled", "yes")], Some(1), "must be true or false"),
             (&[("every", "5m"), ("jiter", "1s")], Some(1), "did you mean \"jitter\""),
-            (&[("cron", "0 3 31 2 *")], Some(0), "never comes"),
+            (&[("cron", "0 3 31 2 *")], Some(0), "never runs"),
             (&[("cron", "0 3 * * *"), ("tz", "Europe/Berln")], Some(1), "Europe/Berlin"),
             (&[("cron", "0 99 * * *"), ("tz", "Europe/Berln")], Some(0), "99"),
         ] {
@@ -416,7 +419,7 @@ mod tests {
     fn partitions_are_checked() {
         for text in ["0", "10001", "1000001", "-1", "x"] {
             let faults = Partitioned::read("g", &[("partitions", text)]).unwrap_err();
-            assert!(faults[0].text.contains("no number from 1 to 10000"), "{faults:?}");
+            assert!(faults[0].text.contains("not a number from 1 to 10000"), "{faults:?}");
         }
         assert!(Partitioned::read("g", &[]).unwrap_err()[0].text.contains("missing"));
         let faults = Partitioned::read(&"x".repeat(123), &[("partitions", "4")]).unwrap_err();

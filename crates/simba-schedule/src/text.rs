@@ -24,11 +24,11 @@ pub fn missed(text: &str) -> Result<Missed, String> {
         Some(("last", count)) => match count.parse() {
             Ok(count) => Ok(Missed::UpTo(count)),
             Err(_) => Err(format!(
-                "{count:?} is no number of runs; write last=3 for the last three, or skip for none"
+                "{count:?} is not a number of runs; write last=3 for the last three, or skip for none"
             )),
         },
         Some(("younger", age)) => duration(age).map(Missed::YoungerThan),
-        _ => Err(format!("{text:?} is none of once, skip, last=N and younger=DURATION")),
+        _ => Err(format!("{text:?} is not one of once, skip, last=N or younger=DURATION")),
     }
 }
 
@@ -87,7 +87,7 @@ pub fn is_slip(given: &str, meant: &str) -> bool {
     }
 }
 
-/// Returns the line of a place in a text, beginning with 1, in the time of a search.
+/// Returns the line number of an offset in a string, starting at 1, by binary search.
 ///
 /// ```
 /// let line = simba_schedule::text::line_numbers("one\ntwo\n");

@@ -96,7 +96,7 @@ impl Optional {
 fn advice<D: Installer>(slot: &Slot<D>, addition: &Addition) -> String {
     format!(
         "{}: {} need an addition to Simba's schema, and this user may not create or use it; run `simba schema apply` as the owner of \
-         the tables, and give this user the privileges that `simba schema grants` lists",
+         the tables, and grant this user the privileges that `simba schema grants` lists",
         slot.connector().shown(),
         addition.feature
     )

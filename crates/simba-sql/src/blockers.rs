@@ -100,9 +100,12 @@ impl Blocker {
             "an open transaction on {who} blocks {what}, although the term with token {token} is over"
         );
         let why = if self.is_marked {
-            format!("the next owner does that if its user is the same or has {}", D::PRIVILEGE)
+            format!(
+                "the next owner does so automatically if its database user is the same or has {}",
+                D::PRIVILEGE
+            )
         } else {
-            "Simba does not, because the transaction may not be a fenced one".to_owned()
+            "Simba does not do so automatically, because the transaction may not be a fenced one".to_owned()
         };
         Finding::fail(text, format!("terminate it with {}; {why}", D::remedy(self.connection)))
     }

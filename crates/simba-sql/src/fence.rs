@@ -10,7 +10,7 @@ pub use simba_backend::Written;
 pub enum LeaseCheck {
     /// It does, and no other client can acquire the lease before the transaction ends.
     Owned,
-    /// It does not: roll the transaction back.
+    /// It does not: roll back the transaction.
     Over,
 }
 
@@ -30,7 +30,7 @@ pub enum FenceError<E> {
         /// The key column.
         column: String,
     },
-    /// The token column does not hold whole numbers.
+    /// The token column does not hold integers.
     TokenColumn {
         /// The table.
         table: String,
@@ -68,11 +68,14 @@ impl<E: fmt::Display> fmt::Display for FenceError<E> {
             ),
             Self::TokenColumn { table, column, kind } => write!(
                 f,
-                "the token column {column:?} of the table {table:?} holds {kind} values, which may not compare as whole \
-                 numbers; declare it `bigint` (in SQLite `integer`)"
+                "the token column {column:?} of the table {table:?} holds {kind} values, which may not compare as integers; declare it \
+                 `bigint` (in SQLite `integer`)"
             ),
             Self::Reserved { column } => {
-                write!(f, "cannot set the column {column:?}: it holds the key or the token; leave it out")
+                write!(
+                    f,
+                    "cannot set the column {column:?}: it holds the key or the token; remove it from the write"
+                )
             }
             Self::NoTransaction => {
                 write!(f, "`admit` protects only writes of the same transaction; begin one, or use `write`")

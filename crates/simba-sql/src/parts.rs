@@ -70,7 +70,7 @@ where
         return Ok(Released { step: steps.step() });
     }
     let text =
-        format!("{at}: a transaction works under {all_busy} of the leases; retrying until it has ended");
+        format!("{at}: an open transaction works under {all_busy} of the leases; retrying until it finishes");
     Err(Failure::new(FailureKind::Busy, Effect::Unknown, text))
 }
 

@@ -13,8 +13,8 @@ pub(crate) fn not_made(failure: Failure) -> Failure {
         return failure;
     }
     let message = format!(
-        "the tables of Simba are missing, and this user may not create them ({}); run `simba schema apply` as a user who may, \
-         and give this user the rights that `simba schema grants` lists",
+        "Simba's tables are missing, and this user may not create them ({}); run `simba schema apply` as a user who can create tables, \
+         and grant this user the privileges that `simba schema grants` lists",
         failure.message
     );
     Failure { message, ..failure }
@@ -53,7 +53,7 @@ pub(crate) fn owner(node: &str, host: &str, pid: i64, client: String) -> Arc<Own
 }
 
 pub(crate) fn planned(millis: i64) -> Parsed<PlannedInstant> {
-    PlannedInstant::from_i64(millis).ok_or_else(|| format!("{millis} is not a planned instant"))
+    PlannedInstant::from_i64(millis).ok_or_else(|| format!("{millis} is not a scheduled time"))
 }
 
 /// The server's settings and counts, by name.
@@ -89,11 +89,11 @@ pub(crate) fn examine_schema(
     let (text, advice) = match found {
         Ok(SchemaState::Present) => return None,
         Ok(SchemaState::Missing | SchemaState::NotNeeded) => {
-            (format!("{at} reachable, but the tables of Simba are missing"), advice.to_owned())
+            (format!("{at} reachable, but Simba's tables are missing"), advice.to_owned())
         }
         Ok(SchemaState::Other(version)) => (
-            format!("{at} reachable, with tables of version {version}"),
-            format!("this program needs version {needed}"),
+            format!("{at} reachable, with tables of schema version {version}"),
+            format!("this version of Simba needs schema version {needed}"),
         ),
         Err(failure) => (failure.message, String::new()),
     };
@@ -102,8 +102,8 @@ pub(crate) fn examine_schema(
 
 /// The examination of a server on which the first session can create the tables. `split` says if the URL has several primaries.
 pub(crate) fn examine_unborn(at: &str, split: Option<Finding>) -> Examination {
-    let text = format!("{at} reachable; the tables of Simba are missing, and this user may create them");
-    let advice = "the first `simba run` creates them, as does `simba schema apply`; then run the doctor again for all checks";
+    let text = format!("{at} reachable; Simba's tables are missing, and this user may create them");
+    let advice = "the first `simba run` creates them, as does `simba schema apply`; then run `simba doctor` again for all checks";
     let findings = std::iter::once(Finding::new(Level::Note, text, advice)).chain(split).collect();
     Examination { findings, tokens: None }
 }
@@ -112,8 +112,8 @@ pub(crate) fn examine_unborn(at: &str, split: Option<Finding>) -> Examination {
 pub(crate) fn reachable(at: &str, median: Duration, version: u32) -> Vec<Finding> {
     let millis = median.as_secs_f64() * 1e3;
     vec![
-        Finding::ok(format!("{at} reachable, {millis:.2} ms median of 9")),
-        Finding::ok(format!("tables of version {version}")),
+        Finding::ok(format!("{at} reachable, {millis:.2} ms median latency of 9 requests")),
+        Finding::ok(format!("tables of schema version {version}")),
     ]
 }
 

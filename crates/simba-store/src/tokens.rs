@@ -11,7 +11,7 @@ pub fn next_token(token: FencingToken) -> Result<FencingToken, Failure> {
 }
 
 fn no_higher(token: FencingToken) -> Failure {
-    let text = format!("no later term could get a token above {token}; give a smaller number");
+    let text = format!("no later term could get a token above {token}; use a smaller number");
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
 }
 

@@ -164,7 +164,7 @@ fn a_file_that_cannot_be_used_is_named_with_the_reason() {
         (load("/dev/null".into(), own.cert(), own.key()), "no certificate"),
         (load(own.ca(), own.key(), own.key()), "the cert file"),
         (load(own.ca(), own.cert(), own.cert()), "no private key"),
-        (load(own.ca(), own.cert(), other.key()), "not the key of the client certificate"),
+        (load(own.ca(), own.cert(), other.key()), "does not match the client certificate"),
     ] {
         assert!(loaded.as_ref().is_err_and(|why| why.contains(words)), "{words}: {loaded:?}");
     }

@@ -22,7 +22,7 @@ pub const PLENTY: Duration = Duration::from_secs(20);
 pub const SHORT: Duration = Duration::from_millis(500);
 /// A call that is still pending this long after its limit has ignored the limit.
 pub const DELAY: Duration = Duration::from_secs(3);
-/// The lease time of sessions that must not expire during a test.
+/// The lease duration of sessions that must not expire during a test.
 pub const LEASE: Duration = Duration::from_secs(3_600);
 
 /// All connections belong to it, also between calls.
@@ -109,7 +109,7 @@ impl Node {
 /// Creates a grant.
 ///
 /// # Panics
-/// If the text is no valid name or token.
+/// If the string is not a valid name or token.
 #[must_use]
 pub fn grant(lease: &str, token: u64) -> Grant {
     Grant { name: name(lease), token: FencingToken::new(token).expect("a token") }
@@ -118,7 +118,7 @@ pub fn grant(lease: &str, token: u64) -> Grant {
 /// Creates a name.
 ///
 /// # Panics
-/// If the text is no valid name or token.
+/// If the string is not a valid name or token.
 #[must_use]
 pub fn name(text: &str) -> LeaseName {
     LeaseName::stored(text).unwrap_or_else(|error| panic!("{error}"))

@@ -95,7 +95,7 @@ impl SharedConnection {
         for (id, nodes) in ids.into_iter().zip(found.chunks_exact(2)) {
             let (Some(_), Some(beat)) = (&nodes[0].stat, &nodes[1].stat) else { continue };
             let record = SessionRecord::read(&nodes[0].data)
-                .ok_or_else(|| unreadable(&self.config, "a session has another format"))?;
+                .ok_or_else(|| unreadable(&self.config, "a session has an unknown format"))?;
             owners.insert(id, (record, beat.mtime));
         }
         Ok(owners)
@@ -208,8 +208,7 @@ pub(crate) async fn force_release(
         match connection.commit(&ops, deadline).await {
             Ok(set) => {
                 let raised = set.first().and_then(token_of_lease);
-                let token =
-                    raised.ok_or_else(|| unreadable(&shared.config, "a transaction has no number"))?;
+                let token = raised.ok_or_else(|| unreadable(&shared.config, "a transaction has no zxid"))?;
                 return Ok(Forced::Freed { token });
             }
             // The lease has another owner by now, or its session is over.
@@ -260,7 +259,7 @@ pub(crate) async fn raise_token(
                     Some(held) => era.token(held.czxid),
                     None => set.first().map_or(era.token(1), token_of_lease),
                 };
-                return raised.ok_or_else(|| unreadable(&shared.config, "a transaction has no number"));
+                return raised.ok_or_else(|| unreadable(&shared.config, "a transaction has no zxid"));
             }
             // The lease has another owner by now, or its session is over.
             Err(Fault::Node { .. }) => {}

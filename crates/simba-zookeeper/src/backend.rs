@@ -63,7 +63,7 @@ impl ZooKeeperBackend {
         Ok(Self(Arc::new(Inner { sessions, shared, free, places, last_tick })))
     }
 
-    /// The same store with another login, other certificates or more hosts. Running sessions go on, with both logins.
+    /// The same store with other credentials, other certificates or more hosts. Running sessions continue, with both sets of credentials.
     ///
     /// # Errors
     /// None at present.
@@ -125,7 +125,7 @@ impl Backend for ZooKeeperBackend {
 
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
         if lease.is_zero() {
-            let text = "cannot use a lease time of 0; use 1 microsecond or more";
+            let text = "cannot use a lease duration of 0; use 1 microsecond or more";
             return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
         }
         let Inner { shared, free, places, last_tick, .. } = &*self.0;

@@ -17,7 +17,7 @@ const KIND: Kind = Kind {
     example: "zk://host:2181,host:2181/path or zk://user:password@host/path, or zks:// for TLS",
 };
 
-/// The settings of a store on ZooKeeper. Their `Debug` form shows no password.
+/// The configuration of a ZooKeeper store. Its `Debug` output shows no password.
 ///
 /// ```
 /// use simba_zookeeper::ZooKeeperConfig;
@@ -27,7 +27,7 @@ const KIND: Kind = Kind {
 /// # Ok::<(), simba_zookeeper::UrlError>(())
 /// ```
 #[derive(Clone, Debug)]
-#[must_use = "a configuration alone does nothing"]
+#[must_use = "a configuration does nothing until it is passed to a backend"]
 pub struct ZooKeeperConfig {
     pub(crate) addresses: Vec<Address>,
     pub(crate) user: Option<(String, Password)>,
@@ -51,20 +51,19 @@ const PORT_WITH_TLS: u16 = 2281;
 const MAX_PATH: usize = 256;
 
 impl ZooKeeperConfig {
-    /// Reads a URL: `zk://[USER:PASSWORD@]HOST[:PORT][,HOST[:PORT]..][/PATH]`.
+    /// Parses a URL: `zk://[USER:PASSWORD@]HOST[:PORT][,HOST[:PORT]..][/PATH]`.
     ///
-    /// * Without a path all nodes are below `/simba`.
-    /// * With a user the connection uses the scheme `digest`, and only that user has access to the nodes that it
-    ///   creates.
+    /// * Without a path all znodes are below `/simba`.
+    /// * With a user the connection uses the scheme `digest`, and only that user has access to the znodes that it creates.
     /// * With `zks` the connection uses TLS and the servers' `secureClientPort`, 2281 by default. The server's
     ///   certificate must name the host.
     ///
     /// | parameter | default | meaning |
     /// |---|---|---|
-    /// | `tick` | found out | the servers' `tickTime` in milliseconds; a value below theirs makes leases unsafe, see the [limits](crate#limits) |
+    /// | `tick` | detected | the servers' `tickTime` in milliseconds; a value below theirs makes leases unsafe, see the [limits](crate#limits) |
     /// | `broadcast` | `on` | `off` finds releases by polling only |
-    /// | `ca` | the system's | a PEM file of the authorities to trust |
-    /// | `cert`, `key` | none | PEM files of the certificate to show |
+    /// | `ca` | the system's | a PEM file of the CAs to trust |
+    /// | `cert`, `key` | none | PEM files of the client certificate and its key |
     ///
     /// # Errors
     /// [`UrlError`] says what is wrong. It never shows the URL, which may hold a password.
@@ -77,7 +76,7 @@ impl ZooKeeperConfig {
         };
         let user = url.login()?.map(|(name, password)| (name, Password(password)));
         if user.as_ref().is_some_and(|(name, _)| name.contains(':')) {
-            return Err(KIND.refuse("a user of the scheme digest has no : in its name"));
+            return Err(KIND.refuse("a digest user name must not contain a colon"));
         }
         let files = url.take_tls_files(speaks_tls)?;
         let mut config = Self {
@@ -101,8 +100,9 @@ impl ZooKeeperConfig {
         match (name, value) {
             ("tick", _) => {
                 let millis = value.parse().ok().filter(|millis| (1..=60_000).contains(millis));
-                let millis = millis
-                    .ok_or_else(|| KIND.refuse("tick is the servers' tickTime, 1 to 60000 milliseconds"))?;
+                let millis = millis.ok_or_else(|| {
+                    KIND.refuse("tick must be the servers' tickTime, 1 to 60000 milliseconds")
+                })?;
                 self.tick = Some(Duration::from_millis(millis));
             }
             ("broadcast", _) => self.broadcast = KIND.switch(name, value)?,
@@ -117,7 +117,7 @@ impl ZooKeeperConfig {
         self
     }
 
-    /// Whether to create missing folders for the nodes. The default is yes.
+    /// Whether to create missing parent znodes. The default is `true`.
     pub const fn create(mut self, create: bool) -> Self {
         self.create = create;
         self
@@ -129,7 +129,7 @@ impl ZooKeeperConfig {
         self
     }
 
-    /// The node that holds all others.
+    /// The root znode, which holds all others.
     #[must_use]
     pub fn base(&self) -> String {
         match &self.namespace {
@@ -172,11 +172,11 @@ fn chroot(path: &str) -> Result<String, UrlError> {
     };
     if path.len() > MAX_PATH || !path.split('/').all(fits) {
         return Err(KIND.refuse(
-            "the path must be nodes of A-Z a-z 0-9 . _ : - with / between them, 256 characters at most",
+            "the path must be znode names of A-Z a-z 0-9 . _ : - with / between them, 256 characters at most",
         ));
     }
     if path.split('/').next() == Some("zookeeper") {
-        return Err(KIND.refuse("/zookeeper belongs to the servers themselves; choose another path"));
+        return Err(KIND.refuse("/zookeeper is reserved by ZooKeeper; choose another path"));
     }
     Ok(format!("/{path}"))
 }
@@ -219,13 +219,13 @@ mod tests {
             ("zk://a:hunter2@h:99999", "port"),
             ("zk://hunter2@h", "user and a password"),
             ("zk://a:hunter2@h/x/../y", "the path"),
-            ("zk://a:hunter2@h/zookeeper/x", "belongs to the servers"),
+            ("zk://a:hunter2@h/zookeeper/x", "is reserved"),
             ("zk://a:hunter2@h?pool=3", "\"pool\" is not known"),
             ("zk://a:hunter2@h?tick=0", "tickTime"),
             ("zk://a:hunter2@h?broadcast=maybe", "on or off"),
             ("zk://a:hunter2@h#x", "%23"),
-            ("zk://a:hunter2@h?ca=/x", "speak TLS"),
-            ("zks://a:hunter2@h?cert=/x", "go together"),
+            ("zk://a:hunter2@h?ca=/x", "require a TLS connection"),
+            ("zks://a:hunter2@h?cert=/x", "must be set together"),
         ] {
             let error = ZooKeeperConfig::from_url(url).unwrap_err().to_string();
             assert!(error.contains(word) && error.contains("write zk://"), "{url}: {error}");

@@ -33,7 +33,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
     times.sort_unstable();
     let median = times[times.len() / 2].as_secs_f64() * 1e3;
     let mut findings = vec![Finding::ok(format!(
-        "{}: reachable, 9 requests took {median:.2} ms in the median",
+        "{}: reachable, {median:.2} ms median latency of 9 requests",
         config.shown()
     ))];
     // The servers ask for a password only where the nodes are not for everybody.
@@ -53,7 +53,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
             findings.push(Finding::new(
                 Level::Warn,
                 text,
-                "check that it runs, and allow srvr in its 4lw.commands.whitelist",
+                "check that it is running, and allow srvr in its 4lw.commands.whitelist",
             ));
             continue;
         };
@@ -74,7 +74,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
     }
     findings.push(if modes.len() > 1 && !alone.is_empty() {
         // Each such server grants leases that the others have granted.
-        let text = format!("{}: in no ensemble, so a lease may have two owners", alone.join(", "));
+        let text = format!("{}: not part of an ensemble, so a lease may have two owners", alone.join(", "));
         let advice =
             "remove it from the URL, or start it with an empty dataDir and the server.N lines of the others";
         Finding::fail(text, advice)
@@ -84,13 +84,13 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
     findings.extend(split(config, Need::All, deadline.left() / 2).await);
     findings.push(Finding::new(
         Level::Note,
-        format!("the leases of a dead node are free {:?} after its lease time", tick.relay().reserve()),
+        format!("the leases of a dead node are free {:?} after its lease duration", tick.relay().reserve()),
         "",
     ));
     findings.push(Finding::new(
         Level::Note,
-        "no server reports whether it deletes its old logs, which grow with each session",
-        "look for autopurge.purgeInterval in their zoo.cfg: it should be 1 or more",
+        "no server reports whether it purges its old transaction logs, which grow with each session",
+        "check autopurge.purgeInterval in their zoo.cfg: it should be 1 or more",
     ));
     findings.push(Finding::ok(if config.broadcast {
         "waiting nodes are notified of releases"
@@ -99,7 +99,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
     }));
     findings.extend(permissions(config, &connection, deadline).await);
     if config.tls.is_none() {
-        let advice = "write zks:// in the URL, and the servers' secureClientPort";
+        let advice = "use zks:// in the URL, with the servers' secureClientPort";
         findings.push(Finding::new(Level::Note, "the connection is not encrypted", advice));
     }
     Examination { findings, tokens: Some(promise(&modes)) }
@@ -121,16 +121,15 @@ fn version(address: &Address, srvr: &str) -> Option<Finding> {
 fn unknown_tick(config: &ZooKeeperConfig, tick: Tick) -> Finding {
     let assumed = tick.assumed();
     let (text, advice) = if config.tick.is_some() {
-        let text = format!("the URL says {assumed:?}; leases are safe only if it is no longer");
-        (
-            text,
-            "compare it with their zoo.cfg (without a line it is 3000), or allow conf in 4lw.commands.whitelist",
-        )
+        let text =
+            format!("the URL says {assumed:?}; leases are safe only if the real tickTime is not longer");
+        (text, "compare it with their zoo.cfg (the default is 3000), or allow conf in 4lw.commands.whitelist")
     } else {
-        let text = format!("it is taken for {assumed:?}, by the shortest session that they grant");
+        let text =
+            format!("Simba assumes {assumed:?}, based on the shortest session timeout that they grant");
         (
             text,
-            "if their zoo.cfg sets minSessionTimeout below two ticks, write the tickTime in the URL, as ?tick=",
+            "if their zoo.cfg sets minSessionTimeout below two ticks, set the tickTime in the URL with ?tick=",
         )
     };
     Finding::new(Level::Note, format!("the servers do not report their tickTime: {text}"), advice)
@@ -145,15 +144,15 @@ async fn permissions(
     let base = config.base();
     let found = connection.permissions_of(&base, deadline).await.ok()??;
     if !are_open(&found) {
-        return Some(Finding::ok(format!("only those who own {base} may change leases")));
+        return Some(Finding::ok(format!("only the owners of {base} can change leases")));
     }
-    let text = format!("everybody who reaches a server may delete the leases below {base}");
+    let text = format!("anyone who can connect to a server can delete the leases below {base}");
     let advice = if config.has_login() {
         format!(
-            "in zkCli, as the owner of the login: setAcl -R {base} auth::cdrwa; restart the processes afterwards"
+            "in zkCli, authenticated as Simba's user: setAcl -R {base} auth::cdrwa; restart the processes afterwards"
         )
     } else {
-        "prepare the path for a user with the commands of `simba schema grants`, and write that user in the URL"
+        "prepare the path for a user with the commands of `simba schema grants`, and put that user in the URL"
             .to_owned()
     };
     Some(Finding::new(if config.has_login() { Level::Warn } else { Level::Note }, text, advice))
@@ -182,14 +181,16 @@ fn judge(config: &ZooKeeperConfig, address: &Address, set: &BTreeMap<String, Str
 
 fn judge_tick(named: Option<Duration>, address: &Address, tick: Duration) -> Finding {
     let Some(named) = named else {
-        return Finding::ok(format!("{address}: tickTime is {tick:?}, which Simba asks before each session"));
+        return Finding::ok(format!(
+            "{address}: tickTime is {tick:?}, which Simba queries before each session"
+        ));
     };
-    let text = format!("{address}: tickTime is {tick:?}, and the URL says {named:?}");
-    let advice = format!("write ?tick={} in the URL, or leave it out", tick.as_millis());
+    let text = format!("{address}: tickTime is {tick:?}, but the URL says {named:?}");
+    let advice = format!("set ?tick={} in the URL, or remove the parameter", tick.as_millis());
     match tick.cmp(&named) {
         Ordering::Greater => {
             let text =
-                format!("{text}: a lease may have two owners when a server is cut off from its leader");
+                format!("{text}: a lease may have two owners when a server is partitioned from its leader");
             Finding::new(Level::Warn, text, advice)
         }
         Ordering::Less => Finding::new(Level::Note, format!("{text}: safe, but slower"), advice),
@@ -207,15 +208,15 @@ fn ensemble(config: &ZooKeeperConfig, modes: &[String]) -> Finding {
     }
     let voters = modes.iter().filter(|mode| *mode == "leader" || *mode == "follower").count();
     if voters == 0 {
-        return Finding::new(Level::Note, "no server reports whether it leads or follows", "");
+        return Finding::new(Level::Note, "no server reports whether it is a leader or a follower", "");
     }
     if config.addresses.len() < 3 {
         let text =
-            format!("the URL names {} of the servers; Simba never uses the others", config.addresses.len());
-        return Finding::new(Level::Note, text, "name all of them in the URL");
+            format!("the URL lists {} of the servers; Simba never uses the others", config.addresses.len());
+        return Finding::new(Level::Note, text, "list all of them in the URL");
     }
     Finding::ok(format!(
-        "an ensemble: {voters} of the {} servers in the URL run and vote",
+        "an ensemble: {voters} of the {} servers in the URL are running and voting",
         config.addresses.len()
     ))
 }
@@ -225,7 +226,7 @@ fn promise(modes: &[String]) -> TokenPromise {
         return TokenPromise {
             survives: Survives::Crash,
             reason:
-                "tokens are numbers of transactions, and the server writes each to its disk before it returns it"
+                "tokens are transaction ids (zxids), and the server writes each to disk before it returns it"
                     .into(),
             advice: "use three servers to survive the loss of one, and of its disk".into(),
         };
@@ -233,7 +234,7 @@ fn promise(modes: &[String]) -> TokenPromise {
     TokenPromise {
         survives: Survives::Failover,
         reason:
-            "tokens are numbers of transactions, and a majority writes each to disk before a server returns it"
+            "tokens are transaction ids (zxids), and a quorum writes each to disk before a server returns it"
                 .into(),
         advice: String::new(),
     }
@@ -282,6 +283,6 @@ mod tests {
             ensemble(&config("zk://a,b,c"), &modes(&["leader", "follower", "follower"])).level,
             Level::Ok
         );
-        assert!(ensemble(&config("zk://a"), &modes(&["leader"])).advice.contains("name all"));
+        assert!(ensemble(&config("zk://a"), &modes(&["leader"])).advice.contains("list all"));
     }
 }

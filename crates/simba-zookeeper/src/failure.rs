@@ -36,14 +36,17 @@ impl Fault {
             Self::Failed(failure) => failure,
             Self::Over => {
                 let text = format!(
-                    "{}: the connection's session has ended; the next call connects again",
+                    "{}: the connection's ZooKeeper session has ended; the next call reconnects",
                     config.shown()
                 );
                 Failure::new(FailureKind::Unreachable, Effect::Unknown, text)
             }
             Self::Node { error: Error::NoNode, .. } => missing(config),
             Self::Node { error, .. } => {
-                let text = format!("{}: {error}; others change this node at the same time", config.shown());
+                let text = format!(
+                    "{}: {error}; other clients are changing this znode concurrently",
+                    config.shown()
+                );
                 Failure::new(FailureKind::Busy, Effect::None, text)
             }
         }
@@ -62,39 +65,45 @@ fn failure(config: &ZooKeeperConfig, error: &Error) -> Failure {
         Error::AuthFailed => (
             FailureKind::Denied,
             Effect::None,
-            "the servers demand another login: write a user and a password, or a certificate; if they demand SASL, let them \
-             accept digest or x509 too, because Simba has no SASL",
+            "the servers require different authentication: put a user and password, or a certificate, in the URL; if they require SASL, \
+             allow digest or x509 too, because Simba does not support SASL",
         ),
         Error::NoAuth | Error::InvalidAcl => (
             FailureKind::Denied,
             Effect::None,
-            "check the user and the password or the certificate in the URL, and the rights of the nodes below its path",
+            "check the user and the password or the certificate in the URL, and the ACLs of the znodes below its path",
         ),
         Error::NotReadOnly => {
-            (FailureKind::Denied, Effect::None, "the server has no majority, and only serves reads")
+            (FailureKind::Denied, Effect::None, "the server has no quorum, and only serves reads")
         }
         Error::QuotaExceeded => (FailureKind::Busy, Effect::None, "raise the quota of the path"),
         Error::Throttled => (FailureKind::Busy, Effect::None, "this is temporary"),
         Error::MarshallingError | Error::Unimplemented => {
             (FailureKind::Unsuitable, Effect::None, "use ZooKeeper 3.6 or later")
         }
-        Error::NoHosts => {
-            (FailureKind::Unreachable, Effect::None, "check that they run and that this host can reach them")
+        Error::NoHosts => (
+            FailureKind::Unreachable,
+            Effect::None,
+            "check that the servers are running and reachable from this host",
+        ),
+        Error::Timeout => {
+            (FailureKind::TimedOut, Effect::Unknown, "the server may be overloaded or unreachable")
         }
-        Error::Timeout => (FailureKind::TimedOut, Effect::Unknown, "it may be overloaded or cut off"),
         Error::BadArguments(_) => (FailureKind::Unsuitable, Effect::None, "check the URL"),
         Error::UnexpectedErrorCode(EPHEMERAL_ON_LOCAL_SESSION) => (
             FailureKind::Unsuitable,
             Effect::None,
-            "the servers use local sessions, which cannot own the ephemeral nodes of leases: set localSessionsUpgradingEnabled=true \
-             or localSessionsEnabled=false in each zoo.cfg",
+            "the servers use local sessions, which cannot own the ephemeral znodes of leases: set localSessionsUpgradingEnabled=true or \
+             localSessionsEnabled=false in each zoo.cfg",
         ),
         Error::UnexpectedErrorCode(_) | Error::UnexpectedError(_) => {
             (FailureKind::Unreachable, Effect::Unknown, "see the server's log for the reason")
         }
-        _ => {
-            (FailureKind::Unreachable, Effect::Unknown, "check that it runs and that this host can reach it")
-        }
+        _ => (
+            FailureKind::Unreachable,
+            Effect::Unknown,
+            "check that the server is running and reachable from this host",
+        ),
     };
     Failure::new(kind, effect, format!("{}: {error}; {advice}", config.shown()))
 }
@@ -102,7 +111,7 @@ fn failure(config: &ZooKeeperConfig, error: &Error) -> Failure {
 /// The call's time is over.
 pub(crate) fn timed_out(config: &ZooKeeperConfig, effect: Effect) -> Failure {
     let text = format!(
-        "{}: timed out; it may be overloaded, cut off or without a majority, or the URL may be wrong about TLS",
+        "{}: timed out; the server may be overloaded, unreachable or without a quorum, or the URL may have the wrong TLS setting",
         config.shown()
     );
     Failure::new(FailureKind::TimedOut, effect, text)
@@ -111,7 +120,7 @@ pub(crate) fn timed_out(config: &ZooKeeperConfig, effect: Effect) -> Failure {
 /// The call found no connection in time.
 pub(crate) fn disconnected(config: &ZooKeeperConfig) -> Failure {
     let text = format!(
-        "{}: the connection is lost, and did not come back in time; check that ZooKeeper runs and that this host can reach it",
+        "{}: the connection was lost and not restored in time; check that ZooKeeper is running and reachable from this host",
         config.shown()
     );
     Failure::new(FailureKind::Unreachable, Effect::None, text)
@@ -125,7 +134,7 @@ pub(crate) fn tls_failed(config: &ZooKeeperConfig, why: &str) -> Failure {
 /// The folders of the nodes do not exist.
 pub(crate) fn missing(config: &ZooKeeperConfig) -> Failure {
     let text = format!(
-        "{}: the nodes below {} are missing; let Simba create them, or check the path in the URL",
+        "{}: the znodes below {} are missing; let Simba create them, or check the path in the URL",
         config.shown(),
         config.base()
     );
@@ -135,7 +144,7 @@ pub(crate) fn missing(config: &ZooKeeperConfig) -> Failure {
 /// A node holds what this library does not write.
 pub(crate) fn unreadable(config: &ZooKeeperConfig, what: &str) -> Failure {
     let text = format!(
-        "{}: cannot read the nodes below {} ({what}); check that every node runs the same version of Simba",
+        "{}: cannot read the znodes below {} ({what}); check that every node runs the same version of Simba",
         config.shown(),
         config.base()
     );

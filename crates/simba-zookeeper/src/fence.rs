@@ -1,7 +1,7 @@
-//! A fenced writer: it writes to a node of your own, and refuses stale owners.
+//! A fenced writer: it writes to a znode of your own, and rejects stale owners.
 //!
-//! A second node `path.fence` beside `path` holds the highest accepted token. One transaction checks the token, writes
-//! the data and records the token. A retry within a term has the same token, and is accepted again.
+//! A second znode `path.fence` next to `path` holds the highest accepted token. One transaction checks the token, writes the data and
+//! records the token. A retry within a term has the same token, and is accepted again.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), simba_zookeeper::fence::Error> {
@@ -25,12 +25,12 @@ use simba_backend::FencingToken;
 pub use simba_backend::Written;
 use zookeeper_client::{Acls, Client, CreateMode, Error as ZkError, MultiWriteError};
 
-/// Why a fenced write failed. It proves nothing about the token, and the data may be written or not.
+/// Why a fenced write failed. It proves nothing about the token, and the data may or may not have been written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Error {
     /// An error of the client library.
     ZooKeeper(ZkError),
-    /// The token's node holds no token, because another program has written it.
+    /// The token's znode does not hold a valid token, because another program has written it.
     NoToken,
     /// The path ends in `.fence`, and nothing was written.
     Reserved,
@@ -47,11 +47,10 @@ impl fmt::Display for Error {
         match self {
             Self::ZooKeeper(error) => write!(f, "ZooKeeper: {error}"),
             Self::Reserved => f.write_str(
-                "a node whose path ends in .fence holds the highest token of another node; choose another path",
+                "a znode whose path ends in .fence holds the highest token of another znode; choose another path",
             ),
             Self::NoToken => f.write_str(
-                "the node beside the data, which ends in .fence, holds no token; write the highest accepted token into it, as a \
-                 decimal number",
+                "the .fence znode next to the data does not hold a valid token; write the highest accepted token into it, as a decimal number",
             ),
         }
     }
@@ -59,14 +58,14 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {}
 
-/// Writes `data` to the node `path` if `token` is at least the highest accepted one. Creates both nodes with `acls` if
-/// they are missing; the node above them must exist.
+/// Writes `data` to the znode `path` if `token` is at least the highest accepted one. Creates both znodes with `acls` if they are missing;
+/// their parent must exist.
 ///
 /// # Errors
 /// An [`Error`] leaves open whether the data was written, except for [`Error::Reserved`].
 ///
 /// # Cancel safety
-/// A dropped call may have written the data or not. A retry under the same token is harmless.
+/// A dropped call may or may not have written the data. A retry under the same token is harmless.
 pub async fn write(
     client: &Client,
     path: &str,

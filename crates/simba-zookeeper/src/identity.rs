@@ -55,7 +55,7 @@ async fn find(
         if found[0].stat.is_some() {
             let id = parse(&found[0].data);
             let id = id.ok_or_else(|| {
-                Fault::Failed(unreadable(config, "the store's identity has another format"))
+                Fault::Failed(unreadable(config, "the store's identity has an unknown format"))
             })?;
             return Ok(IdentityState::of(Some(id), new, is_empty));
         }

@@ -6,8 +6,9 @@
 //! | `keyed/~FAMILY` | persistent | the era of the family's tokens. An acquire checks its version |
 //! | `keyed/~FAMILY=KEY` | container | the queue, while somebody waits. A release deletes an empty one, and otherwise the servers do |
 //!
-//! A key has no lasting node whose version could tell its terms apart. So an owner reads its node, and deletes it only if the session's
-//! `set` has not changed since. An operator first writes the node, which shows whether it is still the same one, and deletes that version.
+//! A key has no persistent znode whose version could tell its terms apart. So an owner reads its znode, and deletes it only if the
+//! session's `set` has not changed since. An operator first writes the znode, which shows whether it is still the same one, and deletes
+//! that version.
 
 use simba_backend::{Effect, Grant, LeaseName};
 use simba_store::{Deadline, Era, Steps};

@@ -185,8 +185,8 @@ impl Session {
     /// There was no room for any of the free leases.
     fn full(&self, left_out: usize) -> Failure {
         let text = format!(
-            "{}: this node has {} leases, and no room for {left_out} more that are free; ZooKeeper cannot end a session whose \
-             leases have paths of more than {MOST_PATHS} bytes; spread the leases over more nodes, or use shorter names",
+            "{}: this node has {} leases, and cannot acquire {left_out} more that are free; ZooKeeper cannot close a session whose \
+             lease paths total more than {MOST_PATHS} bytes; spread the leases over more nodes, or use shorter names",
             self.config.shown(),
             self.owned().len(),
         );
@@ -362,7 +362,7 @@ impl Session {
         for (LeaseNodes { name, lease, .. }, era) in part.iter().zip(eras) {
             let node = LeaseState { version: lease.map_or(0, |lease| lease.version + 1), era };
             let Some(token) = node.era.token(last.mzxid) else {
-                return Err(Fault::Failed(unreadable(&self.config, "a transaction has no number")));
+                return Err(Fault::Failed(unreadable(&self.config, "a transaction has no zxid")));
             };
             owned.insert(name.clone(), OwnedLease { token, node });
             self.free.won(name);

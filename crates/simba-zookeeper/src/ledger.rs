@@ -32,7 +32,7 @@ async fn last(
     };
     match read_claim(&node.data) {
         Some(claim) => Ok(Some((claim, stat.version))),
-        None => Err(Fault::Failed(unreadable(config, "a claim has another format"))),
+        None => Err(Fault::Failed(unreadable(config, "a claim has an unknown format"))),
     }
 }
 

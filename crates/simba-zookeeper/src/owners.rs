@@ -124,12 +124,12 @@ impl Session {
         let time = self.time();
         for id in ids {
             let (Some(session), Some(beat)) = (found.next(), found.next()) else {
-                return Err(Fault::Failed(unreadable(&self.config, "an answer is missing")));
+                return Err(Fault::Failed(unreadable(&self.config, "a response is missing")));
             };
             let owner = match session.stat {
                 Some(_) => {
                     let record = SessionRecord::read(&session.data).ok_or_else(|| {
-                        Fault::Failed(unreadable(&self.config, "a session has another format"))
+                        Fault::Failed(unreadable(&self.config, "a session has an unknown format"))
                     })?;
                     let passed = beat.stat.map_or(Duration::ZERO, |beat| time.since(beat.mtime));
                     let left = left(&record, passed, self.tick);

@@ -122,8 +122,8 @@ impl Session {
         let granted = lease.min(timeout.saturating_sub(reserve));
         if granted.is_zero() {
             let text = format!(
-                "{}: sessions live {timeout:?} at most, and two ticks of {tick:?} of that are never certain; raise \
-                 maxSessionTimeout, or write the servers' tickTime as ?tick= in the URL",
+                "{}: the session timeout is at most {timeout:?}, which is too short after a safety margin of two ticks of {tick:?}; \
+                 raise maxSessionTimeout, or set the servers' tickTime as ?tick= in the URL",
                 config.shown()
             );
             return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));

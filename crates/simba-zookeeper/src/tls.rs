@@ -9,7 +9,8 @@ pub(crate) async fn dial(
     at: &Address,
 ) -> Result<impl AsyncRead + AsyncWrite + Unpin + use<>, String> {
     let loaded = tls.load().map_err(|failure| failure.message)?;
-    let unreachable = |error| format!("{at}: {error}; check that it runs and that this host can reach it");
+    let unreachable =
+        |error| format!("{at}: {error}; check that the server is running and reachable from this host");
     let stream = at.connect().await.map_err(unreachable)?;
     loaded.handshake(&at.host, stream).await.map_err(|error| {
         let port = "check that this port is its secureClientPort, or write zk:// for a port without TLS";

@@ -55,9 +55,10 @@ async fn page(
         let Some(stat) = node.stat else { continue };
         let version = RecordVersion(u64::from(stat.version.cast_unsigned()) + 1);
         let record = Record::unpack(name, version, &String::from_utf8_lossy(&node.data));
-        records.push(
-            record.ok_or_else(|| Fault::Failed(unreadable(&shared.config, "a record has another format")))?,
-        );
+        records
+            .push(record.ok_or_else(|| {
+                Fault::Failed(unreadable(&shared.config, "a record has an unknown format"))
+            })?);
     }
     Ok(records)
 }

@@ -35,7 +35,7 @@ pub(crate) async fn watch(
     free.watch_ended();
     match ended {
         Ok(()) => {
-            let text = format!("{}: the watch has ended; it starts again", config.shown());
+            let text = format!("{}: the watch was interrupted; restarting it", config.shown());
             Failure::new(FailureKind::Unreachable, Effect::None, text)
         }
         Err(fault) => fault.failed(config),

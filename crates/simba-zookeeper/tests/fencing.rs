@@ -94,7 +94,7 @@ fn a_node_that_holds_no_token_lets_nobody_write() {
     for strange in ["", "x", "zzz", "-1", "0", "007", "007000", "9999999999999999999999"] {
         RUNTIME.block_on(ledger.client().set_data(&fence, strange.as_bytes(), None)).expect("a plain write");
         let written = ledger.write(late, "late").expect_err("no token");
-        assert!(written.contains("holds no token"), "over {strange:?}: {written}");
+        assert!(written.contains("does not hold a valid token"), "over {strange:?}: {written}");
         assert_eq!(ledger.read(), Ok(None), "over {strange:?}");
     }
 }

@@ -1,8 +1,7 @@
-//! Using Simba without async code: [`wait`] waits on a plain thread for any future of this library.
+//! Using Simba without async code: [`wait`] blocks a plain thread on any future of this library.
 //!
-//! You need no runtime. The client runs on a thread of its own, and so does an [`Inspector`](crate::Inspector) without a
-//! client. There are two exceptions: direct calls to a [`Backend`](crate::backend::Backend), and the cluster of `testing`.
-//! Both need a tokio runtime.
+//! You need no runtime. The client runs on a dedicated thread, and so does an [`Inspector`](crate::Inspector) without a client. There are
+//! two exceptions: direct calls to a [`Backend`](crate::backend::Backend), and the cluster of `testing`. Both need a tokio runtime.
 //!
 //! ```
 //! use simba::{Simba, blocking::wait};
@@ -35,14 +34,14 @@ use std::{
 
 use crate::error::Error;
 
-/// Waits for a future on this thread.
+/// Blocks this thread until a future completes.
 ///
 /// It is meant for the futures of this library. Your own futures work too, unless they need tokio's timers, sockets or
 /// tasks.
 ///
 /// # Errors
-/// [`Error::InAsyncContext`] on a thread of a tokio runtime, including its threads for blocking work: waiting there could
-/// stop other tasks. Await the future instead, or use a thread of your own. The future has not been polled then.
+/// [`Error::InAsyncContext`] on a thread of a tokio runtime, including its blocking thread pool: waiting there could stall other tasks.
+/// Await the future instead, or use a dedicated thread. The future has not been polled then.
 ///
 /// # Panics
 /// If the future panics.

@@ -1,7 +1,7 @@
 //! The clock of a client, and clocks for tests.
 //!
-//! A term must read invalid on the first look after any pause, even if the machine was suspended. So a client needs a clock
-//! that runs while the machine sleeps and that nobody can set back:
+//! A term must read invalid on the first check after any process pause, even if the machine was suspended. So a client needs a clock that
+//! runs while the machine sleeps and that nobody can set back:
 //!
 //! | system | clock |
 //! |---|---|
@@ -30,19 +30,19 @@ pub trait Clock: fmt::Debug + Send + Sync + 'static {
     /// Returns the current instant.
     fn now(&self) -> Instant;
 
-    /// Returns the wall clock, in milliseconds since the start of 1970, UTC. It may step: only
-    /// [schedules](crate::schedule) use it, for their planned instants.
+    /// Returns the wall clock, in milliseconds since the Unix epoch. It may step: only [schedules](crate::schedule) use it, for their
+    /// scheduled times.
     fn unix_millis(&self) -> u64 {
         system_millis()
     }
 
-    /// Registers a function that the clock must call whenever somebody moves it by hand. The function never blocks. A clock
-    /// that runs by itself can ignore it.
+    /// Registers a function that the clock must call whenever somebody moves it manually. The function never blocks. A clock that runs by
+    /// itself can ignore it.
     fn on_move(&self, wake: Arc<dyn Fn() + Send + Sync>) {
         drop(wake);
     }
 
-    /// Whether the clock moves only by hand.
+    /// Whether the clock moves only manually.
     fn is_manual(&self) -> bool {
         false
     }
@@ -57,7 +57,7 @@ fn system_millis() -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The machine's own clock, as listed [above](self). Clients use it by default.
+/// The system clock, as listed [above](self). Clients use it by default.
 ///
 /// ```
 /// use simba::clock::{BootClock, Clock};
@@ -144,7 +144,7 @@ impl ManualClock {
         }
     }
 
-    /// Sets the wall clock alone, in milliseconds since the start of 1970, UTC, and wakes the clients that use it.
+    /// Sets the wall clock alone, in milliseconds since the Unix epoch, and wakes the clients that use it.
     pub fn set_unix_millis(&self, millis: u64) {
         let run = self.0.nanos.load(Ordering::SeqCst) / 1_000_000;
         self.0.wall_millis.store(millis.saturating_sub(run), Ordering::SeqCst);

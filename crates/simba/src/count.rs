@@ -54,11 +54,10 @@ async fn write(held: &LockTerm, last: Count, value: u32) -> Result<Count, LockEr
         LockError::Simba(Failure::new(FailureKind::Unsuitable, Effect::None, text).into())
     };
     let planned = PlannedInstant::from_millis((last.version + 1) << BITS | u64::from(value));
-    let planned = planned.ok_or_else(|| cannot("it was resized too often".to_owned()))?;
+    let planned = planned.ok_or_else(|| cannot("it was resized concurrently too many times".to_owned()))?;
     register::write(held, planned).await.map_err(|error| match error {
         Unwritten::Refused(claim) => cannot(format!(
-            "its record has token {}, but this term has token {}: the store has lost tokens; retry when tokens have passed the \
-             old value",
+            "its record has token {}, but this term has token {}: the store has lost tokens; retry once new tokens exceed the recorded one",
             claim.token,
             held.token()
         )),

@@ -6,23 +6,23 @@ use simba_backend::{
 use simba_core::{RevokeReason, group::NameTooLong};
 use std::{fmt, time::Duration};
 
-/// Why a call of this library failed. It never holds a secret.
+/// Why a call of this library failed. It never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The text is not a valid name.
+    /// The string is not a valid name.
     #[error(transparent)]
     Name(#[from] NameError),
-    /// An election, lock, schedule or group of this name is started on this client.
+    /// An election, lock, schedule or group of this name is already running on this client.
     #[error(
-        "\"{0}\" is in use on this client; stop that election, lock, schedule or group and await its end, or use another name"
+        "\"{0}\" is already in use on this client; stop that election, lock, schedule or group and wait until it has stopped, or use another name"
     )]
     AlreadyStarted(LeaseName),
     /// The same name was given twice.
     #[error("\"{0}\" was given twice; give each name once")]
     NamedTwice(LeaseName),
     /// The number of partitions is out of range.
-    #[error("a group cannot have {given} partitions; give it from 1 to {most}")]
+    #[error("a group cannot have {given} partitions; use 1 to {most}")]
     Partitions {
         /// The given number.
         given: u32,
@@ -30,14 +30,14 @@ pub enum Error {
         most: u32,
     },
     /// The number of slots is out of range.
-    #[error("a semaphore cannot have {given} slots; give it from 1 to {most}")]
+    #[error("a semaphore cannot have {given} slots; use 1 to {most}")]
     Slots {
         /// The given number.
         given: u32,
         /// The most that a semaphore may have.
         most: u32,
     },
-    /// The store has recorded another number of slots for the semaphore.
+    /// The store has recorded a different number of slots for the semaphore.
     #[error(
         "the semaphore \"{name}\" has {recorded} slots, but this node expects {given}; use {recorded}, or change the number with \
          `simba resize {name} --slots {given}`"
@@ -45,7 +45,7 @@ pub enum Error {
     SlotsDiffer {
         /// The semaphore.
         name: LeaseName,
-        /// The number of this node.
+        /// The number that this node expects.
         given: u32,
         /// The number in the store.
         recorded: u32,
@@ -55,24 +55,23 @@ pub enum Error {
     GroupName(#[from] NameTooLong),
     /// The store's backend has no [keyed locks](crate::keyed).
     #[error(
-        "this store has no keyed locks; use `Simba::lock` with a limited set of names, or a store that has them"
+        "this store does not support keyed locks; use `Simba::lock` with a bounded set of names, or a store that supports them"
     )]
     NoKeyedLocks,
     /// The client is closed or closing.
-    #[error("this client is closed; build a new one")]
+    #[error("this client is closed; create a new one")]
     Closed,
     /// The client has [begun to shut down](crate::Simba::begin_shutdown).
     #[error(
-        "this client is shutting down, and starts no election, schedule or group any more; locks work until it is closed"
+        "this client is shutting down and cannot start an election, schedule or group; locks still work until it is closed"
     )]
     ShuttingDown,
-    /// The caller is a forked child of the process that built the client.
+    /// The caller is a forked child of the process that created the client.
     #[error(
-        "this client belongs to the process that built it (pid {parent}), and this process was forked from it; build a new client in \
-         this process"
+        "this client belongs to the process that created it (pid {parent}), and this process was forked from it; create a new client in this process"
     )]
     Forked {
-        /// The process that built the client.
+        /// The process that created the client.
         parent: u32,
     },
     /// The call needs a tokio runtime to run user code on, and there is none.
@@ -86,21 +85,20 @@ pub enum Error {
     },
     /// The call blocks, but its thread belongs to an async runtime.
     #[error(
-        "this call would block a thread of an async runtime and stop its other tasks; await the future instead, or use a thread of \
-         your own"
+        "this call would block a thread of an async runtime and stall its other tasks; await the future instead, or call it from a dedicated thread"
     )]
     InAsyncContext,
     /// The URL is not that of a store that this program supports.
     #[error("{0}")]
     Url(Box<str>),
-    /// The text cannot be an [advertised address](crate::Builder::advertise).
+    /// The string is not a valid [advertised address](crate::Builder::advertise).
     #[error(
         "cannot advertise this address: {0}; use 1 to 512 ASCII characters without whitespace, such as http://10.0.0.7:8080"
     )]
     Address(Box<str>),
     /// The client could not open a session within the limit.
     #[error(
-        "no session with the store within {}: {}; the client keeps retrying",
+        "could not open a session with the store within {}: {}; the client keeps retrying",
         Roughly(*.waited),
         .last.as_ref().map_or_else(|| "no reply yet".into(), ToString::to_string)
     )]
@@ -113,7 +111,7 @@ pub enum Error {
     /// The store failed.
     #[error("the store failed: {0}")]
     Store(Box<Failure>),
-    /// The store keeps no records, or this user may not use them. The text says what to do.
+    /// The store does not support records, or this user may not use them. The message says what to do.
     #[error("run history and pauses need the store's records: {0}")]
     NoRecords(Box<str>),
     /// A record may not be written.
@@ -123,7 +121,7 @@ pub enum Error {
     #[error("\"{0}\" is not a schedule on this store; `simba jobs` lists the schedules")]
     NoSchedule(LeaseName),
     /// A node still leads the schedule, or is a member of the group, that was to be retired.
-    #[error("cannot retire \"{name}\": {leader} still leads it; stop it on every host first")]
+    #[error("cannot retire \"{name}\": {leader} still leads it; stop it on every node first")]
     StillLed {
         /// The schedule.
         name: LeaseName,
@@ -152,7 +150,7 @@ impl From<Failure> for Error {
     }
 }
 
-/// Do not start a step: its term has ended, or ends too soon.
+/// Do not start a step: its term has ended, or expires too soon.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 #[must_use]
@@ -178,7 +176,7 @@ impl fmt::Display for TermExpired {
             None if remaining.is_zero() => write!(f, "has passed its deadline")?,
             None => write!(
                 f,
-                "ends in {}, and the step needs more than {}",
+                "expires in {}, but the step needs more than {}",
                 Roughly(*remaining),
                 Exactly(*needed)
             )?,

@@ -20,7 +20,7 @@ use crate::{error::Error, runtime};
 pub trait Executor: Send + Sync + 'static {
     /// Starts a task, and does not wait for it.
     ///
-    /// An executor that refuses a task drops it. Then its election stops, and nobody learns of a term.
+    /// An executor that refuses a task drops it. Then its election stops, and no term is delivered.
     fn spawn(&self, task: Task);
 }
 

@@ -7,7 +7,7 @@ use std::{
 
 use simba_backend::FencingToken;
 
-/// State in this process that refuses writes with an old fencing token.
+/// In-process state that rejects writes with a stale fencing token.
 ///
 /// It accepts the highest token that it has seen, and any higher one. So writes within one term succeed. State outside of this
 /// process needs a check in its own store. For a row in SQLite, `sqlite::fence` does it.
@@ -33,14 +33,14 @@ struct Fenced<T> {
     state: T,
 }
 
-/// A write was refused, because a higher token has written before. Your term is over.
+/// A write was rejected, because a higher token has written before. Your term is over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "refused the write with token {given}, because token {highest} has written since; your term is over, stop; if the store of the \
-     leases has lost data, run `simba tokens raise NAME --above {highest}`"
+    "refused the write with token {given}, because token {highest} has written since; this term is over, so stop writing; if the lease \
+     store has lost data, run `simba tokens raise NAME --above {highest}`"
 )]
 pub struct Stale {
-    /// The token of the refused write.
+    /// The token of the rejected write.
     pub given: FencingToken,
     /// The highest token that has written.
     pub highest: FencingToken,

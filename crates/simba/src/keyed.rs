@@ -1,4 +1,4 @@
-//! Keyed locks: one lock for each account, order or file, of which the store keeps nothing after the release.
+//! Keyed locks: one lock for each account, order or file, with nothing left in the store after the release.
 //!
 //! ```
 //! use simba::Simba;
@@ -41,9 +41,9 @@ pub fn name(family: &str, key: impl AsRef<[u8]>) -> Result<LeaseName, Error> {
 impl Simba {
     /// Returns the lock for `key` in `family`, without acquiring it.
     ///
-    /// A key is any bytes, up to 4,096. A family is a lease name of up to 60 characters, and is unrelated to a [`lock`](Self::lock) of
-    /// the same name. The store keeps one record for each family, so use a fixed set of them. The tokens of a key rise, but are
-    /// not consecutive.
+    /// A key is any byte string of up to 4,096 bytes. A family is a lease name of up to 60 characters, and is unrelated to a
+    /// [`lock`](Self::lock) of the same name. The store keeps one record for each family, so use a fixed set of them. The tokens of a key
+    /// increase, but are not consecutive.
     ///
     /// # Errors
     /// [`Error::Name`], [`Error::NoKeyedLocks`], [`Error::Closed`], [`Error::Forked`].

@@ -1,8 +1,8 @@
-//! Distributed leases, elections and terms with fencing tokens.
+//! Leader election, distributed locks and run-once schedules on the database that you already have.
 //!
-//! Several copies of your service run, but only one may do a certain piece of work at a time. Simba gives that copy a **lease** in a
-//! store that you already have. It reports at once when the lease is no longer safe to rely on. With each lease comes a **fencing
-//! token**, so that your resource can refuse writes of an old owner.
+//! Several instances of your service run, but only one may do a given piece of work at a time. Simba grants that instance a **lease** in a
+//! shared store, and reports immediately when the lease is no longer safe to rely on. Each lease comes with a **fencing token**, so that
+//! the resource that you protect can reject writes from a stale owner.
 //!
 //! ```
 //! use simba::{Flow, LeadError, Simba};
@@ -19,7 +19,7 @@
 //!         for _batch in 0..3 {
 //!             // Do not start a step that may outlast the term,
 //!             term.ensure_valid(Duration::from_secs(2))?;
-//!             // and let the resource refuse a token below the highest it has seen.
+//!             // and let the resource reject a token below the highest it has seen.
 //!             settle(term.token().get());
 //!             settled += 1;
 //!         }
@@ -34,16 +34,16 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! # Terms to know
-//! * A [client](Simba) has one **session** on the store. One keep-alive renews it, however many leases the client holds. The client runs on
-//!   its own thread, so your code cannot make a keep-alive late, even if it blocks every other thread.
-//! * An [election](Simba::election) competes for one lease by its name.
+//! # Concepts
+//! * A [client](Simba) has one **session** on the store. One keep-alive (a heartbeat) renews it, however many leases the client holds. The
+//!   client runs on a dedicated thread, so your code cannot delay a keep-alive, even if it blocks every other thread.
+//! * An [election](Simba::election) keeps competing for a named lease until you stop it.
 //! * A [`Term`] is one period in which this node owns the lease. It has a [token](Term::token), and ends once, with a
-//!   [reason](RevokeReason). [`Term::is_valid`] is right on the first call after any pause, even if the machine was suspended.
+//!   [reason](RevokeReason). [`Term::is_valid`] is accurate on the first call after any process pause, even if the machine was suspended.
 //!
 //! # What Simba does not promise
 //! A valid term tells you when to *start* a step. It never proves that nobody else owns the lease, because your process may pause after the
-//! check. Only the resource can refuse an old owner. So pass the token with every write.
+//! check. Only the resource can reject a stale owner, so pass the token with every write.
 //!
 //! # Ways to run an election
 //!
@@ -52,7 +52,7 @@
 //! | [`lead`](ElectionBuilder::lead) | runs your work within the caller's future; the work may borrow and return a value |
 //! | [`run_while_leader`](ElectionBuilder::run_while_leader) | runs your work on a task of the runtime |
 //! | [`run_while_leader_blocking`](ElectionBuilder::run_while_leader_blocking) | runs your blocking work on a thread; needs no runtime |
-//! | [`terms`](ElectionBuilder::terms) | returns a stream of terms and their ends |
+//! | [`terms`](ElectionBuilder::terms) | returns a stream of elected and revoked events |
 //! | [`listen`](ElectionBuilder::listen) | calls a [`Listener`] for each term |
 //! | [`watch`](ElectionBuilder::watch) | reports whether this node leads |
 //!
@@ -109,14 +109,15 @@
 //! ```
 //!
 //! # More than elections
-//! * A [`Lock`] is a lease for one task, for as long as the task needs it.
-//! * A [`Semaphore`] lets a limited number of tasks work at once.
-//! * A [`schedule`] runs work at planned instants, each on one node.
-//! * A partition [`group`] spreads work over all nodes.
+//! * A [`Lock`] is a distributed mutex: a lease that one task holds for as long as it needs it.
+//! * A [`Semaphore`] limits how many tasks work concurrently, across all nodes.
+//! * A [`schedule`] runs work on an interval or a cron expression, each run on one node.
+//! * A partition [`group`] distributes partitions of work across all nodes.
 //!
 //! # Settings and records in JSON
-//! With the feature `serde`, [`Timing`], [`Snapshot`] and [`LeaseRecord`] implement its traits, and so does what they contain. Their words are
-//! those of `simba.toml` and `simba status --json`. Tokens are text, because JavaScript and others round numbers above 2^53.
+//! With the feature `serde`, [`Timing`], [`Snapshot`] and [`LeaseRecord`] implement its traits, and so do the types that they contain.
+//! Their field names match `simba.toml` and `simba status --json`. Tokens are strings, because JavaScript and others round numbers above
+//! 2^53.
 //!
 //! ```
 //! # #[cfg(feature = "serde")] {
@@ -136,18 +137,17 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! # Where to read on
+//! # Further reading
 //! * [`rules`]: dropped futures and handles, panics, and calls from inside your own work.
 //! * [`Interrupt`] and [`OnError`]: what happens to work when its term ends or it fails.
-//! * [`Timing`]: the lease time and related times.
-//! * [`Event`] and [`Builder::on_event`]: what happens in a client. Simba logs the same with `tracing`. The span `simba.term` around your work
-//!   carries the lease and its token.
-//! * [`Simba::metrics`]: the metrics of a client for Prometheus. [`Loss`]: why a term was lost.
+//! * [`Timing`]: the lease duration (TTL), the renew interval and related settings.
+//! * [`Event`] and [`Builder::on_event`]: what happens in a client. Simba logs the same events with `tracing`. The span `simba.term` around
+//!   your work carries the lease and its token.
+//! * [`Simba::metrics`]: a client's Prometheus metrics. [`Loss`]: why a term was lost.
 //! * [`blocking`]: Simba without async code.
-//! * [`clock`]: the clock of a client, and clocks for tests. `testing` (feature `memory`): a cluster in one process, for tests of your own
-//!   service.
+//! * [`clock`]: the clock of a client, and clocks for tests. `testing` (feature `memory`): an in-process cluster for testing your own service.
 //! * [`Inspector`]: who holds which lease.
-//! * [`Builder::drainable`]: `simba drain` and `simba step-down` reach your process.
+//! * [`Builder::drainable`]: lets `simba drain` and `simba step-down` reach your process.
 //!
 //! # Stores
 //! Each store is a feature and has a module of the same name: `sqlite`, `postgres`, `mysql`, `redis`, `etcd`, `zookeeper`, `kubernetes`,

@@ -1,8 +1,8 @@
-//! Presence markers, by which a standby appears in the list of nodes, and a drained node says so.
+//! Presence markers, which make a standby appear in the list of nodes, and show whether a node is drained.
 //!
 //! A store lists nodes by the leases that they hold, and a standby holds none. So each service of the `simba` command holds one of the
-//! leases `simba.node:1`, `simba.node:2` and so on. Nobody works under them, and a service works without one. Their number is that of the
-//! services that ever ran at once. While its host is drained, a node writes the end of the drain into a record beside its marker.
+//! leases `simba.node:1`, `simba.node:2` and so on. No work runs under them, and a service works without one. Their number is the peak
+//! number of concurrent services. While its host is drained, a node writes the end of the drain into a record next to its marker.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! What happens in special cases: dropped futures and handles, calls outside of a runtime, panics, and calls from inside your own work.
+//! What happens in edge cases: dropped futures and handles, calls outside of a runtime, panics, and calls from inside your own work.
 //!
 //! This module has no code. Tests check each rule.
 //!
@@ -9,8 +9,8 @@
 //! | [`connect`], [`ready`], [`ping`] | Nothing happens. The client stays open. | works | – |
 //! | [`lead`] | The work is dropped, the term revoked, and the lease released in the background. Other nodes acquire it at their next attempt. | works | The panic unwinds to the caller, *after* the lease was released. |
 //! | [`run_while_leader`], [`listen`] (the handle) | The election continues until you stop it or close the client. With [`abort_on_drop`] it stops. | [`Error::NoRuntime`] | Simba catches and reports it. For work the [policy] decides what follows. A listener still gets its `revoked`. |
-//! | [`run_while_leader_blocking`] (the handle) | as above | works, on a thread of its own | as above |
-//! | [`start`], [`watch`], [`terms`] (the last handle, watch and stream) | The election stops, because nobody would learn of a term. | works | – |
+//! | [`run_while_leader_blocking`] (the handle) | as above | works, on a dedicated thread | as above |
+//! | [`start`], [`watch`], [`terms`] (the last handle, watch and stream) | The election stops, because nothing would receive its terms. | works | – |
 //! | [`Terms::next`], [`Events::next`], [`LeadershipWatch::changed`] | No event is lost. | works | – |
 //! | [`Election::elected`], [`Election::leader`] | Nothing changes. | works | – |
 //! | [`stop`], [`step_down`], [`close`], [`Simba::begin_shutdown`] | The operation continues. Call it again to await its end. | works | – |
@@ -19,10 +19,10 @@
 //! | [`Term::spawn`], [`Term::spawn_blocking`] (the handle) | The task continues until the term ends. | [`Error::NoRuntime`] | The task ends, and its handle returns the panic. |
 //! | [`Lock::acquire`], [`Lock::try_acquire`], [`LockAll::acquire`] | The task leaves the queue. A lock that it has just won is released in the background. | works | – |
 //! | [`Lock::with`] | The work is dropped, and the lock released in the background. | works | The panic unwinds to the caller. The lock is released in the background. |
-//! | [`LockTerm`], [`LockTerms`] (the value) | The lock is released in the background, without blocking. Before the program ends, await [`close`], which waits for the release. | works | – |
+//! | [`LockTerm`], [`LockTerms`] (the value) | The lock is released in the background, without blocking. Before the program exits, await [`close`], which waits for the release. | works | – |
 //! | [`LockTerm::release`] | The release continues. | works | – |
 //! | [`Schedule::run`], [`Group::run`] (the handle) | It continues until you stop it or close the client. | [`Error::NoRuntime`] | Simba catches the panic and emits an event. A schedule continues. A partition runs again later. |
-//! | [`Schedule::run_blocking`] (the handle) | as above | works, on a thread of its own | as above |
+//! | [`Schedule::run_blocking`] (the handle) | as above | works, on a dedicated thread | as above |
 //! | [`GroupTask::stop`] | The stop continues. Call it again to await its end. | works | – |
 //! | [`blocking::wait`] | – | works; on a thread of a runtime it returns [`Error::InAsyncContext`] | The panic unwinds to the caller. |
 //! | [`Term::revoked`], [`Term::cancelled`], [`Term::sleep`] | Nothing is lost. | works | – |
@@ -36,13 +36,13 @@
 //! You may call [`stop`], [`step_down`] and [`close`] from a callback, from leader work, and from a sub-task of its term. This holds for any
 //! election of the same client. Awaited there, they start the operation and resolve at once, because they would wait for themselves.
 //!
-//! Simba does not recognise tasks from plain `tokio::spawn`. Use [`Term::spawn`], or a time limit.
+//! Simba does not recognise tasks from plain `tokio::spawn`. Use [`Term::spawn`], or a timeout.
 //!
 //! # Callbacks
 //! * Each `elected` is followed by exactly one `revoked` for the same term, even after a panic.
 //! * They run on the [executor] of the client, or else on the tokio runtime from which you started the election.
 //! * The callbacks of one election run in order and never overlap. A slow callback delays only the later callbacks of its own election. The
-//!   same holds for one that blocks its thread, except on a runtime with one thread. The term still ends in time, and the lease is released
+//!   same holds for one that blocks its thread, except on a single-threaded runtime. The term still ends in time, and the lease is released
 //!   without waiting for the callback.
 //! * A stop or a step-down is complete after the last callback. After a completed stop no callback runs, and you can use the name again.
 //! * If the runtime of a listener or of work is shut down, or the executor drops its task, the client gives up its term
@@ -53,30 +53,30 @@
 //!   deadline at that moment at most. It does not wait for the work of a lost term.
 //! * Two runs of one election never overlap in one process, even if the first ignores its interrupt. But a stop completes at the deadline
 //!   at the latest. Work that ignores it may still run when you start an election of the same name.
-//! * Simba cannot drop async work that blocks its thread, and cannot run callbacks of its election meanwhile. A stop completes when the work
-//!   lets go of the thread. The term still ends in time, and other nodes may lead. Run such work on a thread: use
+//! * Simba cannot drop async work that blocks its thread, and cannot run callbacks of its election meanwhile. A stop completes when the
+//!   work stops blocking the thread. The term still ends in time, and other nodes may lead. Run such work on a thread: use
 //!   [`run_while_leader_blocking`] or [`Term::spawn_blocking`].
 //! * Simba ignores what work returns after its term has ended, and runs it again in the next term. So a plain `return` upon
-//!   [`Term::cancelled`] does not end the election.
-//! * Running work, listeners, schedules and groups keep the client open, whatever handles you drop. To end them, call [`stop`] or [`close`].
+//!   [`Term::cancelled`] does not stop the election.
+//! * Running work, listeners, schedules and groups keep the client open, whatever handles you drop. To stop them, call [`stop`] or [`close`].
 //!
 //! # Locks
 //! * Simba does not acquire a lost lock again for its [`LockTerm`], neither while the value lives nor later.
-//! * The tasks of one client get a lock in the order in which they came. Between clients there is no order.
+//! * The tasks of one client get a lock in FIFO order. Between clients there is no order.
 //! * Poll the future of `acquire`, or drop it. If you keep it without polling it, it holds the lock when its turn comes, and nobody else gets
 //!   it.
-//! * A lock is not reentrant. A task that acquires a lock it already holds waits for itself until its limit. The error says that this client
-//!   holds the lock.
-//! * You cannot acquire a lock while an election of the same name is started on this client, and the other way round.
+//! * A lock is not reentrant. A task that acquires a lock it already holds waits for itself until its timeout. The error says that this
+//!   client holds the lock.
+//! * You cannot acquire a lock while an election of the same name is running on this client, and vice versa.
 //! * A release is always awaited, even inside leader work. After it the name is free.
 //! * Work under [`Lock::with`] is not "inside" (see above), unless its caller is. So it waits for a [`stop`] that it awaits. If it awaits a
-//!   [`close`], the close ends the lock, and the work is dropped.
-//! * A [`close`] ends the term of a held lock. Then it waits for you to drop the [`LockTerm`], but not beyond the deadline. Tasks that wait for
-//!   a lock get [`Error::Closed`].
+//!   [`close`], the close revokes the lock, and the work is dropped.
+//! * A [`close`] revokes the term of a held lock. Then it waits for you to drop the [`LockTerm`], but not beyond the deadline. Tasks that
+//!   wait for a lock get [`Error::Closed`].
 //!
 //! # If the engine fails
-//! If the engine panics, or the runtime that it was put on is shut down, every term reads invalid at once. Every wait ends, and the client is
-//! closed. The store ends the session after the lease time.
+//! If the engine panics, or the runtime that it runs on is shut down, every term reads invalid at once. Every wait ends, and the client is
+//! closed. The session expires after the lease duration.
 //!
 //! [`connect`]: crate::Simba::connect
 //! [`ready`]: crate::Simba::ready

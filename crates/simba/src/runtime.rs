@@ -58,7 +58,7 @@ pub(crate) async fn sleep_without_client(time: Duration) {
 
 fn refused(error: &io::Error) -> Error {
     let advice = if error.kind() == io::ErrorKind::WouldBlock {
-        "; raise the limit of processes (ulimit -u, TasksMax= of systemd, or that of the container)"
+        "; raise the process limit (ulimit -u, systemd's TasksMax=, or the container's pids limit)"
     } else {
         ""
     };

@@ -11,8 +11,8 @@ use toml::{
 /// The start of a variable's name.
 const PREFIX: &str = "SIMBA_SESSION__";
 
-/// Reads a [`Timing`] from the settings that the command `simba` has too, so that services and commands share a file. If a key is set
-/// twice, the last setting counts.
+/// Reads a [`Timing`] from the same settings that the `simba` command uses, so that services and commands can share a file. If a key is set
+/// twice, the last setting wins.
 ///
 /// ```
 /// use simba::{SessionSettings, Simba};
@@ -27,7 +27,7 @@ const PREFIX: &str = "SIMBA_SESSION__";
 /// let error = SessionSettings::new().toml("[session]\nlease = \"30s\"\n", "simba.toml").timing().unwrap_err();
 /// assert_eq!(
 ///     error.to_string(),
-///     "simba.toml:2: \"lease\" is not a setting of a session; did you mean \"lease_duration\"?"
+///     "simba.toml:2: \"lease\" is not a session setting; did you mean \"lease_duration\"?"
 /// );
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
@@ -45,7 +45,7 @@ struct Found {
     origin: String,
 }
 
-/// All faults of the settings, one per line, each with its source.
+/// All errors in the settings, one per line, each with its source.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .faults.join("\n"))]
 pub struct SettingsError {
@@ -53,7 +53,7 @@ pub struct SettingsError {
 }
 
 impl SettingsError {
-    /// Returns each fault with its source.
+    /// Returns each error with its source.
     #[must_use]
     pub fn faults(&self) -> &[String] {
         &self.faults
@@ -71,7 +71,7 @@ impl SessionSettings {
         Self::default()
     }
 
-    /// Adds the table `[session]` of a TOML text, and ignores the rest of it. `source` is the text's name in error messages.
+    /// Adds the table `[session]` of a TOML document, and ignores the rest of it. `source` is its name in error messages.
     #[must_use]
     pub fn toml(mut self, text: &str, source: &str) -> Self {
         let table = match toml_table(text, source) {
@@ -96,20 +96,21 @@ impl SessionSettings {
                 DeValue::Float(number) => self.add(key.get_ref(), number.to_string(), origin),
                 _ => {
                     let key = key.get_ref();
-                    self.unread.push(format!("{origin}: {key:?} must be a text in quotes, like \"15s\""));
+                    self.unread.push(format!("{origin}: {key:?} must be a quoted string, like \"15s\""));
                 }
             }
         }
         self
     }
 
-    /// Adds the variables `SIMBA_SESSION__KEY` of this process, such as `SIMBA_SESSION__LEASE_DURATION`. Empty variables have no effect.
+    /// Adds the environment variables `SIMBA_SESSION__KEY` of this process, such as `SIMBA_SESSION__LEASE_DURATION`. Empty variables have
+    /// no effect.
     #[must_use]
     pub fn env(self) -> Self {
         self.variables(environment())
     }
 
-    /// Like [`env`](Self::env), for the given variables.
+    /// Like [`env`](Self::env), for the given environment variables.
     #[must_use]
     pub fn variables(mut self, all: impl IntoIterator<Item = (String, String)>) -> Self {
         for (name, value) in all {
@@ -133,13 +134,13 @@ impl SessionSettings {
             Some(near) => format!("did you mean {near:?}?"),
             None => format!("use one of {}", Self::KEYS.join(", ")),
         };
-        self.unread.push(format!("{origin}: {key:?} is not a setting of a session; {advice}"));
+        self.unread.push(format!("{origin}: {key:?} is not a session setting; {advice}"));
     }
 
-    /// Returns the timing. What is not set has its default.
+    /// Returns the timing. Unset keys have their defaults.
     ///
     /// # Errors
-    /// All faults of the settings, or else why the values do not fit together.
+    /// All errors in the settings, or else why the values conflict.
     pub fn timing(&self) -> Result<Timing, SettingsError> {
         let mut faults = self.unread.clone();
         let mut timing = Timing::builder();
@@ -155,7 +156,7 @@ impl SessionSettings {
         timing.build().map_err(|error| SettingsError { faults: vec![error.to_string()] })
     }
 
-    /// Sets one of the [`KEYS`](Self::KEYS) in a builder, from its value as text. For programs that find their settings themselves.
+    /// Sets one of the [`KEYS`](Self::KEYS) in a builder, from its value as text. For programs that load their own configuration.
     ///
     /// # Errors
     /// What is wrong with the key or the value, and what to write.
@@ -169,7 +170,7 @@ impl SessionSettings {
             "drift" => timing.drift(text.parse::<Drift>().map_err(|error| error.to_string())?),
             _ => {
                 return Err(format!(
-                    "{key:?} is not a setting of a session; use one of {}",
+                    "{key:?} is not a session setting; use one of {}",
                     Self::KEYS.join(", ")
                 ));
             }
@@ -221,8 +222,8 @@ mod tests {
         let error = settings.variables(variable("SIMBA_SESSION__DRIFT", "1")).timing().unwrap_err();
         let expected = [
             "a.toml:2: \"5\" is not a duration",
-            "a.toml:3: \"margn\" is not a setting of a session; did you mean \"margin\"?",
-            "a.toml:4: \"margin\" must be a text",
+            "a.toml:3: \"margn\" is not a session setting; did you mean \"margin\"?",
+            "a.toml:4: \"margin\" must be a quoted string",
             "b.toml:1: \"session\" must be a table",
             "c.toml:1 is not valid TOML",
             "SIMBA_SESSION__DRIFT: \"1\" cannot be a drift",

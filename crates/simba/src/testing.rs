@@ -1,14 +1,14 @@
-//! For tests of your own service: a cluster in one process, and arguments for single functions.
+//! Helpers for testing your own service: an in-process cluster, and arguments for unit tests.
 //!
 //! [`term`], [`tick`] and [`partition`] return what a function under a lease expects, without a cluster.
 //!
 //! # A cluster
-//! Its nodes share one memory store and one clock, which only your test moves. You can cut off each node from the store. So a lease of
-//! fifteen seconds runs out in less than one.
+//! Its nodes share one memory store and one clock, which only your test moves. You can disconnect each node from the store. So a lease of
+//! fifteen seconds expires in less than one.
 //!
 //! * The limits of [`ready`](crate::Simba::ready) and of waits for a lock are in real time.
 //! * Do not pause the time of the test's runtime.
-//! * To jump to a planned instant, set the wall clock with [`Cluster::clock`].
+//! * To jump to a scheduled time, set the wall clock with [`Cluster::clock`].
 //! * A close or a stop waits for held locks and running work until their deadline at most. That deadline comes only when you advance the
 //!   clock. So drop the locks first, or advance the clock meanwhile.
 //!
@@ -116,7 +116,7 @@ impl Cluster {
         lock(&self.wires).entry(label.to_owned()).or_insert_with(|| watch::Sender::new(false)).clone()
     }
 
-    /// Cuts a node off from the store.
+    /// Disconnects a node from the store.
     pub fn cut_off(&self, label: &str) {
         self.wire(label).send_replace(true);
     }
@@ -163,7 +163,7 @@ impl Cluster {
         tokio::time::sleep(Duration::from_millis(1)).await;
         assert!(
             BootClock.now().saturating_since(before) >= Duration::from_millis(1),
-            "the time of this runtime is paused, but the nodes of a cluster need real time; remove `start_paused`"
+            "this runtime's clock is paused, but the nodes of a cluster need real time; remove `start_paused`"
         );
         if BootClock.now().saturating_since(before) > Duration::from_millis(4) {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -196,7 +196,7 @@ impl Wire {
 }
 
 fn cut() -> Failure {
-    Failure::new(FailureKind::Unreachable, Effect::None, "the test has cut this node off")
+    Failure::new(FailureKind::Unreachable, Effect::None, "the test has disconnected this node")
 }
 
 impl Backend for Wire {

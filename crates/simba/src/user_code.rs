@@ -55,7 +55,7 @@ pub(crate) fn panic_text(panic: &Panic) -> String {
         .downcast_ref::<&str>()
         .map(|text| (*text).to_owned())
         .or_else(|| panic.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "a panic without a text".to_owned())
+        .unwrap_or_else(|| "a panic without a message".to_owned())
 }
 
 /// Awaits a future and returns its panic as an error.
@@ -80,7 +80,7 @@ pub(crate) async fn caught_call<T>(call: impl Future<Output = Result<T, Failure>
 /// The failure of a call that a panic has ended.
 pub(crate) fn of_store(panic: &Panic) -> Failure {
     let text = format!(
-        "the store's driver has stopped with an internal error: {}; please report it, and what was special about the server or the login",
+        "the store's driver stopped with an internal error: {}; please report it, with anything unusual about the server or its authentication",
         panic_text(panic)
     );
     Failure::new(FailureKind::Unsuitable, Effect::Unknown, text)

@@ -47,7 +47,7 @@ impl Relay {
         self.tick.saturating_mul(2)
     }
 
-    /// The pause between the reply to a beat and the next beat; `None` if there are no beats.
+    /// The pause between the reply to a heartbeat and the next one; `None` if there are no heartbeats.
     #[must_use]
     pub const fn pause(self) -> Option<Duration> {
         Some(self.tick)

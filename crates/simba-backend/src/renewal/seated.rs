@@ -36,7 +36,7 @@ pub struct Answer {
 pub enum Proof {
     /// The session lives this long, counted from the sending of the keep-alive.
     Lives(Duration),
-    /// The session is over, for ever.
+    /// The session is over, forever.
     Over,
     /// Nothing: the leader has changed, or one of the two was behind. Send the keep-alive again.
     Nothing,

@@ -287,7 +287,7 @@ mod tests {
             "simba.toml:4: \"5\" is not a duration: the unit is missing",
             "simba.toml:5: \"session.margin\" must be a quoted string",
             "simba.toml:8: \"at\" must be a quoted string",
-            "simba.toml:9: \"evry\" is no setting of a job; did you mean \"every\"?",
+            "simba.toml:9: \"evry\" is not a job setting; did you mean \"every\"?",
         ] {
             assert!(exit.message.contains(part), "{part} in {}", exit.message);
         }

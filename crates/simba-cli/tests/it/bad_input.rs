@@ -38,7 +38,7 @@ fn durations_and_timing() {
         ("=-3s", "it is negative"),
         ("1us", "from 1ms to 365 days"),
         ("5", "the unit is missing"),
-        ("99999999999999999999s", "it has an unknown form, or is too long"),
+        ("99999999999999999999s", "it has an unknown format, or is too long"),
         ("400d", "365 days"),
         ("10000h", "from 1ms to 365 days"),
         ("NaN", "is not a duration"),
@@ -84,7 +84,7 @@ fn urls() {
         assert!(!ran.err.contains("s3cret"), "a password is never shown: {ran:?}");
     }
     let ran = stage.run(&["run", "job", "--url", "mongo://x", "--", "true"]);
-    refused(&ran, 64, "\"mongo\" is not a kind of store");
+    refused(&ran, 64, "\"mongo\" is not a known store type");
     let file = stage.path("url");
     fs::write(&file, "sqlite:other.db\n").expect("a file");
     let mut command = stage.simba_without_url(&["run", "job", "--url-file", "url", "--", "true"]);
@@ -235,12 +235,12 @@ fn every_fault_of_the_settings_is_told_at_once() {
         for part in [
             "simba.toml:1: \"margni\" is not a setting; did you mean \"session.margin\"?",
             "simba.toml:3: ",
-            "simba.toml:5: \"evry\" is no setting of a job; did you mean \"every\"?",
+            "simba.toml:5: \"evry\" is not a job setting; did you mean \"every\"?",
             "simba.toml:6: ",
-            "simba.toml:7: \"yes\" is neither true nor false",
+            "simba.toml:7: \"yes\" must be true or false",
             ".config/simba/config.toml:1: \"a/b\" cannot be a namespace",
             "SIMBA_SESSION__MARGN is not a setting; did you mean SIMBA_SESSION__MARGIN?",
-            "SIMBA_JOBS__A_EVERY: it names no job and key",
+            "SIMBA_JOBS__A_EVERY: expected a job and a key",
             "SIMBA_URL: ",
             "--lease: \"5\" is not a duration",
         ] {
@@ -306,7 +306,7 @@ fn files_that_cannot_be_a_store() {
     let run = |path: &str| stage.run(&["run", "job", "--url", &format!("sqlite:{path}"), "--", "true"]);
     fs::create_dir(stage.path("folder")).expect("a folder");
     refused(&run("folder"), 69, "is a directory");
-    refused(&run("no/such/folder/x.db"), 69, "does not exist; make it first");
+    refused(&run("no/such/folder/x.db"), 69, "does not exist; create it first");
 
     let garbage = b"this is no database, and it is somebody's work\n".repeat(200);
     fs::write(stage.path("garbage.db"), &garbage).expect("a file");
@@ -345,12 +345,12 @@ fn files_without_rights() {
             .expect("setpriv is part of util-linux");
         let err = String::from_utf8_lossy(&out.stderr);
         assert_eq!(out.status.code(), Some(77), "{err}");
-        assert!(err.contains("right"), "{err}");
+        assert!(err.contains("permission"), "{err}");
     } else {
         fs::set_permissions(stage.path("simba.db"), fs::Permissions::from_mode(0o444)).expect("rights");
-        refused(&stage.run(&["run", "job", "--", "true"]), 77, "right");
+        refused(&stage.run(&["run", "job", "--", "true"]), 77, "permission");
         fs::set_permissions(stage.path("simba.db"), fs::Permissions::from_mode(0o000)).expect("rights");
-        refused(&stage.run(&["run", "job", "--", "true"]), 77, "right");
+        refused(&stage.run(&["run", "job", "--", "true"]), 77, "permission");
     }
 }
 

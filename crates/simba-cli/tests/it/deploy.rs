@@ -114,9 +114,9 @@ fn one_drain_hands_all_of_a_host_over_or_names_them() {
     assert_eq!(first.code, Some(75), "{first:?}");
     let of_foreign = format!("process {} (node ", foreign.pid());
     for named in [
-        "\"tick\": a run is at work",
-        "\"once\": its work ends by itself",
-        "asked-tick: a run is at work",
+        "\"tick\": a run is in progress",
+        "\"once\": its work runs to completion",
+        "asked-tick: a run is in progress",
         &of_foreign,
     ] {
         assert!(first.err.contains(named), "{named} in {}", first.err);

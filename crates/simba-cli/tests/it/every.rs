@@ -216,11 +216,11 @@ fn planned_instants_are_shown_and_bad_ones_refused() {
     let json = json.json();
     assert_eq!(json["planned_ms"].as_u64().expect("a number") % 3_600_000, 600_000);
     for (args, says) in [
-        (&["--cron", "0 3 31 2 *"][..], "never comes"),
-        (&["--cron", "61 * * * *"], "no cron pattern"),
+        (&["--cron", "0 3 31 2 *"][..], "never runs"),
+        (&["--cron", "61 * * * *"], "not a valid cron expression"),
         (&["--cron", "0 3 * * *", "--tz", "Europe/Berln"], "Europe/Berlin"),
         (&["--every", "0s"], "at least 1ms"),
-        (&["--every", "5m", "--offset", "5m"], "below the 5m"),
+        (&["--every", "5m", "--offset", "5m"], "less than the interval of 5m"),
         (&["--every", "5m", "--missed", "last=0"], "last=3"),
         (&["--every", "5m", "--missed", "some"], "once, skip"),
         (&["--every", "5m", "--cron", "* * * * *"], "cannot be used with"),

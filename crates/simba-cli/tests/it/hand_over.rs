@@ -299,7 +299,7 @@ fn a_command_that_goes_on_without_its_lease_is_named() {
         .until_it_says("lost a lease: the store lists the lease under another owner or token; find out who");
     let drain = stage.run(&["drain", "--for", "1h"]);
     keeper.end();
-    assert_eq!((drain.code, drain.err.contains("its work goes on")), (Some(75), true), "{drain:?}");
+    assert_eq!((drain.code, drain.err.contains("its work is still running")), (Some(75), true), "{drain:?}");
 }
 
 /// A service manager gives up a service that is not ready within a minute or two, and a drain takes longer.

@@ -143,7 +143,7 @@ fn another_number_of_partitions_is_refused_until_a_resize() {
     let wrong = Running::of(&mut member_of(&stage, "wrong", 3, LONG_LEASE));
     wrong.until_it_says("resize the group");
     let text = wrong.err();
-    assert!(text.contains("has 2 partitions") && text.contains("given 3"), "{text}");
+    assert!(text.contains("has 2 partitions") && text.contains("configured with 3"), "{text}");
     old.end();
     let old = Running::of(&mut command);
     until("the record stands", || (last(&stage, "+old") == 2).then_some(()));
@@ -181,7 +181,7 @@ fn a_command_that_ends_is_run_again_and_bad_groups_are_refused() {
     for (args, says) in [
         (&["g", "--partitions", "0"][..], "1..=10000"),
         (&["g", "--partitions", "1000001"], "1..=10000"),
-        (&[&*long, "--partitions", "4"], "that of a group of 4 partitions can have at most 122"),
+        (&[&*long, "--partitions", "4"], "the name of a group of 4 partitions can have at most 122"),
         (&["g"], "--partitions"),
         (&["g", "--partitions", "many"], "many"),
     ] {

@@ -7,7 +7,7 @@ use alloc::{
 };
 use core::cmp::Reverse;
 
-/// Computes the target owner of each partition from the current owners. Owners that are no members count as none.
+/// Computes the target owner of each partition from the current owners. Owners that are not members count as none.
 ///
 /// The counts of any two members differ by at most one. No other assignment that is as even moves fewer partitions
 /// away from a member. Equal arguments give equal results. Without members there are no owners.

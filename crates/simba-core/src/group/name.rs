@@ -14,7 +14,7 @@ pub fn partition_name(group: &str, index: u32) -> String {
     format!("{group}.{index}")
 }
 
-/// The name of the lease that holds the group's record. Its colon keeps it apart from names that people choose.
+/// The name of the lease that holds the group's record. Its colon keeps it apart from names that users choose.
 #[must_use]
 pub fn record_name(group: &str) -> String {
     format!("{group}.m:")
@@ -77,8 +77,8 @@ impl fmt::Display for NameTooLong {
         let Self { given, most, partitions } = self;
         write!(
             f,
-            "the name has {given} characters, and that of a group of {partitions} partitions can have at most {most}, \
-             because it names its leases too; use a shorter name"
+            "the name has {given} characters, but the name of a group of {partitions} partitions can have at most {most}, because its \
+             lease names are derived from it; use a shorter name"
         )
     }
 }

@@ -126,9 +126,8 @@ impl<M: Copy + Ord> Roster<M> {
 
     /// Whether the next look at the partitions can wait.
     ///
-    /// It can if the last look found all partitions with their target owners, the same `members` are alive, and this
-    /// member still has its `owned` partitions. After `age` it looks again all the same, because a person may have
-    /// moved a lease.
+    /// It can if the last poll found all partitions with their target owners, the same `members` are alive, and this member still has its
+    /// `owned` partitions. After `age` it polls again anyway, because an operator may have moved a lease.
     ///
     /// ```
     /// use core::time::Duration;
@@ -226,7 +225,7 @@ impl<M: Copy + Ord> Roster<M> {
 }
 
 impl Roster<Identity> {
-    /// Sets the identities of the members for the next look.
+    /// Sets the identities of the members for the next poll.
     ///
     /// The same process may have another identity than before, for example once a second process with its label has
     /// joined. The group does not wait for the old identity. Nor does it wait for one of several processes with one

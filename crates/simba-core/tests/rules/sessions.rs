@@ -292,7 +292,7 @@ fn a_grant_that_leaves_nothing_is_refused() {
     assert_eq!(rig.take(), [Event::Close(SessionId::new(1))]);
     let told = rig.notices.iter().any(|n| {
         matches!(n, Notice::OpenFailed { failure, .. }
-        if failure.message.contains("grants a lease time of 52ms instead of 15s"))
+        if failure.message.contains("grants a lease duration of 52ms instead of 15s"))
     });
     assert!(told, "{:?}", rig.notices);
 }

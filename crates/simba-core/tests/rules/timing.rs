@@ -66,9 +66,9 @@ fn values_out_of_range_are_refused_with_a_reason() {
     let tiny = Duration::from_micros(999);
     let huge = Duration::MAX;
     for (builder, what) in [
-        (Timing::builder().lease(zero), "lease time"),
-        (Timing::builder().lease(tiny), "lease time"),
-        (Timing::builder().lease(huge), "lease time"),
+        (Timing::builder().lease(zero), "lease duration"),
+        (Timing::builder().lease(tiny), "lease duration"),
+        (Timing::builder().lease(huge), "lease duration"),
         (Timing::builder().renew(zero), "renew interval"),
         (Timing::builder().renew(huge), "renew interval"),
         (Timing::builder().margin(huge), "margin"),

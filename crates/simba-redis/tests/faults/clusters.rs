@@ -81,7 +81,7 @@ fn sentinels_that_want_a_password_get_that_of_the_url() {
     for refused in [all.url(), url("hunter3")] {
         let failure = wait(store(&refused).open(LEASE, &owner(), PLENTY)).unwrap_err();
         assert_eq!((failure.kind, failure.effect), (FailureKind::Denied, Effect::None), "{failure:?}");
-        assert!(failure.message.contains("password of the URL"), "{failure:?}");
+        assert!(failure.message.contains("password in the URL"), "{failure:?}");
         assert!(!failure.message.contains("hunter"), "{failure:?}");
     }
 }

@@ -214,9 +214,9 @@ fn a_server_that_is_not_what_the_url_says_is_refused_with_what_to_write() {
     let port = server.port();
     for (url, kind, words) in [
         (format!("redis://127.0.0.1:{port}/99"), FailureKind::Unsuitable, "fewer databases"),
-        (format!("redis+sentinel://127.0.0.1:{port}/main"), FailureKind::Unsuitable, "no Sentinel"),
-        (format!("redis+cluster://127.0.0.1:{port}"), FailureKind::Unsuitable, "no part of a Cluster"),
-        (format!("rediss://127.0.0.1:{port}"), FailureKind::TimedOut, "protocol of the URL"),
+        (format!("redis+sentinel://127.0.0.1:{port}/main"), FailureKind::Unsuitable, "not a Sentinel"),
+        (format!("redis+cluster://127.0.0.1:{port}"), FailureKind::Unsuitable, "not part of a Cluster"),
+        (format!("rediss://127.0.0.1:{port}"), FailureKind::TimedOut, "protocol in the URL"),
     ] {
         let limit = if kind == FailureKind::TimedOut { SHORT } else { PLENTY };
         let failure = wait(store(&url).open(LEASE, &owner(), limit)).unwrap_err();
@@ -227,6 +227,6 @@ fn a_server_that_is_not_what_the_url_says_is_refused_with_what_to_write() {
     for url in [format!("redis://127.0.0.1:{port}/1"), format!("redis://127.0.0.1:{port}")] {
         let failure = wait(store(&url).open(LEASE, &owner(), PLENTY)).unwrap_err();
         assert_eq!((failure.kind, failure.effect), (FailureKind::Denied, Effect::None), "{url}: {failure:?}");
-        assert!(failure.message.contains("the password of the URL"), "{url}: {failure:?}");
+        assert!(failure.message.contains("password in the URL"), "{url}: {failure:?}");
     }
 }

@@ -347,7 +347,7 @@ impl Backend for MysqlBackend {
 
     async fn watch(&self, _sink: HintSink) -> Failure {
         let text = format!(
-            "{}: this store does not announce releases; waiting clients find them by polling",
+            "{}: this store has no release notifications; waiting nodes find them by polling",
             self.config().shown()
         );
         Failure::new(FailureKind::Unsuitable, Effect::None, text)

@@ -43,7 +43,7 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
         Ok(counts) => counts.counts(),
         Err(failure) => {
             let text = format!("cannot count the sessions and leases: {}", failure.message);
-            Finding::new(Level::Note, text, "give this user the rights that `simba schema grants` lists")
+            Finding::new(Level::Note, text, "grant this user the privileges that `simba schema grants` lists")
         }
     });
     findings.extend(blockers::examine(slot, deadline).await);
@@ -96,22 +96,21 @@ fn judge(facts: &Facts, config: &MysqlConfig) -> Vec<Finding> {
     let read_only = ["read_only", "super_read_only"].iter().any(|name| facts.is(name, "ON"));
     if read_only {
         let text = "the server accepts no writes: it is a replica or read-only";
-        findings.push(Finding::fail(text, "name the primary"));
+        findings.push(Finding::fail(text, "put the primary in the URL"));
     } else if !facts.get("read_only").is_empty() {
         findings.push(Finding::ok("the server accepts writes"));
     }
     if facts.is("wsrep_on", "ON") {
-        let text = "the server is a node of a Galera cluster, and each node judges leases by its own clock";
-        let advice = "name the same node in every URL, or keep the clocks of the nodes closer than --margin, 50 ms by default";
+        let text = "the server is a node of a Galera cluster, and each node expires leases by its own clock";
+        let advice = "use the same Galera node in every URL, or keep the clock skew between the nodes below --margin, 50 ms by default";
         findings.push(Finding::new(Level::Warn, text, advice));
     }
     if facts.is("log_bin", "ON") && facts.is("binlog_format", "STATEMENT") {
-        let text =
-            "the binary log has the format STATEMENT, with which read committed transactions cannot write";
+        let text = "binlog_format is STATEMENT, so read committed transactions cannot write";
         findings.push(Finding::fail(text, "set binlog_format to ROW or MIXED"));
     }
     findings.extend(clock_findings(facts.number("clock_us")));
-    findings.push(Finding::new(Level::Note, "waiting clients find released leases by polling", ""));
+    findings.push(Finding::new(Level::Note, "waiting nodes find released leases by polling", ""));
     findings.extend(judge_encryption(facts, config));
     findings
 }
@@ -120,7 +119,7 @@ fn judge_encryption(facts: &Facts, config: &MysqlConfig) -> Option<Finding> {
     let text = match (&config.server, config.tls.as_ref().map(|tls| tls.check)) {
         (Endpoint::Socket(_), _) | (_, Some(CertificateCheck::Identity)) => return None,
         _ if facts.get("ssl_cipher").is_empty() => "the connection is not encrypted",
-        _ => "the connection is encrypted, but an attacker between the hosts could stand for the server",
+        _ => "the connection is encrypted, but a man-in-the-middle attacker could impersonate the server",
     };
     Some(Finding::new(Level::Note, text, "add ?ssl-mode=verify_identity to the URL"))
 }
@@ -134,22 +133,22 @@ fn promise(facts: &Facts) -> TokenPromise {
     if !wrong.is_empty() {
         return TokenPromise {
             survives: Survives::WhileItRuns,
-            reason: "the server may answer before its disk has the data".into(),
+            reason: "the server may acknowledge a commit before it is on disk".into(),
             advice: format!("set {} = 1", wrong.join(" = 1 and ")),
         };
     }
     if !unseen.is_empty() {
         return TokenPromise {
             survives: Survives::WhileItRuns,
-            reason: "this user cannot see whether the server answers before its disk has the data".into(),
-            advice: "look where the server is configured: innodb_flush_log_at_trx_commit = 1 and sync_binlog = 1 are right"
+            reason: "this user cannot see whether the server acknowledges commits before they are on disk".into(),
+            advice: "check that the server's configuration has innodb_flush_log_at_trx_commit = 1 and sync_binlog = 1"
                 .into(),
         };
     }
     TokenPromise {
         survives: Survives::Crash,
-        reason: "the server writes each token to its disk before it answers; a failover may lose the last ones, even with \
-                 semi-synchronous replication, which stops waiting after a time"
+        reason: "the server writes each token to disk before it replies; a failover may lose the most recent ones, even with \
+            semi-synchronous replication, which stops waiting after a timeout"
             .into(),
         advice: "to survive a failover, use PostgreSQL with a synchronous standby".into(),
     }

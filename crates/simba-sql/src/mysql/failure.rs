@@ -35,14 +35,18 @@ pub(crate) fn during(config: &MysqlConfig, error: &Error) -> Failure {
 fn advice(config: &MysqlConfig, error: &Error) -> &'static str {
     match (error, &config.server) {
         (Error::Driver(DriverError::NoClientSslFlagFromServer), _) => {
-            "the server has no TLS: leave out ssl-mode"
+            "the server does not support TLS: remove ssl-mode from the URL"
         }
-        (_, Endpoint::Socket(_)) => "check that it runs, and that this user may use its socket",
+        (_, Endpoint::Socket(_)) => {
+            "check that the server is running, and that this user can access its socket"
+        }
         // Clients in C use the server's socket for this name.
         (Error::Io(_), Endpoint::Tcp(at)) if at.host.eq_ignore_ascii_case("localhost") => {
-            "check that it runs and listens on this port; for its socket add ?socket=FILE, such as /run/mysqld/mysqld.sock"
+            "check that the server is running and listens on this port; to use its Unix socket, add ?socket=FILE, such as /run/mysqld/mysqld.sock"
         }
-        _ => "check that it runs, that this host reaches it, and that it accepts the ssl-mode of the URL",
+        _ => {
+            "check that the server is running and reachable from this host, and that it accepts the ssl-mode of the URL"
+        }
     }
 }
 
@@ -55,21 +59,21 @@ fn of_login(config: &MysqlConfig, error: &DriverError) -> Option<String> {
         DriverError::MysqlOldPasswordDisabled => "mysql_old_password",
         DriverError::CleartextPluginDisabled => {
             return Some(format!(
-                "the server wants the password of {user} in clear text, as for PAM, LDAP or tokens of a cloud; add \
+                "the server requires the password of {user} in clear text, as for PAM, LDAP or cloud IAM tokens; add \
                  ?ssl-mode=verify_identity, so that nobody else can read it"
             ));
         }
         _ => return None,
     };
     let kind = match name {
-        "dialog" => "a login through PAM (set pam_use_cleartext_plugin on the server to allow it)",
-        "auth_gssapi_client" | "authentication_kerberos_client" => "a login through Kerberos",
-        other => &format!("a password of the kind {other}"),
+        "dialog" => "PAM authentication (set pam_use_cleartext_plugin on the server to allow it)",
+        "auth_gssapi_client" | "authentication_kerberos_client" => "Kerberos authentication",
+        other => &format!("the authentication plugin {other}"),
     };
     // For an unknown user, MySQL chooses the kind of password at random, so that an attacker cannot find out who is known.
     Some(format!(
-        "the server wants {kind} from {user}, which is not supported; check the user of the URL, or give the user a password of another \
-         kind: {OTHER}"
+        "the server requires {kind} for {user}, which is not supported; check the user in the URL, or switch the user to another \
+         authentication plugin: {OTHER}"
     ))
 }
 
@@ -80,23 +84,23 @@ fn of_server(error: &ServerError) -> (FailureKind, Effect, &'static str) {
         1146 | 1305 => (
             FailureKind::Unsuitable,
             NONE,
-            "the tables or procedures are missing: run `simba schema apply`, or check the database of the URL",
+            "the tables or procedures are missing: run `simba schema apply`, or check the database in the URL",
         ),
         // MariaDB also reports 1698 and the first three below if it accepts encrypted connections only.
         1698 => (
             FailureKind::Denied,
             NONE,
-            "check the user and the password of the URL; a user of the kind unix_socket needs ?socket=FILE; if the server requires TLS, \
-             add ?ssl-mode=verify_identity",
+            "check the user and password in the URL; a user with unix_socket authentication needs ?socket=FILE; if the server requires \
+             TLS, add ?ssl-mode=verify_identity",
         ),
         // The others: this host may not connect, the password has expired, or the account is locked.
         1044 | 1045 | 1049 | 1130 | 1820 | 1862 | 3118 | 4151 => (
             FailureKind::Denied,
             NONE,
-            "check the user, the password and the database of the URL; if the server requires TLS, add ?ssl-mode=verify_identity",
+            "check the user, password and database in the URL; if the server requires TLS, add ?ssl-mode=verify_identity",
         ),
         1142 | 1143 | 1227 | 1370 => {
-            (FailureKind::Denied, NONE, "give the user the rights that `simba schema grants` lists")
+            (FailureKind::Denied, NONE, "grant the user the privileges that `simba schema grants` lists")
         }
         3159 => (
             FailureKind::Denied,
@@ -104,7 +108,7 @@ fn of_server(error: &ServerError) -> (FailureKind, Effect, &'static str) {
             "the server accepts encrypted connections only: add ?ssl-mode=verify_identity",
         ),
         1290 | 1792 | 1836 => {
-            (FailureKind::Busy, NONE, "the server is a replica or read-only; name the primary")
+            (FailureKind::Busy, NONE, "the server is a replica or read-only; put the primary in the URL")
         }
         1205 | 1213 | 1020 => (FailureKind::Busy, NONE, "another transaction holds a lock; retrying"),
         // The last one is ProxySQL's, which found no server in time.
@@ -114,20 +118,22 @@ fn of_server(error: &ServerError) -> (FailureKind, Effect, &'static str) {
         1129 => (FailureKind::Busy, NONE, "the server has blocked this host after errors: run `flush hosts`"),
         // A node of a Galera cluster that has just joined, out of memory, and the offline mode.
         1047 | 1037 | 1038 | 1041 | 3032 => {
-            (FailureKind::Busy, NONE, "the server cannot serve yet; retrying")
+            (FailureKind::Busy, NONE, "the server is not ready yet; retrying")
         }
         1021 | 1114 => (FailureKind::Busy, NONE, "its disk or table is full: free some space"),
         1665 => (FailureKind::Unsuitable, NONE, "set binlog_format to ROW or MIXED"),
         1644 if error.state == "45001" => (FailureKind::Busy, NONE, "retrying"),
         1644 if error.state == "45002" => (FailureKind::Busy, NONE, OWNER_IS_WORKING),
         // 1329 ("no data"): a `kill query` interrupted a fetch. The procedures handle all other cases.
-        1053 | 1184 | 1317 | 1329 | 1927 | 1969 | 3024 | 4031 => {
-            (FailureKind::Unreachable, Effect::Unknown, "somebody has ended the call or the server; retrying")
-        }
+        1053 | 1184 | 1317 | 1329 | 1927 | 1969 | 3024 | 4031 => (
+            FailureKind::Unreachable,
+            Effect::Unknown,
+            "the query was killed or the server is shutting down; retrying",
+        ),
         // An unknown error: a `kill query` interrupted the update of a batch.
         1105 if error.message.contains("multi-table update") => {
-            (FailureKind::Unreachable, Effect::Unknown, "somebody has ended the call; retrying")
+            (FailureKind::Unreachable, Effect::Unknown, "the query was killed; retrying")
         }
-        _ => (FailureKind::Unsuitable, Effect::Unknown, "see the message of the server"),
+        _ => (FailureKind::Unsuitable, Effect::Unknown, "see the server's message"),
     }
 }

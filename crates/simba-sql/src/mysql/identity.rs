@@ -59,7 +59,7 @@ pub(crate) async fn identify(
 fn found(results: &ResultSets, new: Option<StoreId>) -> Parsed<IdentityState> {
     let row = only(results)?;
     let id = column::<Option<String>>(row, 0)?.map(|text| text.parse()).transpose();
-    let id = id.map_err(|_| "the row `store` of simba_meta is no identity")?;
+    let id = id.map_err(|_| "the row `store` of simba_meta is not a valid store identity")?;
     Ok(IdentityState::of(id, new, column(row, 1)?))
 }
 

@@ -138,7 +138,7 @@ pub(crate) async fn holders(slot: &ConnectionSlot, limit: Duration) -> Option<St
         mysql_async::from_row_opt(results.into_iter().flatten().next()?).ok()?;
     let (lock, remedy) = if is_table {
         (
-            "a table lock, as mysqldump, LOCK TABLES and ALTER TABLE take them",
+            "a table lock, such as mysqldump, LOCK TABLES and ALTER TABLE take",
             "dump with --single-transaction, which locks nothing",
         )
     } else {
@@ -148,8 +148,8 @@ pub(crate) async fn holders(slot: &ConnectionSlot, limit: Duration) -> Option<St
         format!("; this user sees {others}, which may include Simba's own")
     });
     Some(format!(
-        "{}: the renewal waits for {lock}; {remedy}; the server does not name the holder, so look for it as an administrator, with \
-         `show processlist`{others}",
+        "{}: the renewal waits for {lock}; {remedy}; the server does not report who holds the lock, so look for it as an administrator, \
+         with `show processlist`{others}",
         slot.connector().config.shown()
     ))
 }

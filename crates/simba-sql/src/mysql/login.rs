@@ -70,8 +70,10 @@ pub(crate) async fn log_in(host: &MysqlConfig) -> Result<(Conn, Server), Failure
 }
 
 pub(crate) fn read_only(host: &MysqlConfig, effect: Effect) -> Failure {
-    let text =
-        format!("{}: the server is a replica or read-only; name the primary or all hosts", host.shown());
+    let text = format!(
+        "{}: the server is a replica or read-only; put the primary in the URL, or list all hosts",
+        host.shown()
+    );
     Failure::new(FailureKind::Busy, effect, text)
 }
 

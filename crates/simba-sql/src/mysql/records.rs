@@ -54,7 +54,7 @@ pub(crate) fn page(results: &ResultSets, names: &StoredNames) -> Parsed<RecordPa
         let record = names
             .name(&key)
             .and_then(|name| Record::unpack(name, version, &String::from_utf8_lossy(&content)));
-        record.ok_or_else(|| format!("the record {key:?} has another format"))
+        record.ok_or_else(|| format!("the record {key:?} has an unknown format"))
     };
     rows(results, 0)?.iter().map(record).collect()
 }

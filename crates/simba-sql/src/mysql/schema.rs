@@ -38,7 +38,7 @@ grant execute on procedure simba_keyed_release to simba;
 grant execute on procedure simba_keyed_sweep to simba;
 ";
 
-/// The statements that create the tables and procedures, for applying them by hand.
+/// The statements that create the tables and procedures, for applying them manually.
 ///
 /// ```
 /// assert!(simba_sql::mysql::schema::sql().contains("create table if not exists simba_lease"));

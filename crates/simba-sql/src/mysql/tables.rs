@@ -32,14 +32,14 @@ pub(crate) async fn find(
         Some(other) => Err(unsuitable(
             host,
             &format!(
-                "the tables have version {other}, and this program needs version {}; use a program of that version, or another \
-                 database",
+                "the tables have schema version {other}, but this version of Simba needs version {}; use a matching version of Simba, \
+                 or another database",
                 schema::VERSION
             ),
         )),
         None => Err(unsuitable(
             host,
-            "the tables of Simba are missing; run `simba schema apply`, or if they exist, grant this user `execute` on their procedures",
+            "Simba's tables are missing; run `simba schema apply`, or if they exist, grant this user `execute` on their procedures",
         )),
     }
 }

@@ -47,12 +47,12 @@ fn servers(url: &mut StoreUrl<'_>) -> Result<(Endpoint, Vec<Endpoint>), UrlError
         return Ok((first, hosts.collect()));
     };
     if !path.is_absolute() {
-        return Err(KIND.refuse(
-            "the path of the socket must begin with a slash, as in ?socket=/run/mysqld/mysqld.sock",
-        ));
+        return Err(
+            KIND.refuse("the socket path must begin with a slash, as in ?socket=/run/mysqld/mysqld.sock")
+        );
     }
     if hosts.iter().any(|host| !host.host.eq_ignore_ascii_case("localhost")) {
-        return Err(KIND.refuse("a socket is on this host: write localhost as the host"));
+        return Err(KIND.refuse("a Unix socket is local: use localhost as the host"));
     }
     Ok((Endpoint::Socket(path), Vec::new()))
 }
@@ -65,7 +65,7 @@ fn read_tls(url: &mut StoreUrl<'_>, server: &Endpoint) -> Result<(Option<Tls>, b
     }
     let files = url.take_tls_files(wanted != Some(Mode::Off)).map_err(|_| {
         KIND.refuse(
-            "ssl-ca, ssl-cert and ssl-key need ssl-mode=verify_identity, and the last two go together",
+            "ssl-ca, ssl-cert and ssl-key need ssl-mode=verify_identity, and the last two must be set together",
         )
     })?;
     let mode = match wanted {
@@ -76,7 +76,7 @@ fn read_tls(url: &mut StoreUrl<'_>, server: &Endpoint) -> Result<(Option<Tls>, b
     };
     match (server, mode) {
         (Endpoint::Socket(_), Mode::On(_)) => {
-            Err(KIND.refuse("a socket stays on this host and has no TLS: leave out ssl-mode"))
+            Err(KIND.refuse("a Unix socket does not use TLS: remove ssl-mode"))
         }
         (Endpoint::Socket(_), _) | (_, Mode::Off) => Ok((None, true)),
         (_, Mode::Preferred) => Ok((Some(Tls::new(files, CertificateCheck::Nothing, TLS)), true)),
@@ -149,7 +149,7 @@ impl MysqlConfig {
         })
     }
 
-    /// The shortest URL of the same tables, without the login and without TLS. It is the same for every URL of them with this server.
+    /// The shortest URL of the same tables, without credentials and without TLS. It is the same for every URL of them with this server.
     ///
     /// ```
     /// use simba_sql::mysql::MysqlConfig;
@@ -256,10 +256,10 @@ mod tests {
             ("mysql://a:hunter2@h/x?pool=3", "\"pool\" is not known"),
             ("mysql://a:hunter2@h/x?ssl-mode=maybe", "verify_identity"),
             ("mysql://a:hunter2@h/x?ssl-mode=disabled&ssl-ca=/x", "ssl-mode=verify_identity"),
-            ("mysql://a:hunter2@h/x?ssl-cert=/x", "go together"),
+            ("mysql://a:hunter2@h/x?ssl-cert=/x", "must be set together"),
             ("mysql://a:hunter2@h/x?socket=/s", "localhost"),
             ("mysql://a:hunter2@localhost/x?socket=s", "slash"),
-            ("mysql://a:hunter2@localhost/x?socket=/s&ssl-mode=required", "leave out ssl-mode"),
+            ("mysql://a:hunter2@localhost/x?socket=/s&ssl-mode=required", "remove ssl-mode"),
         ] {
             let error = MysqlConfig::from_url(url).map(drop).unwrap_err().to_string();
             assert!(error.contains(word) && error.contains("write mysql://"), "{url}: {error}");

@@ -83,7 +83,7 @@ impl PostgresBackend {
     /// A store on the servers of `config`. The first call connects to them.
     ///
     /// # Errors
-    /// The file of authorities cannot be used.
+    /// The CA file cannot be used.
     pub fn new(config: PostgresConfig) -> Result<Self, Failure> {
         let names = StoredNames(config.namespace.clone());
         let connector = Arc::new(PostgresConnector::new(config)?);

@@ -50,7 +50,7 @@ impl PostgresConfig {
         self
     }
 
-    /// Sets whether waiting clients learn of a release at once.
+    /// Sets whether waiting clients are notified of releases.
     pub const fn broadcast(mut self, broadcast: bool) -> Self {
         self.broadcast = broadcast;
         self

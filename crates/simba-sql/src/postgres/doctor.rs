@@ -108,15 +108,18 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
     findings.push(if facts.is("standby", "true") || facts.is("read_only", "on") {
         Finding::fail(
             "the server accepts no writes: it is a standby or read-only",
-            "name the primary or all hosts",
+            "put the primary in the URL, or list all hosts",
         )
     } else {
         Finding::ok("the server is the primary and accepts writes")
     });
     findings.push(if facts.is("rights", "true") {
-        Finding::ok("the user has the rights that Simba needs")
+        Finding::ok("the user has the privileges that Simba needs")
     } else {
-        Finding::fail("the user lacks rights on the tables", "run the statements of `simba schema grants`")
+        Finding::fail(
+            "the user lacks privileges on the tables",
+            "run the statements of `simba schema grants`",
+        )
     });
     findings.push(if facts.is("isolation", "read committed") {
         Finding::ok("transactions are read committed")
@@ -127,10 +130,10 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
         )
     });
     findings.push(if facts.number("triggers") >= 3 {
-        Finding::ok("the triggers of simba_lease are on")
+        Finding::ok("the triggers of simba_lease are enabled")
     } else {
         let text =
-            "triggers of simba_lease are missing or off, so owners do not notice changes at the prompt";
+            "triggers of simba_lease are missing or disabled, so owners do not notice manual changes to the table";
         Finding::fail(text, "run: alter table simba_lease enable trigger all")
     });
     findings.push(facts.counts());
@@ -139,7 +142,7 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
         let millis = facts.number(limit);
         if (1..1_000).contains(&millis) {
             let text = format!(
-                "the user's {limit} is {millis} ms, so calls may end early and leaders may lose their terms"
+                "the user's {limit} is {millis} ms, so calls may be cancelled early and leaders may lose their terms"
             );
             findings.push(Finding::new(
                 Level::Warn,
@@ -159,28 +162,28 @@ async fn releases(slot: &ConnectionSlot, deadline: Deadline) -> Finding {
     if !slot.connector().config().broadcast {
         return Finding::new(
             Level::Note,
-            "waiting clients find released leases by polling (broadcast=off)",
+            "waiting nodes find released leases by polling (broadcast=off)",
             "",
         );
     }
     match hears_releases(slot, deadline).await {
         Ok(true) if slot.connector().keeps_queues() => {
-            Finding::ok("waiting clients learn of a release at once")
+            Finding::ok("waiting nodes are notified of releases immediately")
         }
         Ok(true) => Finding::new(
             Level::Note,
-            "the tables have no queues that this user may use, so all waiting clients try after each release",
+            "the wait queues are missing or this user may not use them, so all waiting nodes retry after each release",
             "run `simba schema apply` as the owner of the tables",
         ),
         Ok(false) => Finding::new(
             Level::Warn,
-            "there is a pooler, behind which waiting clients cannot learn of releases",
+            "the connection goes through a pooler, so waiting nodes are not notified of releases",
             "add ?broadcast=off to the URL",
         ),
         Err(failure) => Finding::new(
             Level::Warn,
             format!("cannot listen for releases: {}", failure.message),
-            "if that lasts, add ?broadcast=off to the URL",
+            "if this persists, add ?broadcast=off to the URL",
         ),
     }
 }
@@ -212,8 +215,7 @@ fn connections(facts: &Facts) -> Vec<Finding> {
         Finding::ok(text)
     }];
     if facts.is("track_activities", "off") {
-        let text =
-            "track_activities is off, so calls that have timed out stay on the server and hold their rows";
+        let text = "track_activities is off, so calls that have timed out keep running on the server and hold their row locks";
         findings.push(Finding::new(Level::Warn, text, "set track_activities on"));
     }
     findings
@@ -224,23 +226,24 @@ fn encryption(config: &PostgresConfig, is_encrypted: bool) -> Option<Finding> {
         _ if config.hosts.iter().all(is_socket) => return None,
         _ if !config.encrypts() && !is_encrypted => "the connection is not encrypted",
         CertificateCheck::Nothing => {
-            "the URL does not demand a check of the server's certificate, so another server could pass for it"
+            "the URL does not require verification of the server's certificate, so another server could impersonate it"
         }
         CertificateCheck::Authority => {
-            "the URL does not demand a check of the server's name, so another server with a certificate of the same \
-                             authority could pass for it"
+            "the URL does not require verification of the server's host name, so another server with a certificate from the same CA \
+             could impersonate it"
         }
         CertificateCheck::Identity => return None,
     };
-    Some(Finding::new(Level::Note, text, "write sslmode=verify-full in the URL"))
+    Some(Finding::new(Level::Note, text, "set sslmode=verify-full in the URL"))
 }
 
 fn promise(facts: &Facts) -> TokenPromise {
     if facts.is("fsync", "off") || facts.is("full_page_writes", "off") {
         return TokenPromise {
             survives: Survives::WhileItRuns,
-            reason: "the server answers before its disk has the data (fsync or full_page_writes is off)"
-                .into(),
+            reason:
+                "the server acknowledges commits before they are on disk (fsync or full_page_writes is off)"
+                    .into(),
             advice: "set fsync on and full_page_writes on".into(),
         };
     }
@@ -248,36 +251,39 @@ fn promise(facts: &Facts) -> TokenPromise {
         return TokenPromise {
             survives: Survives::WhileItRuns,
             reason: "cannot read the server's settings".into(),
-            advice: "let this user read pg_settings".into(),
+            advice: "allow this user to read pg_settings".into(),
         };
     }
     let crash = |reason: &str, advice: &str| TokenPromise {
         survives: Survives::Crash,
-        reason: format!("the server writes each token to its disk before it answers; {reason}"),
+        reason: format!("the server writes each token to disk before it replies; {reason}"),
         advice: advice.into(),
     };
     if facts.get("synchronous_standby_names").is_empty() {
-        let reason = "a failover to an asynchronous standby may lose the last ones";
+        let reason = "a failover to an asynchronous standby may lose the most recent ones";
         return crash(reason, "set synchronous_standby_names to survive a failover");
     }
     // Simba turns `off` into `on` for its calls.
     if facts.is("synchronous_commit", "local") {
-        let reason = "with synchronous_commit = local it does not wait for a standby, and a failover may lose the last ones";
+        let reason = "with synchronous_commit = local it does not wait for a standby, and a failover may lose the most recent ones";
         return crash(reason, "run: alter role ROLE set synchronous_commit = on");
     }
     if facts.is("sync_replicas", "0") {
         return if facts.is("sees_replicas", "true") {
-            crash("no synchronous standby is connected", "start one that synchronous_standby_names names")
+            crash(
+                "no synchronous standby is connected",
+                "start a standby that is listed in synchronous_standby_names",
+            )
         } else {
             crash(
                 "synchronous_standby_names is set, but this user may not see whether such a standby is connected",
-                "ask as a superuser: select application_name, sync_state from pg_stat_replication; or grant pg_read_all_stats to this user",
+                "run as a superuser: select application_name, sync_state from pg_stat_replication; or grant pg_read_all_stats to this user",
             )
         };
     }
     TokenPromise {
         survives: Survives::Failover,
-        reason: "a synchronous standby has each token before the server answers".into(),
+        reason: "a synchronous standby has each token before the server replies".into(),
         advice: String::new(),
     }
 }

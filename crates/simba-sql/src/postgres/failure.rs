@@ -33,10 +33,10 @@ pub(crate) fn during(config: &PostgresConfig, error: &Error) -> Failure {
 /// The driver has no kinds of these errors.
 fn of_connection(causes: &str) -> (FailureKind, Effect, &'static str) {
     if causes.contains("password missing") {
-        let advice = "the server wants a password: write it into the URL, PGPASSWORD or ~/.pgpass, a file that only its owner may read";
+        let advice = "the server requires a password: put it in the URL, PGPASSWORD or ~/.pgpass (which must be readable only by its owner)";
         return (FailureKind::Denied, Effect::None, advice);
     }
-    let advice = "check that it runs, that this host reaches it, and that it accepts the sslmode of the URL";
+    let advice = "check that the server is running and reachable from this host, and that it accepts the sslmode of the URL";
     (FailureKind::Unreachable, Effect::Unknown, advice)
 }
 
@@ -48,7 +48,7 @@ fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
         let advice = "the tables are missing: run `simba schema apply`, or check the user's search_path";
         return (FailureKind::Unsuitable, Effect::None, advice);
     }
-    const LOGIN: &str = "check the user, the password and the database of the URL; if the server requires TLS, add ?sslmode=verify-full";
+    const LOGIN: &str = "check the user, password and database in the URL; if the server requires TLS, add ?sslmode=verify-full";
     match code.code().split_at(2.min(code.code().len())) {
         // PgBouncer gives this code to all its errors. It refuses a password in the same words as the server.
         ("08", "P01") if error.message().ends_with("authentication failed") => {
@@ -64,21 +64,25 @@ fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
         ("25", "006") => (
             FailureKind::Busy,
             Effect::None,
-            "the server is a standby, or default_transaction_read_only is on; name the primary, and a role that may write",
+            "the server is a standby, or default_transaction_read_only is on; connect to the primary, with a role that may write",
         ),
         ("28", _) | ("3D", _) => (FailureKind::Denied, Effect::None, LOGIN),
-        ("42", "501") => {
-            (FailureKind::Denied, Effect::None, "give the user the rights that `simba schema grants` lists")
-        }
+        ("42", "501") => (
+            FailureKind::Denied,
+            Effect::None,
+            "grant the user the privileges that `simba schema grants` lists",
+        ),
         ("55", "P03") => {
             (FailureKind::Busy, Effect::None, "another transaction has held a lock for too long; retrying")
         }
-        ("57", "014") => {
-            (FailureKind::Busy, Effect::None, "a statement_timeout or a person has ended the call; retrying")
-        }
+        ("57", "014") => (
+            FailureKind::Busy,
+            Effect::None,
+            "a statement_timeout or an administrator cancelled the query; retrying",
+        ),
         ("57", "P03") | ("40" | "53" | "55", _) => (FailureKind::Busy, Effect::None, "retrying"),
         ("57" | "08" | "58" | "XX", _) => (FailureKind::Unreachable, Effect::Unknown, "retrying"),
-        _ => (FailureKind::Unsuitable, Effect::None, "see the message of the server"),
+        _ => (FailureKind::Unsuitable, Effect::None, "see the server's message"),
     }
 }
 

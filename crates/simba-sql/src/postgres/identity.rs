@@ -74,7 +74,7 @@ pub(crate) async fn identify(
 fn found(rows: &[Row], new: Option<StoreId>) -> Parsed<(IdentityState, String)> {
     let row = rows.first().ok_or("no row")?;
     let id = column::<Option<&str>>(row, 0)?.map(str::parse).transpose();
-    let id = id.map_err(|_| "the row `store` of simba_meta is no identity")?;
+    let id = id.map_err(|_| "the row `store` of simba_meta is not a valid store identity")?;
     let schema: &str = column(row, 2)?;
     let place = match column::<Option<&str>>(row, 3)? {
         None => format!("schema {schema}"),

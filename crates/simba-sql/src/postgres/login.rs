@@ -112,7 +112,7 @@ impl Logins {
             && may_refuse_options(error)
         {
             let text = format!(
-                "{}; poolers refuse options: leave them out, and run: alter role ROLE set search_path = SCHEMA",
+                "{}; poolers reject the options parameter: remove it, and run: alter role ROLE set search_path = SCHEMA",
                 failure.message
             );
             return Failure::new(FailureKind::Unsuitable, Effect::None, text);

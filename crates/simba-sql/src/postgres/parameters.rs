@@ -59,7 +59,7 @@ const IDLE: [&str; 10] = [
     "tcp_user_timeout",
 ];
 
-const NO_CRL: &str = "remove it: Simba reads no certificate revocation lists";
+const NO_CRL: &str = "remove it: Simba does not read certificate revocation lists";
 const NO_KERBEROS: &str = "Kerberos is not supported; use a password or a certificate";
 const SEARCH_PATH: &str = "write options=-csearch_path%3DSCHEMA instead";
 const VERIFY: &str = "remove it, and authenticate the server with sslmode=verify-full";
@@ -81,8 +81,13 @@ const LIMITED: [(&str, &str, &[&str], &str); 17] = [
     ("sslcertmode", "PGSSLCERTMODE", &["allow", "disable"], VERIFY),
     ("sslcrl", "PGSSLCRL", &[], NO_CRL),
     ("sslcrldir", "PGSSLCRLDIR", &[], NO_CRL),
-    ("sslnegotiation", "", &["postgres"], "remove it: Simba asks the server for TLS as older clients do"),
-    ("sslpassword", "", &[], "name a key file without a password"),
+    (
+        "sslnegotiation",
+        "",
+        &["postgres"],
+        "remove it: Simba always negotiates TLS with an SSLRequest, as older clients do",
+    ),
+    ("sslpassword", "", &[], "use a key file without a passphrase"),
     ("target_session_attrs", "", &["any", "read-write", "primary"], "leases need the primary"),
 ];
 
@@ -137,7 +142,7 @@ impl Given<'_> {
 }
 
 impl PostgresConfig {
-    /// Parses `postgres://[USER[:PASSWORD]@][HOST[:PORT][,HOST..]][/DATABASE]`, with the parameters and the meanings of libpq. Of several
+    /// Parses `postgres://[USER[:PASSWORD]@][HOST[:PORT][,HOST..]][/DATABASE]`, with the parameters and the semantics of libpq. Of several
     /// hosts, the store uses the one that accepts writes.
     ///
     /// | parameter | values |
@@ -146,10 +151,11 @@ impl PostgresConfig {
     /// | `sslrootcert`, `sslcert`, `sslkey` | PEM files |
     /// | `host`, `hostaddr`, `port`, `dbname`, `user`, `password`, `passfile` | what the URL leaves out |
     /// | `options`, `application_name`, `channel_binding`, `connect_timeout` | as for libpq |
-    /// | `broadcast` | `on` (the default), or `off` behind a pooler: whether waiting clients learn of a release at once |
+    /// | `broadcast` | `on` (the default), or `off` behind a pooler: whether waiting clients are notified of releases |
     ///
     /// It reads `PGHOST`, `PGPORT`, `PGDATABASE` and `PGUSER` if the URL names no host or no user, and `PGPASSWORD`, `PGPASSFILE`,
-    /// `PGCHANNELBINDING` and libpq's `PGSSL..` variables for what it leaves out. It refuses a security setting that it cannot honour.
+    /// `PGCHANNELBINDING` and libpq's `PGSSL..` environment variables for what it leaves out. It refuses a security setting that it cannot
+    /// honour.
     ///
     /// # Errors
     /// [`UrlError`] says what is wrong with the URL. It does not show the URL, which may hold a password.
@@ -206,8 +212,8 @@ fn place(url: &StoreUrl<'_>, given: &Given<'_>) -> Result<(Config, Vec<Address>)
 
     let unreadable = |_| {
         KIND.refuse(
-            "the user, password, host, port, database or a parameter cannot be read; write special characters as %XX, and a number for \
-             connect_timeout",
+            "the user, password, host, port, database or a parameter cannot be parsed; percent-encode special characters as %XX, and \
+             use a number for connect_timeout",
         )
     };
     let listed: Config =
@@ -240,7 +246,7 @@ fn place(url: &StoreUrl<'_>, given: &Given<'_>) -> Result<(Config, Vec<Address>)
 fn hosts(written: &str, given: &Given<'_>, gap: &dyn Fn(&str) -> Option<String>) -> Result<String, UrlError> {
     let escaped = |list: &str| list.split(',').map(escape).collect::<Vec<_>>().join(",");
     let list = match (given.get("host"), given.get("hostaddr")) {
-        (Some(_), Some(_)) => return Err(KIND.refuse("write only one of host and hostaddr")),
+        (Some(_), Some(_)) => return Err(KIND.refuse("set only one of host and hostaddr")),
         (Some(list), None) | (None, Some(list)) => escaped(list),
         (None, None) if written.is_empty() || written.starts_with(':') => {
             let usual = || escape(usual_folder());
@@ -304,8 +310,9 @@ fn ssl_mode(given: &Given<'_>) -> Result<Option<&'static str>, UrlError> {
         strictest = strictest.max(Some(rank.ok_or_else(unknown)?));
     }
     if strictest.is_none() && given.variable("PGSERVICE").is_some() {
-        return Err(KIND
-            .refuse("Simba does not read the service of PGSERVICE, which may demand TLS: add its sslmode"));
+        return Err(KIND.refuse(
+            "Simba does not read the service that PGSERVICE names, which may require TLS: add its sslmode",
+        ));
     }
     Ok(strictest.map(|rank| MODES[rank]))
 }
@@ -328,7 +335,7 @@ fn tls(given: &Given<'_>, hosts: &[Address], server: &mut Config) -> Result<(Tls
         }
         Some(mode) if is_system && mode != "disable" => {
             return Err(KIND.refuse(
-                "sslrootcert=system needs sslmode=verify-full, since everybody can get such a certificate",
+                "sslrootcert=system needs sslmode=verify-full, because anyone can get a certificate from a public CA",
             ));
         }
         Some(mode) => mode,
@@ -364,7 +371,7 @@ fn identity(given: &Given<'_>) -> Result<Option<(PathBuf, PathBuf)>, UrlError> {
         _ if given.either("sslcertmode", "PGSSLCERTMODE").as_deref() == Some("disable") => Ok(None),
         (Some(cert), Some(key)) => Ok(Some((cert, key))),
         (None, _) if given.get("sslkey").is_none() => Ok(None),
-        _ => Err(KIND.refuse("sslcert and sslkey go together: one of them is missing")),
+        _ => Err(KIND.refuse("sslcert and sslkey must be set together: one of them is missing")),
     }
 }
 
@@ -492,7 +499,7 @@ mod tests {
             ("postgres:x:hunter2", "no ://"),
             ("http://a:hunter2@b", "postgres"),
             ("postgres://a:hunter2@h,,i/x", "host is missing"),
-            ("postgres://a:hunter2@h:99999/x", "cannot be read"),
+            ("postgres://a:hunter2@h:99999/x", "cannot be parsed"),
             ("postgres://a:hunter2?x=1@h/x", "%3F"),
             ("postgres://a:hun#ter2@h/x", "%23"),
             ("postgres://a:hunter2@h?pool=3", "\"pool\" is not known"),

@@ -33,7 +33,7 @@ pub(crate) fn page(rows: &[Row], names: &StoredNames) -> Parsed<RecordPage> {
         let version = RecordVersion(column::<i64>(row, 1)?.cast_unsigned());
         let record =
             names.name(key).and_then(|name| Record::unpack(name, version, &String::from_utf8_lossy(content)));
-        record.ok_or_else(|| format!("the record {key:?} has another format"))
+        record.ok_or_else(|| format!("the record {key:?} has an unknown format"))
     };
     rows.iter().map(record).collect()
 }

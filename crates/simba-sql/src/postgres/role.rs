@@ -26,11 +26,11 @@ pub(crate) async fn of_primary(config: &PostgresConfig, client: &MarkedClient) -
     if is_standby == "true" {
         return refuse(
             FailureKind::Busy,
-            "the server is a standby, which does not allow writes; name the primary or all hosts",
+            "the server is a standby, which does not allow writes; put the primary in the URL, or list all hosts",
         );
     }
     if is_read_only == "on" && !client.query_typed(IS_VIEWER, &[]).await.is_ok_and(|rows| !rows.is_empty()) {
-        let what = "the server does not allow writes, because default_transaction_read_only is on; name the primary or all hosts";
+        let what = "the server does not allow writes, because default_transaction_read_only is on; put the primary in the URL, or list all hosts";
         return refuse(FailureKind::Busy, what);
     }
     for (name, found) in CHOOSE_TABLES.iter().zip(&settings) {
@@ -38,8 +38,8 @@ pub(crate) async fn of_primary(config: &PostgresConfig, client: &MarkedClient) -
         let wanted = setting(config.server.get_options().unwrap_or_default(), name);
         if let Some(wanted) = wanted.filter(|wanted| plain(wanted) != plain(found)) {
             let what = format!(
-                "the URL's options set {name} to {wanted:?}, but the connection has {found:?}, so it could find other tables; a pooler \
-                 has dropped the options: connect directly, or run: alter role ROLE set {name} = {wanted}"
+                "the URL's options set {name} to {wanted:?}, but the connection has {found:?}, so it could use the wrong tables; a \
+                 pooler has dropped the options: connect directly, or run: alter role ROLE set {name} = {wanted}"
             );
             return refuse(FailureKind::Unsuitable, &what);
         }

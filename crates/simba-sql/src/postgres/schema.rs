@@ -29,7 +29,7 @@ grant select, insert, update on simba_record to simba;
 grant usage on sequence simba_keyed_token to simba;
 ";
 
-/// The statements that create the tables and functions, for applying them by hand.
+/// The statements that create the tables and functions, for applying them manually.
 ///
 /// ```
 /// assert!(simba_sql::postgres::schema::sql().contains("create table simba_lease"));

@@ -25,14 +25,14 @@ pub(crate) async fn find(
         None if create => apply(client).await.map_err(|error| not_made(before(config, &error)))?,
         None => {
             return unsuitable(
-                "the tables of Simba are missing; run `simba schema apply`, or check the user's search_path",
+                "Simba's tables are missing; run `simba schema apply`, or check the user's search_path",
             );
         }
     };
     if found != schema::VERSION {
         return unsuitable(&format!(
-            "the tables have version {found}, and this program needs version {}; use a program of that version, or another \
-             schema in the search_path",
+            "the tables have schema version {found}, but this version of Simba needs version {}; use a matching version of Simba, or \
+             another schema in the search_path",
             schema::VERSION
         ));
     }

@@ -48,7 +48,7 @@ pub(crate) async fn watch<'a>(
         // Servers and poolers end quiet connections.
         if !soon.left().is_zero() {
             let text = format!(
-                "{}: the listening connection ended; listening again",
+                "{}: the listening connection closed; reconnecting",
                 sessions.connector().config().shown()
             );
             return Failure::new(FailureKind::Unreachable, Effect::None, text);
@@ -140,7 +140,7 @@ fn pass_on(word: &str, names: &StoredNames, sink: &HintSink) {
 
 fn behind_a_pooler(config: &PostgresConfig) -> Failure {
     let text: String = format!(
-        "{}: notifications do not arrive, as behind a pooler; use a direct connection, or add ?broadcast=off to the URL \
+        "{}: notifications do not arrive, which is typical behind a pooler; use a direct connection, or add ?broadcast=off to the URL \
          to stop listening",
         config.shown()
     );

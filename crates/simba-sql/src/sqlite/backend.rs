@@ -53,7 +53,7 @@ impl SqliteBackend {
     /// A store in the file of `config`. The first call opens it.
     ///
     /// # Errors
-    /// The path cannot be a store: it is a directory, its folder is missing, the file is no database, it is on a network file system,
+    /// The path cannot be a store: it is a directory, its directory is missing, the file is not a database, it is on a network file system,
     /// this user lacks permissions, or this process was forked from one that has the file open.
     pub fn new(config: SqliteConfig) -> Result<Self, Failure> {
         refuse_inherited(config.path())?;
@@ -126,7 +126,7 @@ impl Backend for SqliteBackend {
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
         if i64::try_from(lease.as_nanos()).is_err() {
             return Err(unsuitable(format!(
-                "cannot use a lease time of {}; use at most 365 days",
+                "cannot use a lease duration of {}; use at most 365 days",
                 Exactly(lease)
             )));
         }

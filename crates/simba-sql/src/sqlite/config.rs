@@ -37,11 +37,11 @@ impl SqliteConfig {
     }
 
     /// Parses `sqlite:PATH`. It also accepts `sqlite://` before an absolute path, as other tools write it. `%XX` stands for a byte of the
-    /// path, such as `%20` for a blank. Blanks, quotes and invisible characters around the URL do not count.
+    /// path, such as `%20` for a space. Whitespace, quotes and invisible characters around the URL are ignored.
     ///
     /// # Errors
     /// [`UrlError`] quotes the URL and says what is wrong with it. Earlier versions took such characters and `%XX` as parts of the path. If
-    /// the URL names another file than it did then, and the earlier one exists, that is an error too.
+    /// the URL names a different file than it did then, and the earlier one exists, that is an error too.
     pub fn from_url(url: &str) -> Result<Self, UrlError> {
         let refuse = |fault| UrlError::new(url, fault);
         let path = read_path(trim_url(url)).map_err(|fault| {
@@ -153,21 +153,21 @@ fn read_path(url: &str) -> Result<PathBuf, String> {
     }
     let path = match rest.strip_prefix("//") {
         Some(path) if path.starts_with('/') => path,
-        Some(_) => return Err("a file has no host, so write one slash or three".to_owned()),
+        Some(_) => return Err("a file URL has no host, so use one slash or three".to_owned()),
         None => rest,
     };
     let fault = if path.is_empty() {
         "the path is missing"
     } else if path == ":memory:" {
-        "processes cannot share a database in memory"
+        "processes cannot share an in-memory database"
     } else if path.contains(['?', '#']) {
         "it must have no parameters after ? or #"
     } else if path.trim() != path
         || path.split('/').any(|part| part.starts_with(is_quote) || part.ends_with(is_quote))
     {
-        "the path has a quote or a blank that may have come with a copy; remove it, or write it as %XX"
+        "the path has a quote or whitespace, possibly from copy and paste; remove it, or percent-encode it as %XX"
     } else if path.starts_with('~') && path.contains('/') {
-        "~ names another folder for each user; write the whole path, or ./~ for a folder of that name"
+        "~ is a different directory for each user; use the absolute path, or ./~ for a directory of that name"
     } else {
         let path = decode(path);
         if !path.as_os_str().as_bytes().contains(&0) {
@@ -217,7 +217,7 @@ fn is_another_store(earlier: &Path, path: &Path) -> bool {
     earlier != path && earlier.canonicalize().is_ok_and(|earlier| path.canonicalize().ok() != Some(earlier))
 }
 
-/// Why a text is not the URL of an `SQLite` file.
+/// Why a string is not the URL of an `SQLite` file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UrlError {
     given: String,

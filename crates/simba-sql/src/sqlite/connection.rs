@@ -221,7 +221,7 @@ fn set_up(
     configure(conn, config, stop_at).map_err(|e| before(path, &e))?;
     if conn.is_readonly("main").map_err(|e| before(path, &e))? {
         return Err(denied(format!(
-            "{} is read-only for this user; give the user the right to write the file and its folder",
+            "{} is read-only for this user; give the user write permission on the file and its directory",
             path.display()
         )));
     }
@@ -276,12 +276,11 @@ fn ensure_schema(conn: &Connection, path: &Path, create: bool, limit: Limit) -> 
             Ok(())
         }
         SchemaState::Missing => Err(unsuitable(format!(
-            "{shown} has no tables of Simba; create them with `simba schema apply`, or let a client that may create them open \
-             the file once"
+            "{shown} does not contain Simba's tables; create them with `simba schema apply`, or let a client that may create them open the file once"
         ))),
         SchemaState::Other(version) => Err(unsuitable(format!(
-            "{shown} has tables of version {version}, and this program needs version {}; use a program of that version, or \
-             another file",
+            "{shown} has tables of schema version {version}, but this version of Simba needs version {}; use a matching version of \
+             Simba, or another file",
             schema::VERSION
         ))),
     }

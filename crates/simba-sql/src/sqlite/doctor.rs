@@ -35,16 +35,16 @@ pub(crate) fn examine(
         Ok(median) => median.as_secs_f64() * 1e3,
         Err(failure) => return Examination::failed(failure.message, ""),
     };
-    let reachable = format!("store reachable, {median:.2} ms median of 9 write transactions");
+    let reachable = format!("store reachable, {median:.2} ms median latency of 9 write transactions");
     let mut findings = vec![Finding::ok(reachable)];
     findings.push(match find_schema(config, limit) {
-        Ok(SchemaState::Present) => Finding::ok(format!("tables of version {}", schema::VERSION)),
+        Ok(SchemaState::Present) => Finding::ok(format!("tables of schema version {}", schema::VERSION)),
         Ok(SchemaState::Missing | SchemaState::NotNeeded) => {
-            Finding::fail("no tables of Simba", "run `simba schema apply`")
+            Finding::fail("Simba's tables are missing", "run `simba schema apply`")
         }
         Ok(SchemaState::Other(version)) => {
-            let advice = format!("this program needs version {}", schema::VERSION);
-            Finding::fail(format!("tables of version {version}"), advice)
+            let advice = format!("this version of Simba needs schema version {}", schema::VERSION);
+            Finding::fail(format!("tables of schema version {version}"), advice)
         }
         Err(failure) => Finding::fail(failure.message, ""),
     });
@@ -90,9 +90,9 @@ fn counts(statements: &Statements, slot: &mut ConnectionSlot, limit: Limit) -> V
         Ok((live, over, leases, check)) => vec![
             Finding::ok(format!("{live} live sessions, {over} expired, {leases} lease names")),
             if check == "ok" {
-                Finding::ok("the file is not damaged")
+                Finding::ok("the file passes the integrity check")
             } else {
-                Finding::fail(format!("the file is damaged: {check}"), "restore a copy, or use a new file")
+                Finding::fail(format!("the file is corrupt: {check}"), "restore a backup, or use a new file")
             },
         ],
         Err(failure) => vec![Finding::fail(failure.message, "")],
@@ -122,13 +122,13 @@ fn log_size(config: &SqliteConfig) -> Option<Finding> {
     const LARGE: u64 = 64 << 20;
     let size = fs::metadata(beside(config.path(), "-wal")).ok()?.len();
     let text = format!("the write-ahead log has grown to {} MiB", size >> 20);
-    let advice = "look for a process that keeps a read transaction open on the file, and end it";
+    let advice = "look for a process that keeps a read transaction open on the file, and stop it";
     (size >= LARGE).then(|| Finding::new(Level::Warn, text, advice))
 }
 
 fn rights(config: &SqliteConfig) -> Option<Finding> {
     let mode = fs::metadata(config.path()).ok()?.permissions().mode();
-    let text = "every user of this host may write the file, and so end or take any lease";
+    let text = "every user of this host can write to the file, and so revoke or take any lease";
     let advice = format!("chmod o-w {}", config.path().display());
     (mode & 0o002 != 0).then(|| Finding::new(Level::Warn, text, advice))
 }
@@ -137,10 +137,10 @@ fn clock_finding(clock: &StoreClock) -> Finding {
     let after = if clock.proves_reboots() {
         "a reboot ends all sessions"
     } else {
-        "this container hides the kernel's boot id, so a session may last for one more lease time after a reboot"
+        "this container hides the kernel's boot id, so a session may last for one more lease duration after a reboot"
     };
     let text = format!(
-        "this host's boot-time clock measures leases, the same for every process; {after} (boot {})",
+        "leases expire by this host's boot-time clock, which all processes share; {after} (boot {})",
         clock.domain()
     );
     Finding::ok(text)
@@ -152,15 +152,15 @@ fn promise(config: &SqliteConfig) -> TokenPromise {
         Some(when) => TokenPromise {
             survives: Survives::WhileItRuns,
             reason: format!(
-                "tokens survive the crash of a process, but {when}; they then restart at 1, and a resource that has seen \
-                 higher ones refuses every owner"
+                "tokens survive the crash of a process, but {when}; they then restart at 1, and a resource that has seen higher ones \
+                 rejects every owner"
             ),
-            advice: "put the file on a permanent disk".into(),
+            advice: "put the file on persistent storage".into(),
         },
         None => TokenPromise {
             survives: Survives::Crash,
-            reason: "the store syncs each token to the disk before it answers".into(),
-            advice: "to share leases between hosts, use a store on a server".into(),
+            reason: "the store syncs each token to disk before it replies".into(),
+            advice: "to share leases between hosts, use a server-based store".into(),
         },
     }
 }
@@ -168,8 +168,8 @@ fn promise(config: &SqliteConfig) -> TokenPromise {
 /// When a file system loses its files, by its magic number.
 fn loses_tokens(magic: u64) -> Option<&'static str> {
     match magic & 0xffff_ffff {
-        0x0102_1994 | 0x8584_58f6 => Some("the file is in memory, and a reboot deletes it"),
-        0x794c_7630 => Some("the file is in the layer of a container, and may be deleted with it"),
+        0x0102_1994 | 0x8584_58f6 => Some("the file is on an in-memory file system, and a reboot deletes it"),
+        0x794c_7630 => Some("the file is in a container's writable layer, and may be deleted with it"),
         _ => None,
     }
 }
@@ -183,7 +183,7 @@ fn space(config: &SqliteConfig) -> Finding {
                 Finding::new(
                     Level::Warn,
                     text,
-                    "free some space: on a full disk no client can acquire or renew a lease",
+                    "free some space: on a full disk no node can acquire or renew a lease",
                 )
             } else {
                 Finding::ok(text)

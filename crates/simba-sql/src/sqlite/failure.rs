@@ -27,25 +27,25 @@ fn translate(path: &Path, error: &Error, effect: Effect) -> Failure {
         ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked => (
             FailureKind::Busy,
             format!(
-                "{path} is locked by another process for longer than this call may wait; look for a long transaction on it"
+                "{path} is locked by another process for longer than this call's timeout; look for a long-running transaction on it"
             ),
         ),
         ErrorCode::OperationInterrupted => {
-            (FailureKind::TimedOut, format!("{path}: the call was interrupted at its time limit; retrying"))
+            (FailureKind::TimedOut, format!("{path}: the call timed out; retrying"))
         }
         ErrorCode::ReadOnly => (
             FailureKind::Denied,
             format!(
-                "{path} is read-only for this user; give the user the right to write the file and its folder"
+                "{path} is read-only for this user; give the user write permission on the file and its directory"
             ),
         ),
         ErrorCode::PermissionDenied | ErrorCode::AuthorizationForStatementDenied => (
             FailureKind::Denied,
-            format!("{path}: access denied; give the user the right to read and write the file"),
+            format!("{path}: access denied; give the user read and write permission on the file"),
         ),
         ErrorCode::CannotOpen => (
             FailureKind::Denied,
-            format!("cannot open {path}; check that its folder exists and that this user may write there"),
+            format!("cannot open {path}; check that its directory exists and that this user can write to it"),
         ),
         ErrorCode::DiskFull => {
             (FailureKind::Busy, format!("{path}: the disk is full, and nothing has changed; free some space"))
@@ -53,7 +53,7 @@ fn translate(path: &Path, error: &Error, effect: Effect) -> Failure {
         ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt => (
             FailureKind::Unsuitable,
             format!(
-                "{path} is not an SQLite database, or it is damaged; name another file, or restore a copy. Simba has not changed it"
+                "{path} is not an SQLite database, or it is corrupt; use another file, or restore a backup. Simba has not changed it"
             ),
         ),
         ErrorCode::SystemIoFailure => {
@@ -73,6 +73,6 @@ pub(crate) fn denied(text: impl Into<String>) -> Failure {
 }
 
 pub(crate) fn timed_out(path: &Path) -> Failure {
-    let text = format!("{}: the call's time limit passed before it could start; retrying", path.display());
+    let text = format!("{}: the call timed out before it could start; retrying", path.display());
     Failure::new(FailureKind::TimedOut, Effect::None, text)
 }

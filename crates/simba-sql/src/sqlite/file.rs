@@ -62,7 +62,7 @@ pub(crate) fn check_access(path: &Path, suffix: &str) -> Result<(), Failure> {
     match accessat(CWD, &file, Access::READ_OK | Access::WRITE_OK, AtFlags::EACCESS) {
         Ok(()) | Err(rustix::io::Errno::NOENT) => Ok(()),
         Err(error) => Err(denied(format!(
-            "this user cannot read and write {} ({error}); give the user the rights to do both, on all of {}*",
+            "this user cannot read and write {} ({error}); give the user read and write permission on all of {}*",
             file.display(),
             path.display()
         ))),
@@ -81,18 +81,20 @@ pub(crate) fn check_file(path: &Path, create: bool) -> Result<(), Failure> {
             };
             if !folder.is_dir() {
                 let text = format!(
-                    "cannot create {shown}: its folder {} does not exist; make it first",
+                    "cannot create {shown}: its directory {} does not exist; create it first",
                     folder.display()
                 );
                 return Err(unsuitable(text));
             }
             if !create {
-                let advice = "name an existing store, or create it with `simba run` or `simba schema apply`";
+                let advice = "use an existing store, or create it with `simba run` or `simba schema apply`";
                 return Err(unsuitable(format!("{shown} does not exist; {advice}")));
             }
             refuse_network(folder)
         }
-        Err(error) => Err(denied(format!("cannot read {shown} ({error}); check the rights on its folders"))),
+        Err(error) => Err(denied(format!(
+            "cannot read {shown} ({error}); check the permissions of its parent directories"
+        ))),
     }
 }
 
@@ -104,11 +106,11 @@ fn check_present(path: &Path, meta: &Metadata) -> Result<(), Failure> {
         return Err(unsuitable(text));
     }
     if kind.is_socket() || kind.is_fifo() || kind.is_char_device() || kind.is_block_device() {
-        return Err(unsuitable(format!("{shown} is not an ordinary file; give the path of one")));
+        return Err(unsuitable(format!("{shown} is not a regular file; give the path of one")));
     }
     if meta.nlink() > 1 {
         return Err(unsuitable(format!(
-            "{shown} has a second name (a hard link), and SQLite would keep a log for each; remove the other name"
+            "{shown} has more than one hard link, and SQLite would keep a separate write-ahead log for each; remove the other link"
         )));
     }
     refuse_network(path)?;

@@ -120,8 +120,8 @@ pub(crate) fn refuse_inherited(path: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     Err(unsuitable(format!(
-        "this process was forked from one that has {} open, and SQLite would take the parent's locks for its own; use the store only \
-         after the fork, start the child with `exec` (in Python, the start method `spawn`), or use a store on a server",
+        "this process was forked from one that has {} open, and SQLite would mistake the parent's locks for its own; use the store only \
+         after the fork, start the child with `exec` (in Python, the start method `spawn`), or use a server-based store",
         path.display()
     )))
 }
@@ -132,8 +132,7 @@ impl Usage {
             return Ok(());
         }
         let text = format!(
-            "the log of {} was removed while it was in use; retrying when this process has closed its old connections, within \
-             seconds",
+            "the write-ahead log of {} was removed while it was in use; retrying when this process has closed its old connections, within seconds",
             path.display()
         );
         Err(Failure::new(FailureKind::Unreachable, Effect::None, text))
@@ -235,7 +234,7 @@ pub(crate) fn clear(path: &Path, limit: Limit) -> Result<(), Failure> {
     }
     let refused = |error: io::Error| {
         denied(format!(
-            "{} was deleted, and its log cannot be removed ({error}); remove the files whose names begin with it",
+            "{} was deleted, and its write-ahead log cannot be removed ({error}); remove the files whose names begin with that path",
             path.display()
         ))
     };

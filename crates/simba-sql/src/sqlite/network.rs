@@ -87,8 +87,8 @@ pub(crate) fn refuse_network(path: &Path) -> Result<(), Failure> {
     match name {
         None => Ok(()),
         Some(name) => Err(unsuitable(format!(
-            "{} is on a network file system ({name}), and SQLite leases work on one host only; put the file on a local disk, or \
-             use a store on a server",
+            "{} is on a network file system ({name}), and SQLite leases work on one host only; put the file on a local disk, or use a \
+             server-based store",
             path.display()
         ))),
     }
@@ -103,7 +103,7 @@ fn shared_mount(path: &Path) -> Option<&'static str> {
     let kind = mounted_type(&mounts, &mount_of(path)?)?;
     let shared = SHARED.iter().find(|shared| shared.eq_ignore_ascii_case(kind)).copied()?;
     Some(if shared == "fakeowner" {
-        "a folder that Docker Desktop shares with its virtual machine"
+        "a directory that Docker Desktop shares with its virtual machine"
     } else {
         shared
     })
@@ -119,8 +119,8 @@ pub(crate) fn refuse_lone_mount(path: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     Err(unsuitable(format!(
-        "{} is mounted without its folder, and SQLite would keep a separate log for each path of the file; mount the folder of the \
-         file instead",
+        "{} is mounted without its directory, and SQLite would keep a separate write-ahead log for each path of the file; mount the \
+         file's directory instead",
         path.display()
     )))
 }

@@ -12,7 +12,7 @@ const SQL: &str =
 /// The part that tables of earlier programs lack.
 pub(crate) const QUEUES: &str = include_str!("queues.sql");
 
-/// The statements that create the tables, for applying them by hand.
+/// The statements that create the tables, for applying them manually.
 ///
 /// ```
 /// assert!(simba_sql::sqlite::schema::sql().contains("create table simba_lease"));

@@ -81,7 +81,7 @@ impl Drop for StopOnDrop {
 }
 
 fn no_watch(error: &dyn std::fmt::Display) -> Failure {
-    let text = format!("cannot watch for releases ({error}); waiting clients find free leases by polling");
+    let text = format!("cannot watch for releases ({error}); waiting nodes find free leases by polling");
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
 }
 
@@ -89,7 +89,7 @@ fn stopped_by_itself() -> Failure {
     Failure::new(
         FailureKind::Unreachable,
         Effect::None,
-        "the watch for releases has ended; starting it again",
+        "the watch for releases was interrupted; restarting it",
     )
 }
 

@@ -70,9 +70,7 @@ impl Worker {
             Some(sender) => sender,
             // A later call may find a free process.
             None => self.start().map_err(|error| {
-                unsuitable(format!(
-                    "cannot start a thread for the store: {error}; raise the limit of processes"
-                ))
+                unsuitable(format!("cannot start a thread for the store: {error}; raise the process limit"))
             })?,
         };
         calls.insert(sender).send(call).map_err(|_| ended())
@@ -96,6 +94,6 @@ impl Worker {
 }
 
 fn ended() -> Failure {
-    let text = "the store's thread has ended; this is a bug of simba-sql, please report it";
+    let text = "the store's thread has exited; this is a bug in simba-sql, please report it";
     Failure::new(FailureKind::Unsuitable, Effect::Unknown, text)
 }

@@ -53,11 +53,11 @@ fn what_is_no_file_is_refused() {
     assert_refused(
         &folder.join("no/such/place.db"),
         FailureKind::Unsuitable,
-        &["does not exist", "make it first"],
+        &["does not exist", "create it first"],
     );
     let pipe = rig.folder().join("pipe");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    assert_refused(&pipe, FailureKind::Unsuitable, &["not an ordinary file"]);
+    assert_refused(&pipe, FailureKind::Unsuitable, &["not a regular file"]);
 }
 
 #[test]
@@ -248,7 +248,10 @@ fn a_link_to_a_file_that_is_not_there_yet_is_that_file() {
     let store = |path| SqliteBackend::new(SqliteConfig::new(path)).unwrap();
     let early = store(rig.folder().join("far.db"));
     let failure = Node::open(early.clone(), FOREVER).unwrap_err();
-    assert!(failure.message.contains("its folder") && failure.message.contains("make it first"), "{failure}");
+    assert!(
+        failure.message.contains("its directory") && failure.message.contains("create it first"),
+        "{failure}"
+    );
     fs::create_dir(&folder).unwrap();
     let a = Node::open(early, FOREVER).unwrap();
     let b = Node::open(store(folder.join("leases.db")), FOREVER).unwrap();

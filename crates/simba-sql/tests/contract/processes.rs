@@ -320,11 +320,11 @@ fn a_write_that_the_kernel_refuses_loses_nothing_that_was_granted() {
 
 fn be_refused(folder: &Path) {
     for (file, words) in [
-        ("read-only.db", &["read-only", "unreadable", "rights", "access"][..]),
-        ("unreadable.db", &["read", "rights", "access"]),
-        ("locked-folder/leases.db", &["folder", "read-only", "rights"]),
-        ("locked-folder/new.db", &["folder", "rights"]),
-        ("closed-folder/leases.db", &["rights", "access"]),
+        ("read-only.db", &["read-only", "unreadable", "permission", "access"][..]),
+        ("unreadable.db", &["read", "permission", "access"]),
+        ("locked-folder/leases.db", &["directory", "read-only", "permission"]),
+        ("locked-folder/new.db", &["directory", "permission"]),
+        ("closed-folder/leases.db", &["permission", "access"]),
     ] {
         let path = folder.join(file);
         let failure = SqliteBackend::new(SqliteConfig::new(&path))
@@ -517,6 +517,9 @@ mod as_root {
         fs::create_dir(place.parent().unwrap()).unwrap();
         fs::write(&place, "").unwrap();
         let said = mounted("mounted", rig.folder(), &rig.path(), &place);
-        assert!(said[0].starts_with("Unsuitable") && said[0].contains("mount the folder"), "{said:?}");
+        assert!(
+            said[0].starts_with("Unsuitable") && said[0].contains("mount the file's directory"),
+            "{said:?}"
+        );
     }
 }

@@ -60,9 +60,12 @@ fn the_doctor_warns_of_what_weakens_the_promises() {
     log.set_len(65 << 20).unwrap();
     let examined = wait(store.examine(PLENTY));
     let tokens = examined.tokens.expect("they are graded");
-    assert!(tokens.survives == Survives::WhileItRuns && tokens.reason.contains("is in memory"), "{tokens:?}");
+    assert!(
+        tokens.survives == Survives::WhileItRuns && tokens.reason.contains("in-memory file system"),
+        "{tokens:?}"
+    );
     let findings = examined.findings;
-    for word in ["every user of this host may write", "log has grown to 65 MiB"] {
+    for word in ["every user of this host can write", "log has grown to 65 MiB"] {
         let found =
             findings.iter().find(|f| f.text.contains(word)).unwrap_or_else(|| panic!("{word}: {findings:?}"));
         assert!(found.level == Level::Warn && !found.advice.is_empty(), "{found:?}");
@@ -72,7 +75,7 @@ fn the_doctor_warns_of_what_weakens_the_promises() {
 #[test]
 fn the_doctor_says_what_is_wrong() {
     for (break_it, word) in
-        [("update simba_meta set value = '9'", "version 9"), ("drop table simba_meta", "no tables")]
+        [("update simba_meta set value = '9'", "version 9"), ("drop table simba_meta", "tables are missing")]
     {
         let rig = Rig::new();
         rig.node(LEASE).close();

@@ -40,7 +40,7 @@ pub(crate) fn a_preferred_encryption_is_left_out_where_the_server_has_none<B: Br
     assert_eq!(node(&format!("{url}?ssl-mode=preferred")).take("a", PLENTY), Ok(1));
     for parameters in ["ssl-mode=required", "useSSL=true", "ssl-mode=preferred&tls=skip-verify"] {
         let failure = Node::open(store(&format!("{url}?{parameters}"))).expect_err("a server without TLS");
-        assert!(failure.message.contains("leave out ssl-mode"), "{failure}");
+        assert!(failure.message.contains("remove ssl-mode"), "{failure}");
     }
 }
 
@@ -93,8 +93,7 @@ fn each_kind_of_login_on_mariadb_works_or_is_named() {
     let server = server_with_logins();
     let url = |who: &str| format!("mysql://{who}@127.0.0.1:{}/app", server.port());
     assert_eq!(node(&url("signed:pw")).take("a", PLENTY), Ok(1));
-    for (who, word) in [("signed:no", "the password"), ("signed", "the password"), ("local", "?socket=FILE")]
-    {
+    for (who, word) in [("signed:no", "password"), ("signed", "password"), ("local", "?socket=FILE")] {
         let failure = Node::open(store(&url(who))).expect_err("a login that fails");
         assert_eq!(failure.kind, FailureKind::Denied, "{who}: {failure}");
         assert!(failure.message.contains(word), "{who}: {failure}");

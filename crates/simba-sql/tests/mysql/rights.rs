@@ -46,7 +46,7 @@ pub(crate) fn whoever_cannot_enter_is_told_why_without_the_password<B: Brand>() 
         (
             format!("mysql://a:hunter2@127.0.0.1:{}/x", free_port()),
             FailureKind::Unreachable,
-            "check that it runs",
+            "check that the server is running",
         ),
     ] {
         let failure = Node::open(store(&url)).expect_err("nobody may enter");
@@ -125,7 +125,8 @@ pub(crate) fn the_doctor_says_what_weakens_the_promises<B: Brand>() {
     assert!(format!("{missing:?}").contains("simba schema apply"), "{missing:#?}");
     let node = node(&url);
     let text = format!("{:#?}", wait(node.store.examine(PLENTY)));
-    for word in ["reachable", "tables of version 3", "read committed", "clock is", "not encrypted", "polling"]
+    for word in
+        ["reachable", "tables of schema version 3", "read committed", "clock is", "not encrypted", "polling"]
     {
         assert!(text.contains(word), "{word}: {text}");
     }

@@ -16,8 +16,11 @@ fn behind_a_pooler_a_watch_says_that_it_hears_nothing() {
         assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure:?}");
         assert!(failure.message.contains("broadcast=off"), "{failure}");
         let examined = format!("{:?}", wait(node.store.examine(PLENTY)));
-        assert!(examined.contains("there is a pooler"), "{examined}");
-        assert!(!examined.contains("check the time service"), "the wait is no offset of a clock: {examined}");
+        assert!(examined.contains("goes through a pooler"), "{examined}");
+        assert!(
+            !examined.contains("check time synchronization"),
+            "the wait is no offset of a clock: {examined}"
+        );
     }
 }
 
@@ -27,7 +30,7 @@ fn a_pooler_in_session_mode_passes_releases_on() {
     let pooler: PgBouncer = PgBouncer::start_in_session_mode(database.server);
     let node: Node = node(&pooler.url(&database.name));
     let examined: String = format!("{:?}", wait(node.store.examine(PLENTY)));
-    assert!(examined.contains("learn of a release at once"), "{examined}");
+    assert!(examined.contains("notified of releases immediately"), "{examined}");
     let hears: Watcher = Watcher::start(node.store.clone());
     hears.waits_for(&Hint::Missed, "at its beginning");
     let token: u64 = node.take("job", PLENTY).expect("the lease");

@@ -79,7 +79,7 @@ fn whoever_cannot_enter_is_told_why_without_the_password() {
         (
             format!("postgres://a:hunter2@127.0.0.1:{}/x", simba_services::free_port()),
             FailureKind::Unreachable,
-            "check that it runs",
+            "check that the server is running",
         ),
         (
             format!("{}?sslmode=verify-full", database.url().replace("postgres@", "postgres:hunter2@")),
@@ -178,7 +178,7 @@ fn the_doctor_says_what_weakens_the_promises() {
     let node = node(&url);
     let text = format!("{:#?}", wait(node.store.examine(PLENTY)));
     for word in
-        ["reachable", "tables of version 3", "read committed", "clock is", "not encrypted", "triggers"]
+        ["reachable", "tables of schema version 3", "read committed", "clock is", "not encrypted", "triggers"]
     {
         assert!(text.contains(word), "{word}: {text}");
     }

@@ -113,7 +113,10 @@ fn a_login_may_be_a_certificate_or_a_line_of_the_password_file() {
     let filed = url("bob", &format!("?passfile={}", passwords.display()));
     fs::set_permissions(&passwords, fs::Permissions::from_mode(0o644)).expect("a file of ours");
     let failure = Node::open(store(&filed)).expect_err("others may read the file");
-    assert!(failure.kind == FailureKind::Denied && failure.message.contains("only its owner"), "{failure}");
+    assert!(
+        failure.kind == FailureKind::Denied && failure.message.contains("only by its owner"),
+        "{failure}"
+    );
     fs::set_permissions(&passwords, fs::Permissions::from_mode(0o600)).expect("a file of ours");
     assert!(node(&filed).take("a", PLENTY).is_ok());
     assert!(node(&url("bob", "?password=p:w")).take("b", PLENTY).is_ok());

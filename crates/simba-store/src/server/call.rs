@@ -8,7 +8,7 @@ use tokio::time::Instant;
 /// The longest lease that servers keep.
 const LONGEST_LEASE: Duration = Duration::from_secs(365 * 24 * 3_600);
 
-/// The lease time in whole microseconds, as servers keep it.
+/// The lease duration in whole microseconds, as servers keep it.
 ///
 /// # Errors
 /// [`FailureKind::Unsuitable`] if it is below a microsecond or above 365 days.
@@ -24,7 +24,7 @@ pub fn lease_micros(lease: Duration) -> Result<u64, Failure> {
         Ok(micros @ 1..) if lease <= LONGEST_LEASE => Ok(micros),
         _ => {
             let text =
-                format!("cannot use a lease time of {}; use 1 microsecond to 365 days", Exactly(lease));
+                format!("cannot use a lease duration of {}; use 1 microsecond to 365 days", Exactly(lease));
             Err(Failure::new(FailureKind::Unsuitable, Effect::None, text))
         }
     }

@@ -13,15 +13,15 @@ pub fn clock_findings(server_us: i64) -> [Finding; 2] {
     let millis = (i128::from(server_us) - i128::try_from(here).unwrap_or(0)) / 1_000;
     let text = format!("the server's clock is {millis} ms off this host's clock");
     let offset = if millis.abs() > 1_000 {
-        let advice = "check the time service of both hosts; a step of the server's clock moves every expiry";
+        let advice = "check time synchronization (NTP) on both hosts; a step of the server's clock shifts every lease's expiry";
         Finding::new(Level::Warn, text, advice)
     } else {
         Finding::ok(text)
     };
     let wall = Finding::new(
         Level::Note,
-        "the server's wall clock measures leases, so a step of it moves every expiry",
-        "configure the time service to slew the clock, not to step it",
+        "leases expire by the server's wall clock, so a clock step shifts every lease's expiry",
+        "configure NTP to slew the clock, not to step it",
     );
     [offset, wall]
 }

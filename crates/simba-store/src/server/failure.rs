@@ -15,8 +15,8 @@ use simba_backend::{Effect, Failure, FailureKind};
 #[must_use]
 pub fn no_answer(at: impl Display, effect: Effect) -> Failure {
     let text = format!(
-        "{at}: no answer in time; check that the server is not overloaded, that this host reaches it, and that it speaks the \
-         protocol of the URL"
+        "{at}: no answer in time; check that the server is not overloaded, that it is reachable from this host, and that it speaks the \
+         protocol in the URL"
     );
     Failure::new(FailureKind::TimedOut, effect, text)
 }
@@ -25,7 +25,7 @@ pub fn no_answer(at: impl Display, effect: Effect) -> Failure {
 #[must_use]
 pub fn unreadable(at: impl Display, what: impl Display) -> Failure {
     let text = format!(
-        "{at}: cannot read the server's answer ({what}); check that every node runs the same version of Simba"
+        "{at}: cannot parse the server's response ({what}); check that every node runs the same version of Simba"
     );
     Failure::new(FailureKind::Unsuitable, Effect::Unknown, text)
 }

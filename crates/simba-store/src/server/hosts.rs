@@ -52,7 +52,7 @@ impl Hosts {
         let first = self.preferred.load(Ordering::Relaxed);
         let mut waiting = (0..count).map(|offset| (first + offset) % count);
         let mut running = FuturesUnordered::new();
-        let mut failed = Failure::new(FailureKind::Unreachable, Effect::None, "the URL names no host");
+        let mut failed = Failure::new(FailureKind::Unreachable, Effect::None, "the URL has no host");
         loop {
             running.extend(waiting.next().map(|index| {
                 let attempt = attempt(index);

@@ -15,8 +15,8 @@ const DOCTORS_GRACE: Duration = Duration::from_secs(3);
 /// Which answers a question needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
-    /// For a client that uses the store `own`: it goes on if more than half of the servers are that store, whatever the others
-    /// are. Clients of another server find no such majority.
+    /// For a client that uses the store `own`: it continues if more than half of the servers are that store, whatever the others are.
+    /// Clients of another server find no such majority.
     Most {
         /// The identity of the store in use.
         own: Option<StoreId>,
@@ -67,8 +67,8 @@ where
 pub struct Sighting {
     /// The identity of its store.
     pub store: Option<StoreId>,
-    /// What tells it from other primaries; the same for all members of a cluster with synchronous writes. `None` on stores in which only
-    /// a quorum can write.
+    /// What distinguishes it from other primaries; the same for all members of a cluster with synchronous writes. `None` on stores in which
+    /// only a quorum can write.
     pub primary: Option<String>,
 }
 

@@ -14,7 +14,7 @@ use super::call::Deadline;
 /// How long a deposed primary is avoided. Redis Sentinels demote one that is back after about ten seconds.
 const DEPOSED_SERVES: Duration = Duration::from_secs(12);
 
-/// The primary that a client uses, by the text that tells it from other servers.
+/// The primary that a client uses, by the string that distinguishes it from other servers.
 #[derive(Debug, Default)]
 pub struct Primary(Mutex<History>);
 

@@ -53,7 +53,7 @@ pub trait Connector: Send + Sync + 'static {
     /// Logs in to a server that can serve calls, with [`Hosts::dial`]. It needs no timeout.
     fn connect(&self) -> impl Future<Output = Result<Self::Connection, Failure>> + Send;
 
-    /// What tells the connection's primary from other servers; `None` if any server of the store will do.
+    /// What distinguishes the connection's primary from other servers; `None` if any server of the store will do.
     fn primary(_connection: &Self::Connection) -> Option<&str> {
         None
     }

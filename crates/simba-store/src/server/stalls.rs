@@ -58,7 +58,7 @@ pub enum Retry {
     Take,
 }
 
-/// The retries of one acquire. They take about a second at most, and no more than half of its time limit.
+/// The retries of one acquire. They take about a second at most, and no more than half of its timeout.
 #[derive(Debug)]
 pub struct Retries {
     deadline: Deadline,

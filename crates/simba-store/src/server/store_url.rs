@@ -15,7 +15,7 @@ pub struct StoreKind {
     pub example: &'static str,
 }
 
-/// Why a text is not the URL of a store. It never shows the text, which may hold a password.
+/// Why a string is not the URL of a store. It never shows the string, which may hold a password.
 ///
 /// ```
 /// use simba_store::{StoreKind, StoreUrl};
@@ -56,7 +56,9 @@ impl StoreKind {
     #[must_use]
     pub fn unknown(self, parameter: &str, known: &str) -> UrlError {
         let shown: String = parameter.chars().take(40).collect();
-        self.refuse(format!("the parameter {shown:?} is not known: leave it out; known are {known}"))
+        self.refuse(format!(
+            "the parameter {shown:?} is not known: remove it; the supported parameters are {known}"
+        ))
     }
 
     /// Reads a parameter that is `on` or `off`.
@@ -116,7 +118,7 @@ impl fmt::Debug for Password {
 /// PEM files for TLS.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// The authorities to trust instead of those of the system.
+    /// The CAs to trust instead of those of the system.
     pub ca: Option<PathBuf>,
     /// The client certificate and its key.
     pub identity: Option<(PathBuf, PathBuf)>,
@@ -159,7 +161,7 @@ pub struct StoreUrl<'a> {
     /// The password, unless it is empty.
     pub password: Option<String>,
     hosts: &'a str,
-    /// The part behind the first slash, not decoded.
+    /// The part after the first slash, not decoded.
     pub path: &'a str,
     /// The names and values behind the question mark, in their order.
     pub parameters: Vec<(String, String)>,
@@ -176,7 +178,7 @@ impl fmt::Debug for StoreUrl<'_> {
 }
 
 impl<'a> StoreUrl<'a> {
-    /// Parses a URL, without the blanks, quotes and invisible characters around it.
+    /// Parses a URL, without the whitespace, quotes and invisible characters around it.
     ///
     /// # Errors
     /// It has no `://`, a special character in a name or password is not written as `%XX`, or a character inside it may have come with a
@@ -195,18 +197,19 @@ impl<'a> StoreUrl<'a> {
             || path.contains('@')
             || authority.matches('@').count() > 1
         {
-            let fault = "a /, ?, # or @ in a name or password must be written %2F, %3F, %23, %40";
+            let fault =
+                "a /, ?, # or @ in a user name or password must be percent-encoded as %2F, %3F, %23, %40";
             return Err(kind.refuse(fault));
         }
         // A password may have them.
         let is_pasted = |part: &str| part.trim() != part || part.contains(is_quote);
         if path.split('/').chain(query.split(['&', '='])).any(is_pasted) {
-            let fault = "behind the hosts it has a quote, or a blank at the beginning or the end of a part; remove it, or write it as %XX";
+            let fault = "after the hosts it has a quote, or whitespace around a path segment or parameter; remove it, or percent-encode it as %XX";
             return Err(kind.refuse(fault));
         }
         let (who, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
         if !is_escaped(who) {
-            return Err(kind.refuse("a % in a name or password must be written %25"));
+            return Err(kind.refuse("a % in a user name or password must be percent-encoded as %25"));
         }
         let (user, password) = who.split_once(':').unwrap_or((who, ""));
         let text = |raw: &str| (!raw.is_empty()).then(|| decode(raw));
@@ -250,9 +253,9 @@ impl<'a> StoreUrl<'a> {
             return Err(self.kind.refuse("a host is missing"));
         }
         if !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._:-".contains(&byte)) {
-            return Err(self.kind.refuse(
-                "a host has a character that no host has; allowed are letters, digits, dots, colons, - and _",
-            ));
+            return Err(self
+                .kind
+                .refuse("a host has an invalid character; use only letters, digits, dots, colons, - and _"));
         }
         Ok(Address { host: host.to_owned(), port })
     }
@@ -263,7 +266,7 @@ impl<'a> StoreUrl<'a> {
         self.hosts.is_empty()
     }
 
-    /// The part behind the first slash, with `%XX` decoded.
+    /// The part after the first slash, with `%XX` decoded.
     #[must_use]
     pub fn decoded_path(&self) -> String {
         decode(self.path)
@@ -303,16 +306,16 @@ impl<'a> StoreUrl<'a> {
     /// Removes the parameters `ca`, `cert` and `key`, and returns them.
     ///
     /// # Errors
-    /// The servers speak no TLS, or the certificate or its key is missing.
+    /// The servers do not use TLS, or the certificate or its key is missing.
     pub fn take_tls_files(&mut self, speaks_tls: bool) -> Result<TlsFiles, UrlError> {
         let [ca, cert, key] = ["ca", "cert", "key"].map(|name| self.take_parameter(name).map(PathBuf::from));
         if !speaks_tls && (ca.is_some() || cert.is_some() || key.is_some()) {
-            return Err(self.kind.refuse("ca, cert and key need servers that speak TLS"));
+            return Err(self.kind.refuse("ca, cert and key require a TLS connection"));
         }
         let identity = match (cert, key) {
             (Some(cert), Some(key)) => Some((cert, key)),
             (None, None) => None,
-            _ => return Err(self.kind.refuse("cert and key go together: one of them is missing")),
+            _ => return Err(self.kind.refuse("cert and key must be set together: one of them is missing")),
         };
         Ok(TlsFiles { ca, identity })
     }
@@ -353,7 +356,7 @@ mod tests {
             ("t://a:hunter2@h,,i", "host is missing"),
             ("t://a:hunter2@h:99999", "port"),
             ("t://a:hunter2@h:0", "port"),
-            ("t://a:hunter2@h i", "no host has"),
+            ("t://a:hunter2@h i", "invalid character"),
             ("t://a:hun/hunter2@h", "%2F"),
             ("t://a:hunter2@hunter2@h", "%40"),
             ("t://a:hun?hunter2@h", "%3F"),
@@ -378,7 +381,7 @@ mod tests {
         for (url, part) in [
             ("t://a:hunter2@h/x\u{200b}y", "U+200B"),
             ("t://a:hunter2@h\t/x", "U+0009"),
-            ("t://a:hunter2@h/x ?prefix=y", "a blank"),
+            ("t://a:hunter2@h/x ?prefix=y", "whitespace"),
             ("t://a:hunter2@h/x?prefix='y'&z=1", "a quote"),
             ("t://a:hunter2@h/\u{201c}x\u{201d}?z=1", "a quote"),
         ] {
@@ -417,7 +420,7 @@ mod tests {
             Ok(TlsFiles { ca: Some("/a".into()), identity })
         );
         assert_eq!(files("t://h?x=1", false), Ok(TlsFiles::default()));
-        assert!(files("t://h?ca=/a", false).unwrap_err().to_string().contains("speak TLS"));
-        assert!(files("t://h?cert=/a", true).unwrap_err().to_string().contains("go together"));
+        assert!(files("t://h?ca=/a", false).unwrap_err().to_string().contains("require a TLS connection"));
+        assert!(files("t://h?cert=/a", true).unwrap_err().to_string().contains("must be set together"));
     }
 }

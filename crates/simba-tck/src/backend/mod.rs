@@ -57,7 +57,7 @@ pub trait Store: Send + Sync {
         None
     }
 
-    /// Frees a lease past the contract, like a person at the store's own prompt. Returns whether it can.
+    /// Frees a lease outside the contract, as a manual edit of the store would. Returns whether it can.
     fn tamper_free(&self, name: &LeaseName) -> bool {
         let _ = name;
         false

@@ -108,7 +108,7 @@ fn tls_that_fails_says_what_to_do() {
     let missing = wait(store(&url.replace(&ours, "/nowhere")).open(LEASE, &owner(), PLENTY)).unwrap_err();
     assert!(missing.kind == FailureKind::Unsuitable && missing.message.contains("/nowhere"), "{missing:?}");
     let elsewhere = Certificates::for_hosts(&["zk1.example"]);
-    refused(&ZooKeeper::start_with_tls(&elsewhere).url(), "write the host in the URL");
+    refused(&ZooKeeper::start_with_tls(&elsewhere).url(), "use a host name from the certificate");
 }
 
 /// A server that demands a client certificate.

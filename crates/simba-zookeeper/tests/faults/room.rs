@@ -42,7 +42,7 @@ fn nobody_owns_more_than_the_servers_can_end() {
     assert_eq!(won(&take(&node, 6_900..7_100).unwrap()), ROOM - 6_900);
     let failure = take(&node, 7_000..7_100).unwrap_err();
     assert_eq!((failure.kind, failure.effect), (FailureKind::Busy, Effect::None));
-    assert!(failure.message.contains("6944 leases, and no room for 100 more"), "{failure}");
+    assert!(failure.message.contains("6944 leases, and cannot acquire 100 more"), "{failure}");
     assert_eq!(node.owned(PLENTY).unwrap().unwrap().len(), ROOM);
     wait(node.store.close(node.session, PLENTY)).unwrap();
     server.kill();

@@ -88,8 +88,8 @@ impl Simba {
     /// Like [`builder`](Self::builder), for the store at a URL; see [`connect`](Self::connect).
     ///
     /// # Errors
-    /// [`Error::Url`]. [`Error::Store`] if the store can be seen to be unfit without a connection, as with a SQLite file in a
-    /// folder that does not exist.
+    /// [`Error::Url`]. [`Error::Store`] if the store is known to be unusable without connecting, such as a SQLite file in a directory that
+    /// does not exist.
     pub fn builder_from_url(url: &str) -> Result<Builder, Error> {
         Self::builder_with(url, &StoreOptions::default())
     }
@@ -154,7 +154,7 @@ impl Simba {
 }
 
 impl Builder {
-    /// Sets the name that people see for this node. The default is the host's name.
+    /// Sets this node's label, which operators see. The default is the hostname.
     ///
     /// A [group](crate::group) recognises a returning member by this label. If several processes of a host are members, give
     /// each its own label.
@@ -164,8 +164,8 @@ impl Builder {
     }
 
     /// Sets the address at which other nodes reach this one, such as `http://10.0.0.7:8080`. They read it from
-    /// [`Election::leader`](crate::Election::leader) or [`Inspector::address`](crate::Inspector::address). Everybody who can read the store
-    /// sees it, so put no password into it.
+    /// [`Election::leader`](crate::Election::leader) or [`Inspector::address`](crate::Inspector::address). Anyone who can read the store
+    /// sees it, so do not put a password in it.
     ///
     /// The client publishes it at the start of each term of an election, schedule or partition, but not of a lock. The work does not wait
     /// for that. [`Event::NotAdvertised`] reports a failure.
@@ -174,14 +174,14 @@ impl Builder {
         self
     }
 
-    /// Sets the lease time, the renew interval and related times. The default is [`Timing::default`].
+    /// Sets the lease duration, the renew interval and related settings. The default is [`Timing::default`].
     pub const fn timing(mut self, timing: Timing) -> Self {
         self.timing = timing;
         self
     }
 
-    /// Calls a function for each event, on a thread of its own. A slow function delays only itself. If it falls far behind,
-    /// it loses events and gets an [`Event::Lagged`].
+    /// Calls a callback for each event, on a dedicated thread. A slow callback delays only itself. If it falls far behind, events are
+    /// dropped and it gets an [`Event::Lagged`].
     pub fn on_event(mut self, function: impl FnMut(&Event) + Send + 'static) -> Self {
         self.hooks.push(Box::new(function));
         self
@@ -192,11 +192,11 @@ impl Builder {
     ///
     /// | executor | a callback that blocks its thread |
     /// |---|---|
-    /// | a runtime with several threads, also by default | delays only the later callbacks of its own election |
-    /// | a runtime with one thread | stops everything else on that runtime |
-    /// | a function | delays what else your function runs on that thread |
+    /// | a multi-threaded runtime, also as the default | delays only the later callbacks of its own election |
+    /// | a single-threaded runtime | stalls everything else on that runtime |
+    /// | a function | delays whatever else your function runs on that thread |
     ///
-    /// No callback delays a renewal, because the client runs on a thread of its own.
+    /// No callback delays a renewal, because the client runs on a dedicated thread.
     ///
     /// ```
     /// # use simba::{Listener, RevokeReason, Simba, Term, blocking::wait};
@@ -224,10 +224,10 @@ impl Builder {
         self
     }
 
-    /// Refuses every store but the one with this identity, which [`Simba::store`] returns and `simba status` prints. The client then
-    /// opens no session, creates no store, and reports why with [`Event::OpenFailed`].
+    /// Pins the client to the store with this identity, which [`Simba::store`] returns and `simba status` prints. On any other store, the
+    /// client opens no session, creates no store, and reports why with [`Event::OpenFailed`].
     ///
-    /// By default the client uses any store, and reports a new one with [`Event::StoreCreated`] and another one with
+    /// By default the client uses any store, and reports a new one with [`Event::StoreCreated`] and a changed identity with
     /// [`Event::StoreChanged`].
     pub const fn store_id(mut self, id: StoreId) -> Self {
         self.store_id = Some(id);
@@ -235,36 +235,35 @@ impl Builder {
     }
 
     /// Whether `simba drain` and `simba step-down` reach this client, if root or the user of this process calls them on this host. The
-    /// default is `false`, unless the variable `SIMBA_DRAINABLE` is `true`.
+    /// default is `false`, unless the environment variable `SIMBA_DRAINABLE` is `true`.
     ///
-    /// In a drain the client hands over all its elections, schedules and groups, and takes no lease until the drain is over. Runs of
-    /// schedules and held locks may finish first, as long as the caller of `simba drain` waits. A lock that you acquire meanwhile waits
+    /// During a drain, the client hands over all its elections, schedules and groups, and acquires no lease until the drain is over. Runs
+    /// of schedules and held locks may finish first, as long as the caller of `simba drain` waits. A lock that you acquire meanwhile waits
     /// too, unless this client still holds another one. [`Event::Drained`] reports a drain.
     ///
-    /// The client gets one more thread, and a socket in a folder that only this user may enter; see [`control`](crate::control). It has
+    /// The client gets one more thread, and a socket in a directory that only this user can access; see [`control`](crate::control). It has
     /// no effect outside Unix.
     pub const fn drainable(mut self, drainable: bool) -> Self {
         self.drainable = Some(drainable);
         self
     }
 
-    /// Seeds the random part of waits, so that test runs repeat. By default the operating system provides the seed.
+    /// Seeds the random jitter of waits, so that test runs are reproducible. By default the operating system provides the seed.
     pub const fn seed(mut self, seed: u64) -> Self {
         self.seed = Some(seed);
         self
     }
 
-    /// Uses another clock than the machine's own. For tests.
+    /// Replaces the system clock. For tests.
     pub fn clock(mut self, clock: Arc<dyn Clock>) -> Self {
         self.clock = ClientClock::Other(clock);
         self
     }
 
-    /// Runs the client on the caller's runtime instead of a thread of its own. For tests with paused time, together with
+    /// Runs the client on the caller's runtime instead of a dedicated thread. For tests with paused time, together with
     /// [`RuntimeClock`](crate::clock::RuntimeClock).
     ///
-    /// Do not use it in production: code that blocks the runtime would make keep-alives late. The runtime's timers must be
-    /// enabled.
+    /// Do not use it in production: code that blocks the runtime would delay keep-alives. The runtime's timers must be enabled.
     pub const fn ambient_runtime(mut self) -> Self {
         self.ambient = true;
         self

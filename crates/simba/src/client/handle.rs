@@ -17,13 +17,12 @@ use crate::{
 /// Clones are handles to the same client. Elections, locks and running work hold a handle too. So a function may start work,
 /// drop everything and return.
 ///
-/// When the last handle is dropped, the client closes in the background, without blocking. [`close`](Self::close) closes it
-/// whatever handles there are, and reports when it is done.
+/// When the last handle is dropped, the client closes in the background, without blocking. [`close`](Self::close) closes it even if other
+/// handles exist, and reports when it is done.
 ///
 /// # After a fork
-/// A child process must not use the client of its parent. Its calls return [`Error::Forked`] and leave the parent's session
-/// alone. Its copies of terms learn of nothing after the fork and read valid until the deadline they had then, so only the
-/// parent may ask them.
+/// A child process must not use the client of its parent. Its calls return [`Error::Forked`] and do not affect the parent's session. Its
+/// copies of terms are not updated after the fork and stay valid until the deadline they had then, so only the parent may rely on them.
 #[derive(Clone)]
 pub struct Simba(Arc<OpenClient>);
 
@@ -40,10 +39,10 @@ impl Drop for OpenClient {
     }
 }
 
-/// The state of a client at one instant.
+/// The state of a client at one point in time.
 ///
-/// With the feature `serde` it can be written as JSON and read back. Its instants become times from `at` on, and `at` is zero in a snapshot
-/// that was read: the clock of another process has no meaning here.
+/// With the feature `serde` it can be serialized as JSON and deserialized. Its instants become offsets from `at`, and `at` is zero in a
+/// deserialized snapshot: the clock of another process has no meaning here.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Snapshot {
@@ -109,10 +108,11 @@ impl Simba {
         Err(Error::NotReady { waited: limit, last })
     }
 
-    /// Returns once the engine has answered: the thread that renews the leases and starts all work. It does not ask the store.
+    /// Returns once the engine has responded. The engine is the thread that renews the leases and starts all work. This does not contact
+    /// the store.
     ///
-    /// A health check or a watchdog learns this way whether the client works. While the engine hangs this never returns, so call it
-    /// with a time limit, such as `tokio::time::timeout`.
+    /// Use it in a liveness probe or a watchdog. While the engine hangs this never returns, so call it with a timeout, such as
+    /// `tokio::time::timeout`.
     ///
     /// # Errors
     /// [`Error::Closed`], [`Error::Forked`].
@@ -129,7 +129,7 @@ impl Simba {
     /// Hands over all elections, schedules and groups, but keeps the session. A service calls this first, then lets its requests finish,
     /// and then calls [`close`](Self::close).
     ///
-    /// The elections stop as in a close. Held locks stay valid, and you can acquire more. So do elections whose work
+    /// The elections stop as in a close. Held locks stay valid, and you can acquire more. So do the terms of elections whose work
     /// [ends by itself](crate::ElectionBuilder::ends_by_itself). Starting any other election, a schedule or a group fails with
     /// [`Error::ShuttingDown`] from now on.
     ///
@@ -141,8 +141,8 @@ impl Simba {
     /// Closes the client: stops every election in the handover order and closes the session, which frees all its leases at
     /// once.
     ///
-    /// The close starts with the call, whether or not you await the result. The result resolves after the last callback, when
-    /// the store has replied or its time limit has passed. You may call it again, also after the end.
+    /// The close starts with the call, whether or not you await the result. The result resolves after the last callback, when the store has
+    /// replied or its timeout has passed. You may call it again, even after it has completed.
     pub fn close(&self) -> Completion {
         self.shared().close();
         self.closed()
@@ -159,8 +159,7 @@ impl Simba {
         self.shared().session.borrow().status
     }
 
-    /// Returns the state of this client at one instant, without asking the store. It takes longer the more elections there
-    /// are.
+    /// Returns the state of this client at one point in time, without contacting the store. Its cost grows with the number of elections.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         let shared = self.shared();
@@ -171,21 +170,21 @@ impl Simba {
         Snapshot { node: shared.node.clone(), at, session: view.session, elections: view.elections }
     }
 
-    /// Returns which store this client uses, as the store said before the last session was opened. `None` before the first one, and
-    /// if the store did not answer.
+    /// Returns the identity of this client's store, as reported before the last session was opened. `None` before the first one, and if the
+    /// store did not answer.
     #[must_use]
     pub fn store(&self) -> Option<Identity> {
         self.shared().store.found()
     }
 
-    /// Returns the metrics of this client as text, for Prometheus and all that read its format: serve it as
-    /// `text/plain; version=0.0.4`. `docs/monitoring.md` lists them.
+    /// Returns the metrics of this client in the Prometheus text format: serve it as `text/plain; version=0.0.4`. `docs/monitoring.md`
+    /// lists them.
     ///
-    /// The text is computed with this call, from the same deadline as [`Term::is_valid`](crate::Term::is_valid). So the gauge of a leader is
-    /// never 1 after the deadline, also right after a pause of the process.
+    /// The text is computed with this call, from the same deadline as [`Term::is_valid`](crate::Term::is_valid). So the gauge of a leader
+    /// is never 1 after the deadline, even right after a process pause.
     ///
-    /// An election, schedule or group has samples of its own for as long as it is started. Locks are counted together, so that names
-    /// which are used once leave nothing behind.
+    /// An election, schedule or group has its own time series for as long as it is started. Locks are counted together, so that single-use
+    /// names do not increase cardinality.
     ///
     /// ```
     /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
@@ -202,16 +201,16 @@ impl Simba {
     /// ```
     ///
     /// # The `metrics` crate
-    /// With the feature `metrics`, each client also hands these metrics to the recorder of the process, once a second. Such gauges can be
-    /// out of date: after a pause of the process, a leader's is still 1 until the next second. Several clients of a process overwrite each
-    /// other's gauges. This text has neither fault.
+    /// With the feature `metrics`, each client also reports these metrics to the global recorder, once a second. Such gauges can be stale:
+    /// after a process pause, a leader's is still 1 until the next second. Several clients of a process overwrite each other's gauges. This
+    /// method has neither problem.
     #[must_use]
     pub fn metrics(&self) -> String {
         metrics::text(self.shared())
     }
 
-    /// Returns the last 100 terms of this client that have ended, the latest one first: why each ended, and what happened before if it
-    /// was lost. Locks are among them only if they were lost.
+    /// Returns the last 100 terms of this client that have ended, most recent first: why each ended, and what happened before if it was
+    /// lost. Locks are among them only if they were lost.
     #[must_use]
     pub fn ended_terms(&self) -> Vec<EndedTerm> {
         self.shared().ended.all()

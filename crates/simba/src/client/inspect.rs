@@ -35,7 +35,7 @@ const HIGHEST_RAISE: u64 = 1 << 62;
 /// A comparison of the hosts needs a login on each.
 const COMPARISON_LASTS: Duration = Duration::from_secs(5);
 
-/// Lists the leases of a store: who holds them, with which token, and for how long. In an incident it frees them too.
+/// Lists the leases of a store: who holds them, with which token, and for how long. During an incident it can also force-release them.
 #[derive(Clone)]
 pub struct Inspector {
     access: Access,
@@ -111,8 +111,8 @@ impl Simba {
 impl Inspector {
     /// Returns an inspector without a client. It opens no session.
     ///
-    /// Its calls run on the caller's tokio runtime, which must have timers and sockets enabled. Without a runtime they run on
-    /// a thread of the inspector.
+    /// Its calls run on the caller's tokio runtime, which must have its time and I/O drivers enabled. Without a runtime they run on a
+    /// thread of the inspector.
     #[must_use]
     pub fn new(store: Arc<dyn DynBackend>) -> Self {
         Self {
@@ -131,14 +131,14 @@ impl Inspector {
         Ok(Self::new(store::open(url)?).compare_hosts(url.contains(',')))
     }
 
-    /// Sets the time limit of each call to the store. The default is 5 seconds, or the renew interval of the client.
+    /// Sets the timeout of each call to the store. The default is 5 seconds, or the renew interval of the client.
     #[must_use]
     pub const fn limit(mut self, limit: Duration) -> Self {
         self.limit = limit;
         self
     }
 
-    /// Refuses every store but the one with this identity; see [`Builder::store_id`](crate::Builder::store_id). The store may be replaced
+    /// Pins the inspector to the store with this identity; see [`Builder::store_id`](crate::Builder::store_id). The store may be replaced
     /// at any time, so each listing and each change then costs one more call.
     #[must_use]
     pub const fn store_id(mut self, id: StoreId) -> Self {
@@ -154,7 +154,7 @@ impl Inspector {
         self
     }
 
-    /// Returns which store this is. It changes nothing, and refuses none.
+    /// Returns the store's identity. It is read-only, and accepts any store.
     ///
     /// # Errors
     /// [`Error::Store`], [`Error::Closed`], [`Error::Forked`].
@@ -165,8 +165,8 @@ impl Inspector {
         self.identify(None).await
     }
 
-    /// Creates the store if its file or tables are missing, and gives it an identity if it has none. Clients do both by themselves
-    /// if they have the rights. With a [`store_id`](Self::store_id) it creates nothing, and refuses every other store.
+    /// Creates the store if its file or tables are missing, and gives it an identity if it has none. Clients do both automatically if they
+    /// have the privileges. With a [`store_id`](Self::store_id) it creates nothing, and refuses every other store.
     ///
     /// # Errors
     /// As for [`identity`](Self::identity).
@@ -238,7 +238,7 @@ impl Inspector {
         Ok(page.leases.into_iter().next().filter(|record| record.name == name && exists(record)))
     }
 
-    /// Describes the open transactions of former owners that keep anybody from acquiring `lease`, and what to do about them. Without a
+    /// Describes the open transactions of former owners that prevent anyone from acquiring `lease`, and what to do about them. Without a
     /// lease, describes those that keep a later owner from writing a fenced row. Only PostgreSQL, MariaDB and MySQL have any.
     ///
     /// # Errors
@@ -256,17 +256,17 @@ impl Inspector {
 
 /// For incidents: freeing leases and sessions of other nodes.
 impl Inspector {
-    /// Frees the lease `name`, whoever owns it, if its token is still `token`; see
+    /// Force-releases the lease `name`, whoever owns it, if its token is still `token`; see
     /// [`Backend::force_release`](simba_backend::Backend::force_release).
     ///
-    /// The old owner ends its term at its next keep-alive. Until then two nodes may act as the owner, and only the fencing
-    /// token protects the resource.
+    /// The old owner detects the loss at its next keep-alive. Until then two nodes may act as the owner, and only the fencing token
+    /// protects the resource.
     ///
     /// # Errors
     /// [`Error::Name`], and those of [`page`](Self::page).
     ///
     /// # Cancel safety
-    /// If you drop the future, the lease may have been freed or not. You can safely repeat the call.
+    /// If you drop the future, the lease may or may not have been released. You can safely repeat the call.
     pub async fn force_release(&self, name: &str, token: FencingToken) -> Result<Forced, Error> {
         match self.call(AdminCall::ForceRelease(LeaseName::stored(name)?, token)).await? {
             AdminReply::Forced(forced) => Ok(forced),
@@ -276,9 +276,9 @@ impl Inspector {
 
     /// Raises the token of the lease `name`, so that each later term gets one above `above`. Returns the token after that.
     ///
-    /// Use it after the store has lost data, if a resource refuses the writes of new owners: `above` is the highest token that
-    /// the resource has accepted. Clients do the same by themselves, as far as they remember tokens. The present owner learns
-    /// of it at its next keep-alive, ends its term, and takes the lease again under the new token.
+    /// Use it after the store has lost data, if a resource rejects the writes of new owners: `above` is the highest token that the resource
+    /// has accepted. Clients do the same automatically, based on the tokens that they have seen. The current owner learns of it at its next
+    /// keep-alive, ends its term, and reacquires the lease under the new token.
     ///
     /// With the name of a [keyed lock](crate::keyed::name) it raises the counter of the whole family. Held keys keep their tokens.
     ///
@@ -294,14 +294,14 @@ impl Inspector {
         }
     }
 
-    /// Deletes the last tokens of names that are used once, such as `order.4711`. Otherwise they would stay in the store for ever. It
-    /// takes those names that begin with `prefix`, that nobody has acquired for `unused_for`, and that are free.
+    /// Deletes the last tokens of names that are used once, such as `order.4711`. Otherwise they would stay in the store forever. It
+    /// selects the names that begin with `prefix`, that nobody has acquired for `unused_for`, and that are free.
     ///
-    /// Only Redis can do it, if every client has `tokens=clock` in its URL. Then each later token of these names is higher all the
-    /// same. A name with a queue or with a run of a schedule stays.
+    /// Only Redis can do it, if every client has `tokens=clock` in its URL. Then each later token of these names is still higher. A name
+    /// with a queue or with a run of a schedule stays.
     ///
-    /// It looks at all these names first, and changes nothing if it finds a client with `tokens=counter`. The store reads them page by
-    /// page, so other clients hardly notice.
+    /// It checks all these names first, and changes nothing if it finds a client with `tokens=counter`. The store reads them page by page,
+    /// so other clients are barely affected.
     ///
     /// ```
     /// use simba::{Inspector, blocking::wait};
@@ -319,8 +319,8 @@ impl Inspector {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Store`] with what to do, if the store cannot forget names, or if `unused_for` is below a day. A step of the server's clock
-    /// could set back the tokens of younger names. The other errors of [`page`](Self::page).
+    /// [`Error::Store`] with advice, if the store cannot forget names, or if `unused_for` is below a day. A step of the server's clock
+    /// could set back the tokens of more recently used names. The other errors of [`page`](Self::page).
     ///
     /// # Cancel safety
     /// If you drop the future, some names may be gone. You can safely repeat the call.
@@ -357,7 +357,7 @@ impl Inspector {
         }
     }
 
-    /// Ends a session, which frees all its leases at once. Returns whether the session was alive.
+    /// Evicts a session, which frees all its leases at once. Returns whether the session was alive.
     ///
     /// # Errors
     /// As for [`page`](Self::page).
@@ -446,7 +446,7 @@ fn counter(name: &str, above: FencingToken) -> Result<LeaseName, Error> {
     let name = LeaseName::stored(name)?;
     if name.is_keyed() && above.get() > HIGHEST_RAISE {
         let text = format!(
-            "cannot raise a family above {above}: its keys would run out of tokens; use at most {HIGHEST_RAISE}"
+            "cannot raise the tokens of a keyed lock family above {above}: its keys would run out of tokens; use at most {HIGHEST_RAISE}"
         );
         return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text).into());
     }

@@ -63,7 +63,7 @@ impl Observer {
             };
             if let Err(panic) = caught_sync(|| hook(&entry.event)) {
                 let (node, text) = (&*log.node, panic_text(&panic));
-                to(subscriber, || error!(node, "a function given to on_event panicked: {text}"));
+                to(subscriber, || error!(node, "an on_event callback panicked: {text}"));
             }
         }
     }
@@ -112,7 +112,7 @@ impl Log {
             Event::StoreChanged { place, before, id } => {
                 warn!(
                     node, %place, %before, %id,
-                    "this is another store than before, which was emptied or replaced; nodes on the old one may own the same leases"
+                    "the store's identity changed, so it was emptied or replaced; nodes that still use the old store may own the same leases"
                 );
             }
             Event::SessionOpened { session, granted, period } => {
@@ -127,12 +127,12 @@ impl Log {
                 warn!(node, %failure, ?retry_in, "cannot open a session; retrying");
             }
             Event::LockedOut { failure, lasted } => {
-                error!(node, %failure, ?lasted, "the store refuses this node; it cannot lead until its login or rights are renewed");
+                error!(node, %failure, ?lasted, "the store denies this node access; it cannot lead until its credentials or privileges are fixed");
             }
             Event::SessionLeaseShortened { session, requested, granted, period } => {
                 warn!(
                     node, %session, ?requested, ?granted, ?period,
-                    "the store grants a shorter lease than requested; renewing more often"
+                    "the store grants a shorter lease duration than requested; renewing more often"
                 );
             }
             Event::SessionSuspended { session, failure } => {
@@ -151,7 +151,7 @@ impl Log {
             Event::SessionEnded { session, reason } => {
                 self.warned = true;
                 let why = match reason {
-                    SessionEnd::Expired => "the store ended the session",
+                    SessionEnd::Expired => "the store ended the session (expiry or eviction)",
                     SessionEnd::DeadlinePassed | SessionEnd::Closed => "no renewal succeeded in time",
                 };
                 warn!(node, %session, "{why}; opening a new session");
@@ -190,7 +190,7 @@ impl Log {
             Event::TokenRegressed { name, seen, given } => {
                 error!(
                     node, lease = %name, %seen, %given,
-                    "the store issued a token below one seen before, so it has lost data; raising the token"
+                    "the store issued a lower token than this node has already seen, so it has lost data; raising the token"
                 );
             }
             Event::TokenRaised { name, token } => {
@@ -199,14 +199,14 @@ impl Log {
             Event::TokenNotRaised { name, seen, failure } => {
                 error!(
                     node, lease = %name, %seen, %failure,
-                    "could not raise the token of the lease; retrying; an operator can raise it: simba tokens raise {name} --above {seen}"
+                    "could not raise the token of the lease; retrying; to raise it manually, run: simba tokens raise {name} --above {seen}"
                 );
             }
             Event::OrphanReleased { name, token } => {
-                info!(node, lease = %name, %token, "released a lease that this node had acquired without learning of it");
+                info!(node, lease = %name, %token, "released a lease that this node had acquired without receiving the reply");
             }
             Event::Drained { left } => {
-                info!(node, ?left, "this host is drained; handing over all leases, and taking none")
+                info!(node, ?left, "this host is drained; handing over all leases and acquiring no new ones")
             }
             Event::Undrainable { why } => {
                 warn!(node, %why, "`simba drain` and `simba step-down` cannot reach this process; retrying");
@@ -228,10 +228,10 @@ impl Log {
                 warn!(node, lease = %name, %token, ?planned, %error, "run failed; the schedule continues");
             }
             Event::RunCutOff { name, planned } => {
-                warn!(node, lease = %name, ?planned, "an earlier run did not finish, or could not record its end; it does not run again");
+                warn!(node, lease = %name, ?planned, "an earlier run did not finish, or could not record its result; it will not run again");
             }
             Event::RunAbandoned { name, planned, restarts } => {
-                warn!(node, lease = %name, ?planned, restarts, "an interrupted run has reached the limit on restarts; it does not run again");
+                warn!(node, lease = %name, ?planned, restarts, "an interrupted run has reached the restart limit; it will not run again");
             }
             Event::HistoryNotSaved { name, why } => {
                 warn!(node, lease = %name, %why, "cannot write the run history; retrying");
@@ -243,7 +243,7 @@ impl Log {
                 let leader = leader.as_ref().map(tracing::field::display);
                 warn!(
                     node, lease = %name, leader, %theirs, %ours,
-                    "the leader runs the schedule by another pattern, which is in force; give all nodes the same one"
+                    "the leader uses a different schedule for this job, and the leader's applies; configure the same schedule on all nodes"
                 );
             }
             Event::PatternCaution { name, what } => warn!(node, lease = %name, "{what}"),
@@ -254,19 +254,19 @@ impl Log {
                 error!(node, lease = %name, %error, "a listener panicked");
             }
             Event::DeliveryRefused { name, token } => {
-                warn!(node, lease = %name, %token, "gave up a term: the runtime of its listener or work is gone");
+                warn!(node, lease = %name, %token, "gave up a term: the runtime of its listener or work has shut down");
             }
             Event::WatchEnded { failure, .. }
                 if matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable)
                     && !std::mem::replace(&mut self.warned_of_watch, true) =>
             {
-                warn!(node, %failure, "cannot listen for releases, so a handover may take a renew interval");
+                warn!(node, %failure, "cannot listen for releases, so a handover may take up to one renew interval");
             }
             Event::WatchEnded { failure, retry_in } => {
-                debug!(node, %failure, ?retry_in, "notifications of released leases stopped; polling until they restart");
+                debug!(node, %failure, ?retry_in, "release notifications stopped; polling until they resume");
             }
             Event::EngineFailed { error } => error!(node, %error, "the engine failed"),
-            Event::Lagged(lost) => warn!(node, lost, "lost events, because the log is too slow"),
+            Event::Lagged(lost) => warn!(node, lost, "dropped events because logging cannot keep up"),
         }
     }
 }

@@ -16,15 +16,16 @@ const TOGETHER: Duration = Duration::from_millis(500);
 impl Simba {
     /// Closes the client on SIGTERM or Ctrl-C, from this call on. systemd and Kubernetes send SIGTERM to stop a service.
     ///
-    /// The client then [closes](Self::close) in the usual order: it ends all terms, waits until your work has saved what it has (see
+    /// The client then [closes](Self::close) in the usual order: it ends all terms, waits until your work has saved its state (see
     /// [`Interrupt::Graceful`](crate::Interrupt::Graceful)), and frees the leases. The result resolves when the client is closed, for
-    /// whatever reason. A second signal, half a second later or more, resolves it at once: a program that ends then does not wait for its work.
+    /// whatever reason. A second signal, half a second later or more, resolves it at once: a program that exits then does not wait for its
+    /// work.
     ///
-    /// The close ends held locks too. If requests take locks, use [`begin_shutdown_on_signal`](Self::begin_shutdown_on_signal) instead.
+    /// The close revokes held locks too. If requests take locks, use [`begin_shutdown_on_signal`](Self::begin_shutdown_on_signal) instead.
     ///
-    /// The signals no longer end the process, so end it yourself: return from `main` when the result resolves. Call this early, because a
-    /// signal before it ends the process at once. Other code may listen for the same signals. It works outside of a tokio runtime too, and
-    /// only on Unix.
+    /// The signals no longer terminate the process, so exit yourself: return from `main` when the result resolves. Call this early, because
+    /// an earlier signal terminates the process immediately. Other code may listen for the same signals. It works outside of a tokio
+    /// runtime too, and only on Unix.
     ///
     /// ```no_run
     /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
@@ -52,7 +53,7 @@ impl Simba {
     /// The result resolves with the signal, or when the client is closed. Stop accepting requests then, let the running ones finish, and
     /// [close](Self::close) the client. A second signal, half a second later or more, closes it without waiting for that.
     ///
-    /// As with [`shutdown_on_signal`](Self::shutdown_on_signal), the signals no longer end the process.
+    /// As with [`shutdown_on_signal`](Self::shutdown_on_signal), the signals no longer terminate the process.
     ///
     /// ```no_run
     /// # async fn serve_until(signal: simba::Completion) {}
@@ -114,7 +115,7 @@ impl Simba {
 }
 
 fn refused(error: io::Error) -> Error {
-    Error::System { what: "to report signals", why: error.to_string().into() }
+    Error::System { what: "to install the signal handlers", why: error.to_string().into() }
 }
 
 struct Signals {

@@ -14,8 +14,7 @@ use crate::error::Error;
 /// Returns the store at a URL, without connecting to it. See [`Simba::connect`](crate::Simba::connect) for the URLs.
 ///
 /// # Errors
-/// [`Error::Url`], whose text never shows a password. [`Error::Store`] if the store can be seen to be unfit without a
-/// connection.
+/// [`Error::Url`], whose text never shows a password. [`Error::Store`] if the store is known to be unusable without connecting.
 ///
 /// ```
 /// # #[cfg(feature = "memory")] {
@@ -27,7 +26,9 @@ use crate::error::Error;
 pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBackend>, Error> {
     let url = &*usual_url(url)?;
     let Some((scheme, _rest)) = url.split_once(':') else {
-        return Err(refuse("a store's URL begins with the kind of store and a colon".into()));
+        return Err(refuse(
+            "a store URL must begin with a scheme and a colon, such as sqlite: or postgres:".into(),
+        ));
     };
     if let Some(open) = servers::registered(scheme) {
         return open(url, options);
@@ -54,8 +55,11 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
         Some("bucket") => servers::open::<simba_bucket::BucketBackend>(url, options),
         _ => {
             let shown: String = scheme.chars().take(40).collect();
-            let why =
-                if kind.is_some() { "is not compiled into this program" } else { "is not a kind of store" };
+            let why = if kind.is_some() {
+                "is not compiled into this program"
+            } else {
+                "is not a known store type"
+            };
             Err(refuse(format!("{shown:?} {why}")))
         }
     }
@@ -103,7 +107,7 @@ fn memory(rest: &str) -> Result<Arc<dyn DynBackend>, Error> {
     use crate::clock::{BootClock, Clock};
 
     if !rest.is_empty() {
-        return Err(refuse("a memory store has no name, because it is always new; write memory:".into()));
+        return Err(refuse("a memory store takes no name, because each one is new; write memory:".into()));
     }
     Ok(Arc::new(simba_memory::MemoryBackend::new(|| BootClock.now().as_nanos())))
 }
@@ -112,7 +116,7 @@ fn memory(rest: &str) -> Result<Arc<dyn DynBackend>, Error> {
 fn sqlite(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBackend>, Error> {
     // This may be the URL of a server, with a password that must not be shown.
     if simba_backend::trim_url(url).starts_with("sqlite://") && url.contains('@') {
-        return Err(refuse("a SQLite file has no user and no host; write sqlite:/absolute/path.db".into()));
+        return Err(refuse("a SQLite URL takes no user or host; write sqlite:/absolute/path.db".into()));
     }
     let config = configured!(simba_sql::sqlite::SqliteConfig, url, options, create);
     Ok(Arc::new(simba_sql::sqlite::SqliteBackend::new(config)?))
@@ -130,7 +134,7 @@ mod tests {
             assert!(error.contains("not compiled in:"), "{error}");
         }
         let error = open("mongo:x").unwrap_err().to_string();
-        assert!(error.contains("\"mongo\" is not a kind of store"), "{error}");
+        assert!(error.contains("\"mongo\" is not a known store type"), "{error}");
     }
 
     #[cfg(feature = "etcd")]

@@ -3,7 +3,7 @@
 use simba_backend::Namespace;
 use std::{fmt, io, panic::AssertUnwindSafe, sync::Arc};
 
-/// Options for [`open_store`](crate::open_store), beside the URL.
+/// Options for [`open_store`](crate::open_store), in addition to the URL.
 ///
 /// ```
 /// let options = simba::StoreOptions::default().namespace("staging".parse()?).create(false);
@@ -62,11 +62,11 @@ impl StoreOptions {
         self.create
     }
 
-    /// Reads the store's URL again after the store has refused it. So a new password takes effect while the program runs, and
-    /// running sessions go on.
+    /// Reloads the store's URL after the store has denied access, so that a rotated password takes effect without a restart, and open
+    /// sessions continue.
     ///
-    /// `read` returns the URL as it is now. It may block, and is called at most once a second. Only the login, the hosts and the
-    /// parameters of TLS may change, and one host must stay. For another store, or other parameters, restart the program.
+    /// `read` returns the current URL. It may block, and is called at most once a second. Only the credentials, the hosts and the TLS
+    /// parameters may change, and one host must stay. For another store, or other parameters, restart the program.
     ///
     /// ```
     /// # #[cfg(feature = "memory")] {

@@ -89,10 +89,10 @@ pub(super) const KINDS: [StoreKind; 9] = [
     },
 ];
 
-/// Returns the shortest URL of the same leases, without the login and TLS.
+/// Returns the canonical URL of a store, without credentials and TLS parameters.
 ///
-/// Other clients of a server write its URL in their own ways. This one is the same for all of them, except for the order of hosts. It is the
-/// URL itself if this kind of store has one way only, or if the URL cannot be used.
+/// Different clients of a server spell its URL differently. The result is the same for all spellings, except for the order of hosts. It is
+/// the URL itself if this kind of store has only one spelling, or if the URL is invalid.
 ///
 /// ```
 /// # #[cfg(feature = "redis")]

@@ -14,8 +14,8 @@ use simba_backend::trim_url;
 
 use crate::error::Error;
 
-/// Returns a store's URL as Simba writes it, without what a copy brought along. It also takes what other clients of etcd and
-/// ZooKeeper take, such as `https://one:2379,https://two:2379` and `zk1:2181,zk2:2181/app`. Other texts stay as they are.
+/// Normalizes a store's URL, and removes stray characters from copy and paste. It also accepts the connection strings of other etcd and
+/// ZooKeeper clients, such as `https://one:2379,https://two:2379` and `zk1:2181,zk2:2181/app`. Other input is returned unchanged.
 ///
 /// # Errors
 /// [`Error::Url`] for hosts that do not show which kind of store they are. Its text never shows a password.
@@ -58,7 +58,7 @@ fn usual(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<String,
         Some(Servers::Etcd) => Ok(format!("etcd://{close}")),
         Some(Servers::ZooKeeper) => Ok(format!("zk://{close}")),
         Some(Servers::Unknown) => Err(refuse(
-            "the store's URL has hosts, but not the kind of store; write zk:// before them for ZooKeeper, or etcd:// for etcd",
+            "the store URL has hosts but no scheme; write zk:// before them for ZooKeeper, or etcd:// for etcd",
         )),
     }
 }
@@ -90,7 +90,7 @@ fn of_etcdctl(
             (None, Some((user, password))) => (user.to_owned(), password.to_owned()),
             (None, None) => {
                 return Err(refuse(
-                    "ETCDCTL_USER names no password; set ETCDCTL_PASSWORD, or write user:password",
+                    "ETCDCTL_USER contains no password; set ETCDCTL_PASSWORD, or write user:password",
                 ));
             }
         };
@@ -121,14 +121,12 @@ fn endpoints(text: &str) -> Result<(String, Option<bool>), Error> {
         if let (Some(one), Some(other)) = (is_encrypted, scheme(endpoint))
             && one != other
         {
-            return Err(refuse(
-                "some of etcd's endpoints say http, and others https; write the same for all",
-            ));
+            return Err(refuse("the etcd endpoints mix http and https; use the same scheme for all"));
         }
         is_encrypted = is_encrypted.or(scheme(endpoint));
         let host = without(endpoint).trim_end_matches('/').to_owned();
         if !has_port(&host) {
-            return Err(refuse("an endpoint of etcd has a port; write http://host:2379, or etcd://host"));
+            return Err(refuse("an etcd endpoint needs a port; write http://host:2379, or etcd://host"));
         }
         plain.push(host);
     }

@@ -30,7 +30,7 @@ const ON_THE_WAY: Duration = Duration::from_secs(1);
 pub struct Answer<R = Reply> {
     /// Its id.
     pub process: u32,
-    /// The reply, or why there is none. A process that has ended meanwhile has the kind [`UnexpectedEof`](io::ErrorKind::UnexpectedEof).
+    /// The reply, or why there is none. A process that has exited meanwhile has the kind [`UnexpectedEof`](io::ErrorKind::UnexpectedEof).
     pub reply: io::Result<R>,
 }
 
@@ -57,9 +57,9 @@ impl Wanted {
     }
 }
 
-/// Marks this host as drained for so long, and has its processes hand over all leases.
+/// Marks this host as drained for the given duration, and has its processes hand over all leases.
 ///
-/// Scheduled runs, held locks and work that runs once may finish within `patience`. All other work ends at once, as in a
+/// Scheduled runs, held locks and work that runs once may finish within `patience`. All other work is stopped immediately, as in a
 /// [step-down](crate::Election::step_down). What takes longer is reported, and its handover continues.
 ///
 /// # Errors
@@ -73,21 +73,21 @@ pub async fn drain(long: Duration, patience: Duration) -> io::Result<Vec<Answer>
     ask(&Request::Drain { for_ms: millis(long), patience: patience_of(patience) }, patience).await
 }
 
-/// Ends the drain of this host. Its processes compete again.
+/// Cancels the drain of this host. Its processes compete again.
 ///
 /// # Errors
 /// As for [`drain`].
 ///
 /// # Cancel safety
-/// If you drop the future, some processes may stay out for the rest of the drain. You can safely repeat the call.
+/// If you drop the future, some processes may stay drained for the rest of the drain. You can safely repeat the call.
 pub async fn end_drain(patience: Duration) -> io::Result<Vec<Answer>> {
     // The mark goes first, so that no process that starts now waits.
     mark::end()?;
     ask(&Request::Resume, patience).await
 }
 
-/// Asks each client on this host whether it works: whether its engine replies, and its store. A client does not answer if its version is
-/// older than this question.
+/// Asks each client on this host whether it is healthy: whether its engine and its store respond. A client does not answer if its version
+/// predates this request.
 ///
 /// # Errors
 /// If there is no directory for the sockets.
@@ -99,8 +99,8 @@ pub async fn health(patience: Duration) -> io::Result<Vec<Answer<Health>>> {
     ask(&Question::Health { for_ms: millis(patience * 4 / 5) }, patience).await
 }
 
-/// Has the leader of a lease hand over, if it is a process of this host, and keeps it out for the cooldown. Scheduled runs may finish
-/// within `patience`.
+/// Makes the leader of a lease step down, if it is a process of this host, and keeps it from competing during the cooldown. Scheduled runs
+/// may finish within `patience`.
 ///
 /// # Errors
 /// If there is no directory for the sockets.
@@ -140,7 +140,7 @@ async fn ask<R: Harmless + DeserializeOwned + Send + 'static>(
                     Ok(Ok((peer, reply))) => Answer { process: peer.unwrap_or(process), reply: Ok(reply) },
                     Ok(Err(error)) => Answer { process, reply: Err(error) },
                     Err(_) => {
-                        let text = format!("no handover within {patience:?}; it continues");
+                        let text = format!("no handover within {patience:?}; it is still in progress");
                         Answer { process, reply: Err(io::Error::new(io::ErrorKind::TimedOut, text)) }
                     }
                 }
@@ -170,7 +170,7 @@ async fn exchange<R: Harmless + DeserializeOwned>(
     let mut stream = connect(directory, path).await?;
     let peer = stream.peer_cred()?;
     if peer.uid() != directory.owner {
-        let text = format!("not asked: its socket is a link to a process of user {}", peer.uid());
+        let text = format!("skipped: its socket is a symlink to a process of user {}", peer.uid());
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, text));
     }
     let process = peer.pid().and_then(|pid| u32::try_from(pid).ok()).filter(|pid| *pid > 0);
@@ -181,7 +181,7 @@ async fn exchange<R: Harmless + DeserializeOwned>(
     };
     match talk.await.map_err(|error| error.kind()) {
         Ok(0) | Err(io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) => {
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "it ended without a reply"));
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "it exited without a reply"));
         }
         Ok(_) => {}
         Err(kind) => return Err(kind.into()),

@@ -69,7 +69,7 @@ fn check(path: PathBuf) -> io::Result<Directory> {
 
 fn not_private(path: &Path) -> io::Error {
     io::Error::other(format!(
-        "{} must be a folder that only this user may enter (mode 0700); set SIMBA_RUN_DIR to another folder",
+        "{} must be a directory that only this user can access (mode 0700); set SIMBA_RUN_DIR to another directory",
         path.display()
     ))
 }
@@ -90,7 +90,7 @@ fn make(path: &Path) -> io::Result<()> {
 
 /// The directory for the sockets of this process.
 pub(super) fn to_serve_in() -> io::Result<Directory> {
-    let mut last = io::Error::other("no folder for the socket");
+    let mut last = io::Error::other("no directory for the socket");
     for path in candidates() {
         match make(&path).and_then(|()| check_own(path)) {
             Ok(directory) => return Ok(directory),

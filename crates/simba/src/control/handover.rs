@@ -221,14 +221,14 @@ impl Asked {
             let is_same_term = || handover.token.is_some() && handover.registration.token() == handover.token;
             match (handover.task.is_finished(), handover.registration.at_work()) {
                 (false, Some(_)) => Some(
-                    "a run is at work, and it hands over afterwards; use a longer --timeout to wait for that"
+                    "a run is in progress, and the handover follows it; use a longer --timeout to wait for it"
                         .to_owned(),
                 ),
                 (false, None) => Some(format!(
-                    "no handover within {:?}; it continues",
+                    "no handover within {:?}; it is still in progress",
                     patience.limit().unwrap_or_default()
                 )),
-                (true, _) if is_same_term() => Some("the drain was ended before the handover".to_owned()),
+                (true, _) if is_same_term() => Some("the drain was cancelled before the handover".to_owned()),
                 (true, _) => None,
             }
         };
@@ -248,7 +248,7 @@ impl Asked {
             kept.extend(
                 without_lease
                     .into_iter()
-                    .map(|name| (name, "it has lost the lease, and its work goes on".to_owned())),
+                    .map(|name| (name, "it has lost the lease, but its work is still running".to_owned())),
             );
         }
         match &kept[..] {
@@ -281,7 +281,7 @@ impl Asked {
 }
 
 fn ends_by_itself() -> String {
-    format!("its work ends by itself; to end it now, send TERM to process {}", std::process::id())
+    format!("its work runs to completion; to stop it now, send TERM to process {}", std::process::id())
 }
 
 /// Some names for people, sorted as they are.
@@ -325,8 +325,8 @@ impl Asked {
         self.client.send(Input::Admin { call: AdminCall::List(query), limit, reply });
         let answer = timeout(limit, answer).await;
         let trouble = match (answer, self.client.session.borrow().status) {
-            (Err(_), _) => Some(format!("no answer through its engine within {limit:?}")),
-            (Ok(Err(_)), _) => Some("it is ending".to_owned()),
+            (Err(_), _) => Some(format!("its engine did not respond within {limit:?}")),
+            (Ok(Err(_)), _) => Some("it is shutting down".to_owned()),
             (Ok(Ok(Err(failure))), _) => Some(failure.message),
             (Ok(Ok(Ok(_))), SessionStatus::Live) => None,
             (Ok(Ok(Ok(_))), _) => Some("it has no session with the store, or cannot renew it".to_owned()),

@@ -23,8 +23,8 @@ impl Location {
     }
 }
 
-/// Where a URL leads: the same text for all URLs of one store. It holds the kind, the servers, and the database, path or socket on them,
-/// but no user or password.
+/// Returns the location of a store: the same string for all URLs of one store. It holds the kind, the servers, and the database, path or
+/// socket on them, but no user or password.
 #[must_use]
 pub fn location(url: &str) -> String {
     #[cfg(feature = "sqlite")]

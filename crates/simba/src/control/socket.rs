@@ -70,7 +70,7 @@ pub(crate) fn is_wanted(shared: &Shared) -> bool {
         Some("true" | "1") => true,
         Some("false" | "0" | "") => false,
         _ => {
-            let why = format!("{VARIABLE}={said:?} is neither true nor false");
+            let why = format!("{VARIABLE}={said:?} must be true or false");
             shared.events.publish(Event::Undrainable { why: why.into() });
             false
         }

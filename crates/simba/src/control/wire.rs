@@ -103,7 +103,7 @@ pub enum Reply {
     },
 }
 
-/// How a client works, for the probe of a container.
+/// The health of a client, for a container probe.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Health {
@@ -116,7 +116,7 @@ pub struct Health {
     store: String,
     /// What it does.
     pub state: State,
-    /// Why it cannot work.
+    /// Why it is unhealthy.
     pub trouble: Option<String>,
     /// How long its host stays drained, in milliseconds.
     #[serde(default)]
@@ -156,7 +156,7 @@ pub enum State {
     Leading,
     /// Another process leads, or none.
     StandingBy,
-    /// It is a member of a group, or does work that ends by itself.
+    /// It is a member of a group, or does work that runs to completion.
     Running,
 }
 

@@ -70,19 +70,19 @@ impl ElectionBuilder {
         self
     }
 
-    /// Makes this node step down if the work does not call [`Term::progress`] at least this often, counted from the start of the term.
-    /// By default a leader keeps its lease as long as its process lives, even if its work hangs.
+    /// Makes this node step down if the work does not call [`Term::progress`] at least this often, counted from the start of the term. By
+    /// default a leader keeps its lease as long as its process is alive, even if its work hangs.
     ///
-    /// The handover is the usual one: the term ends, and the lease is released when the work has returned, but not later than the
-    /// deadline. [`Event::Stalled`](crate::Event::Stalled) reports it. The node competes again two renew intervals after that deadline,
-    /// and not before the work has returned. Simba cannot kill a thread: if blocking work may hang for ever, exit the process on that event.
+    /// The handover is the usual one: the term ends, and the lease is released when the work has returned, but not later than the deadline.
+    /// [`Event::Stalled`](crate::Event::Stalled) reports it. The node competes again two renew intervals after that deadline, and not
+    /// before the work has returned. Simba cannot kill a thread: if blocking work may hang forever, exit the process on that event.
     pub const fn progress_timeout(mut self, timeout: Duration) -> Self {
         self.progress_timeout = Some(timeout);
         self
     }
 
-    /// Sets that each term ends by itself, as with work that runs once. A [drain](crate::Builder::drainable) then waits for that
-    /// instead of ending the term.
+    /// Declares that the work runs to completion, as a one-off task does. A [drain](crate::Builder::drainable) then waits for that instead
+    /// of revoking the term.
     pub fn ends_by_itself(mut self) -> Self {
         self.finishes = Finishes::Work;
         self
@@ -118,7 +118,7 @@ impl ElectionBuilder {
         Ok(Election::new(contender, self.client, true))
     }
 
-    /// Starts the election as [`start`](Self::start) does, and returns its terms as a stream. It misses none.
+    /// Starts the election as [`start`](Self::start) does, and returns its terms as a stream. No term is skipped.
     ///
     /// # Errors
     /// As for [`start`](Self::start).
@@ -136,7 +136,7 @@ impl ElectionBuilder {
 
     /// Starts the election and calls a listener for each term, on the caller's runtime or the client's [executor](crate::Builder::executor).
     ///
-    /// The election continues when you drop the handle, and keeps the client open. To end it, call [`Election::stop`] or
+    /// The election continues when you drop the handle, and keeps the client open. To stop it, call [`Election::stop`] or
     /// [close](Simba::close) the client.
     ///
     /// # Errors
@@ -151,8 +151,8 @@ impl ElectionBuilder {
 
     /// Leads within the caller's future: runs `work` while this node leads. So the work may borrow, and need not be `Send`.
     ///
-    /// Simba calls the work anew for each term until it returns [`Flow::Stop`]. Then `lead` releases the lease and returns the
-    /// value. If the term ends first, Simba ignores what the work returns and calls it again in the next term. After an error the
+    /// Simba calls the work again for each term until it returns [`Flow::Stop`]. Then `lead` releases the lease and returns the value. If
+    /// the term ends first, Simba ignores what the work returns and calls it again in the next term. After an error the
     /// [policy](Self::on_error) decides. A panic unwinds to the caller, after the lease has been released.
     ///
     /// ```
@@ -219,13 +219,12 @@ impl ElectionBuilder {
         })
     }
 
-    /// Like [`run_while_leader`](Self::run_while_leader), for work that blocks. Each run has a thread of its own, and the caller
-    /// needs no runtime.
+    /// Like [`run_while_leader`](Self::run_while_leader), for work that blocks. Each run has a dedicated thread, and the caller needs no
+    /// runtime.
     ///
     /// Simba cannot interrupt the work: check [`Term::is_valid`] or [`Term::ensure_valid`] before each step, and sleep with
-    /// [`Term::sleep_blocking`]. The client releases the
-    /// lease only after the work has returned, but not later than the deadline. An election never runs the work twice at a time.
-    /// But work that ignores the end of its term may still run after a completed stop.
+    /// [`Term::sleep_blocking`]. The client releases the lease only after the work has returned, but not later than the deadline. An
+    /// election never runs the work twice at a time. But work that ignores the end of its term may still run after a stop has completed.
     ///
     /// # Errors
     /// As for [`start`](Self::start), and [`Error::System`] if the system refuses a thread.

@@ -25,9 +25,9 @@ use crate::{
 pub enum Leadership {
     /// This node has no term and tries to acquire the lease.
     Candidate,
-    /// This node has got a term. [`Term::is_valid`] says whether the term is still valid.
+    /// This node has a term. [`Term::is_valid`] says whether the term is still valid.
     Leader(Term),
-    /// The election is over.
+    /// The election has stopped.
     Over,
 }
 

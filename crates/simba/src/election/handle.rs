@@ -27,7 +27,7 @@ use crate::{
 
 /// A started election. Clones are handles to the same election. A handle keeps the client open.
 #[derive(Clone)]
-#[must_use = "dropped, an election without work or a listener stops, and one with them runs on; call `detach` to let it run on"]
+#[must_use = "dropping the handle stops an election that has no work or listener, and leaves any other running; call `detach` to keep it running"]
 pub struct Election(Arc<StartedElection>);
 
 struct StartedElection {
@@ -69,10 +69,10 @@ impl Election {
         self.0.contender.leadership()
     }
 
-    /// Returns who leads now, on whichever node: this client or another one. `None` if nobody leads at the moment.
+    /// Returns the current leader: this client or another one. `None` if nobody leads at the moment.
     ///
-    /// While this client leads, the reply needs no call to the store. On a standby it may be a second old, so that many callers share
-    /// one lookup a second. Use it to redirect or to report. Only [`Term::is_valid`] says whether *this* node may act.
+    /// While this client leads, the reply needs no call to the store. On a standby it is cached for up to a second, so that many callers
+    /// share one lookup a second. Use it for redirects or status pages. Only [`Term::is_valid`] says whether *this* node may act.
     ///
     /// ```
     /// use simba::testing::Cluster;
@@ -96,7 +96,7 @@ impl Election {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Store`] if the store does not reply, also when it failed up to a second ago. [`Error::Closed`], [`Error::Forked`].
+    /// [`Error::Store`] if the store does not reply, or if it failed up to a second ago. [`Error::Closed`], [`Error::Forked`].
     ///
     /// # Cancel safety
     /// You may drop the future at any time.
@@ -148,37 +148,37 @@ impl Election {
         Terms { events: self.0.contender.subscribe(), election: self.clone() }
     }
 
-    /// Ends the election: revokes its term, waits for its work (until the current deadline at most), releases the lease, and
-    /// calls the listener.
+    /// Stops the election: revokes its term, waits for its work (until the current deadline at most), releases the lease, and calls the
+    /// listener.
     ///
-    /// The stop starts with the call, whether or not you await the result. The result resolves after the last callback. Then you
-    /// can use the name again. You may call `stop` again, also after the end.
+    /// The stop starts with the call, whether or not you await the result. The result resolves after the last callback. Then you can use
+    /// the name again. You may call `stop` again, even after the end.
     pub fn stop(&self) -> Completion {
         self.0.contender.stop();
         self.ended()
     }
 
-    /// Gives up the term in the same order as [`stop`](Self::stop), and competes again only when `cooldown` has passed, counted
-    /// from now. Without a term it only pauses.
+    /// Gives up the term in the same order as [`stop`](Self::stop), and competes again only when `cooldown` has passed, counted from now.
+    /// Without a term it only suspends competing.
     pub fn step_down(&self, cooldown: Duration) -> Completion {
         self.0.contender.step_down(cooldown)
     }
 
-    /// Ends the cooldown of a [`step_down`](Self::step_down) early. The election competes again at once, or as soon as the lease
-    /// that it gives up is released. Without a cooldown nothing changes.
+    /// Cancels the cooldown of a [`step_down`](Self::step_down). The election competes again at once, or as soon as the lease that it
+    /// gives up is released. Without a cooldown nothing changes.
     pub fn resume(&self) {
         self.0.contender.resume();
     }
 
-    /// Resolves when the election is over: after a stop, when its work is done, or with the client. Its last callback has run
-    /// then.
+    /// Resolves when the election has finished: after a stop, when its work is done, or when the client closes. Its last callback has run
+    /// by then.
     pub fn ended(&self) -> Completion {
         Completion::new(self.0.contender.over.clone(), self.0.contender.shared.id)
     }
 
     /// Drops this handle, and lets the election run until it is stopped or the client closes.
     ///
-    /// An election with work or a listener keeps the client open. One without ends with the last handle of the client.
+    /// An election with work or a listener keeps the client open. Any other stops when the client's last handle is dropped.
     pub fn detach(self) {
         self.0.stop_on_drop.store(false, Ordering::Relaxed);
     }
@@ -216,8 +216,8 @@ impl LeadershipWatch {
         &self.election
     }
 
-    /// Waits until the leadership differs from the last call, and returns it. After [`Leadership::Over`] it returns `None`.
-    /// Quick changes may be reported as one.
+    /// Waits until the leadership differs from the last call, and returns it. After [`Leadership::Over`] it returns `None`. Rapid changes
+    /// may be coalesced.
     ///
     /// # Cancel safety
     /// You may drop the future at any time without losing a change.
@@ -241,8 +241,8 @@ impl LeadershipWatch {
     }
 }
 
-/// The terms of an election as a stream: [`TermEvent::Elected`] and [`TermEvent::Revoked`] in strict turn. The stream ends with
-/// the election. It is also a handle: dropping the last one stops an election that has no work.
+/// The terms of an election as a stream: [`TermEvent::Elected`] and [`TermEvent::Revoked`] in strict alternation. The stream ends with the
+/// election. It is also a handle: dropping the last one stops an election that has no work.
 #[derive(Debug)]
 pub struct Terms {
     // Closed before the handle goes, which may stop the election.

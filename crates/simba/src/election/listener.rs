@@ -15,8 +15,8 @@ use crate::{
 ///   [executor](crate::Builder::executor).
 /// * Each `elected` is followed by exactly one `revoked` for the same term, even if a callback panics. Simba reports the panic
 ///   as an event.
-/// * A slow callback delays only the later callbacks of this election. So does one that blocks its thread, except on a runtime with one
-///   thread. The client does not wait for a callback: the term may end and another node may lead while it still runs.
+/// * A slow callback delays only the later callbacks of this election. So does one that blocks its thread, except on a single-threaded
+///   runtime. The client does not wait for a callback: the term may end and another node may lead while it still runs.
 /// * When the stop of the election is complete, no further callback runs.
 ///
 /// ```

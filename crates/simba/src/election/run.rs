@@ -121,7 +121,7 @@ where
         });
         Box::pin(async move {
             match started {
-                Ok(()) => outcome.await.unwrap_or_else(|_| Outcome::Failed("the thread is gone".into())),
+                Ok(()) => outcome.await.unwrap_or_else(|_| Outcome::Failed("the thread has exited".into())),
                 Err(error) => Outcome::Failed(format!("cannot start the work: {error}")),
             }
         })

@@ -22,11 +22,11 @@ use crate::{
 
 /// One period in which this node owns a lease.
 ///
-/// [`is_valid`](Self::is_valid) compares the clock with the term's deadline. So it is right on the first call after any
-/// pause, even if no other code has run since. Once it has returned `false`, it never returns `true` again.
+/// [`is_valid`](Self::is_valid) compares the clock with the term's deadline. So it is accurate on the first call after any process pause,
+/// even if no other code has run since. Once it has returned `false`, it never returns `true` again.
 ///
-/// A valid term tells you when to *start* a step. It does not prove that nobody else owns the lease, because your process may
-/// pause after the check. So pass the [`token`](Self::token) with every write, and let the resource refuse a lower one.
+/// A valid term tells you when to *start* a step. It does not prove that nobody else owns the lease, because your process may pause after
+/// the check. So pass the [`token`](Self::token) with every write, and let the resource reject a lower one.
 ///
 /// Clones are handles to the same term. You can send them anywhere. They do not keep the client open.
 #[derive(Clone)]
@@ -72,8 +72,8 @@ impl Term {
 
     /// Returns the current deadline on the client's clock, or `None` if the term has ended.
     ///
-    /// It is meant for a helper process that must act by itself. On Linux it is in nanoseconds of `CLOCK_BOOTTIME`, which
-    /// every process of the host can read.
+    /// It is meant for a helper process that must enforce the deadline independently. On Linux it is in nanoseconds of `CLOCK_BOOTTIME`,
+    /// which every process of the host can read.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         self.core.deadline(|| self.shared.clock.now())
@@ -147,7 +147,7 @@ impl Term {
         self.core.progress(self.shared.clock.now());
     }
 
-    /// Whether the progress timeout has ended this term. Its [reason](Self::end_reason) is [`RevokeReason::SteppedDown`].
+    /// Whether the progress timeout has revoked this term. Its [reason](Self::end_reason) is [`RevokeReason::SteppedDown`].
     #[must_use]
     pub fn is_stalled(&self) -> bool {
         self.core.stalled_since().is_some()
@@ -186,7 +186,7 @@ impl Term {
     /// ```
     ///
     /// # Errors
-    /// [`TermExpired`] as soon as the term has ended. If the process was frozen meanwhile, the first look at the clock decides.
+    /// [`TermExpired`] as soon as the term has ended. If the process was paused meanwhile, the first clock read afterwards decides.
     pub fn sleep_blocking(&self, time: Duration) -> Result<(), TermExpired> {
         let clock = &self.shared.clock;
         let until = clock.now().saturating_add(time);
@@ -209,8 +209,8 @@ impl Term {
 
     /// Waits for the end of the term and returns its reason.
     ///
-    /// Any number of tasks can wait, on any executor, also after the end. If the client's own runtime was shut down, the term
-    /// ends with [`RevokeReason::Stopped`].
+    /// Any number of tasks can wait, on any executor, even after the end. If the client's own runtime was shut down, the term ends with
+    /// [`RevokeReason::Stopped`].
     ///
     /// # Cancel safety
     /// You may drop the future at any time.
@@ -218,7 +218,7 @@ impl Term {
         Revoked { term: self.clone(), end: None }
     }
 
-    /// Returns a token that is cancelled when the term ends. Hand it to code that accepts one. Cancelling it yourself does not
+    /// Returns a cancellation token that is cancelled when the term ends. Pass it to code that accepts one. Cancelling it yourself does not
     /// end the term.
     #[must_use]
     pub fn cancelled(&self) -> CancellationToken {
@@ -259,11 +259,10 @@ impl Term {
         }))
     }
 
-    /// Runs a blocking function as part of the term, on tokio's threads for blocking work.
+    /// Runs a blocking function as part of the term, on tokio's blocking thread pool.
     ///
-    /// The function should check [`is_valid`](Self::is_valid) now and then. The client releases the lease only after the
-    /// function has returned, but not later than the deadline. The handle returns `None` if the term had ended before the
-    /// function could start.
+    /// The function should check [`is_valid`](Self::is_valid) periodically. The client releases the lease only after the function has
+    /// returned, but not later than the deadline. The handle returns `None` if the term had ended before the function could start.
     ///
     /// # Errors
     /// [`Error::NoRuntime`] outside of a tokio runtime.

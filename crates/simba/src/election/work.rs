@@ -2,7 +2,7 @@
 
 use std::{fmt, time::Duration};
 
-/// What leader work wants next.
+/// What the election does after leader work returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 pub enum Flow<T> {
@@ -16,16 +16,16 @@ pub enum Flow<T> {
 
 /// What happens when leader work returns an error or panics while its term is valid.
 ///
-/// Several failures count as "in a row" until a run succeeds or lasts longer than sixteen renew intervals.
+/// Failures count as consecutive until a run succeeds or lasts longer than sixteen renew intervals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnError {
-    /// The election steps down, then competes again. It pauses for one renew interval, and for twice as long with each further
-    /// failure in a row, up to sixteen renew intervals.
+    /// The election steps down, then competes again. It backs off for one renew interval, doubling with each consecutive failure, up to
+    /// sixteen renew intervals.
     #[default]
     StepDown,
-    /// The work restarts in the same term. It pauses for a tenth of a renew interval, and for twice as long with each further
-    /// failure in a row, up to one renew interval.
+    /// The work restarts in the same term. It backs off for a tenth of a renew interval, doubling with each consecutive failure, up to one
+    /// renew interval.
     Restart,
     /// The election stops.
     Stop,
@@ -35,9 +35,9 @@ pub enum OnError {
 ///
 /// In every case the term first reads invalid and [`Term::cancelled`](crate::Term::cancelled) fires.
 ///
-/// A term can end because you gave it up (a stop, a step-down or a close), or because it was *lost* (its deadline passed or
-/// the store ended it). Nobody waits for the work of a lost term, because another node may lead already. The work runs again on
-/// this node only after the old run has ended.
+/// A term can end because you gave it up (a stop, a step-down or a close), or because it was *lost* (its deadline passed or the store
+/// revoked it). Simba does not wait for the work of a lost term, because another node may lead already. The work runs again on this node
+/// only after the old run has ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Interrupt {
@@ -47,8 +47,8 @@ pub enum Interrupt {
     /// If you gave the term up, the work may finish its current step. Simba keeps the lease meanwhile, but only until the local
     /// deadline as it was at that moment, and then drops the work. If the term was lost, Simba drops the work at once.
     Graceful,
-    /// Simba never drops the work, not even after a long pause of the process. The work must check its term before each step
-    /// and return when the term has ended. Simba keeps the lease for it until the deadline at most.
+    /// Simba never drops the work, not even after a long process pause. The work must check its term before each step and return when the
+    /// term has ended. Simba keeps the lease for it until the deadline at most.
     Cooperative,
 }
 

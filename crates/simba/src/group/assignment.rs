@@ -48,11 +48,11 @@ impl Partition {
     }
 }
 
-/// What a member knows about its group since its last look.
+/// What a member knows about its group as of its last poll.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Assignment {
-    /// The number of living members, including this one.
+    /// The number of live members, including this one.
     pub members: usize,
     /// The partitions that this member owns.
     pub owned: Vec<u32>,
@@ -65,7 +65,7 @@ pub struct Assignment {
     pub waits_for: Option<u32>,
 }
 
-/// A membership in a group. Dropping it changes nothing.
+/// A membership in a group. Dropping it has no effect.
 pub struct GroupTask {
     pub(super) assignment: watch::Receiver<Assignment>,
     /// Cancelled to leave the group.
@@ -76,7 +76,7 @@ pub struct GroupTask {
 }
 
 impl GroupTask {
-    /// Returns what this member knows since its last look.
+    /// Returns what this member knows as of its last poll.
     #[must_use]
     pub fn assignment(&self) -> Assignment {
         self.assignment.borrow().clone()
@@ -91,7 +91,7 @@ impl GroupTask {
         Some(self.assignment.borrow_and_update().clone())
     }
 
-    /// Leaves the group: ends the work of each partition in the handover order, then releases the slot.
+    /// Leaves the group: stops the work of each partition in the handover order, then releases the slot.
     ///
     /// The stop starts with the call, whether or not you await the result. The result resolves when the member has left. Inside the
     /// group's own work it resolves at once.

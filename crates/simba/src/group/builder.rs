@@ -68,8 +68,8 @@ impl Simba {
 impl Group {
     /// Sets how long the partitions of an absent member wait for its return. The default is zero.
     ///
-    /// A returning member is recognised by its node's label, so give each node a label that survives a restart. If several processes
-    /// share a label, nobody waits for one of them while another is there.
+    /// A returning member is recognised by its node's label, so give each node a label that survives a restart. If several processes share
+    /// a label, the grace period does not apply to one of them while another is present.
     pub const fn grace(mut self, grace: Duration) -> Self {
         self.grace = grace;
         self
@@ -100,7 +100,7 @@ impl Group {
         self
     }
 
-    /// Ends the term of a partition whose work does not call [`Term::progress`] at least this often, and restarts it after a cooldown;
+    /// Revokes the term of a partition whose work does not call [`Term::progress`] at least this often, and restarts it after a cooldown;
     /// see [`ElectionBuilder::progress_timeout`](crate::ElectionBuilder::progress_timeout).
     ///
     /// The member leaves the group for four lease durations if a partition stalls twice in a row, if all its partitions have stalled, or
@@ -192,21 +192,21 @@ impl Group {
         Ok(GroupTask { assignment: told, stop, left, client: id })
     }
 
-    /// Changes the group's number of partitions to that of this `Group`, whoever is alive. Returns the old number, or `None` if the
-    /// group is new. It does not join the group.
+    /// Changes the group's number of partitions to that of this `Group`, even while members are running. Returns the old number, or `None`
+    /// if the group is new. It does not join the group.
     ///
-    /// Members with another number end the work of their partitions within a renew interval, and leave. Then they wait
-    /// ([`Assignment::waits_for`]) until you end them or resize back. Members with the new number start when the last of the others has
+    /// Members with a different number stop the work of their partitions within a renew interval, and leave. Then they wait
+    /// ([`Assignment::waits_for`]) until you stop them or resize back. Members with the new number start when the last of the others has
     /// left.
     ///
-    /// A key is worked on under one number at a time. Afterwards it may belong to another partition.
+    /// A key is processed under only one partition count at a time. Afterwards it may belong to another partition.
     ///
     /// # Errors
-    /// [`LockError::TimedOut`] if the lease of the record, `GROUP.m:`, is held for longer than a lease time. [`LockError::Lost`], after
-    /// which the number may have changed or not. [`LockError::Simba`].
+    /// [`LockError::TimedOut`] if the lease of the record, `GROUP.m:`, is held for longer than a lease duration. [`LockError::Lost`], after
+    /// which the number may or may not have changed. [`LockError::Simba`].
     ///
     /// # Cancel safety
-    /// If you drop the future, the number may have changed or not. You can safely repeat the call.
+    /// If you drop the future, the number may or may not have changed. You can safely repeat the call.
     ///
     /// ```
     /// use simba::Simba;

@@ -172,7 +172,7 @@ impl Member {
         let mine: Vec<u32> = self.elections.keys().copied().collect();
         let verdict = stalls.verdict(&mine, lease);
         let Some(why) = verdict.filter(|_| self.assignment.borrow().members > 1) else { return false };
-        self.report(format!("{why}; this member leaves the group to the others for a while"));
+        self.report(format!("{why}; this member leaves the group temporarily, so that the others take over"));
         self.end_all();
         // Work that blocks its task completes no stop. Its lease is released after one lease duration all the same.
         let begun = client.now();
@@ -218,7 +218,7 @@ impl Member {
             Ok(None) => return true,
             Ok(Some(recorded)) if recorded != self.partitions => {
                 let why = format!(
-                    "this group has {recorded} partitions, but this member was given {}; give it {recorded}, or resize the group",
+                    "this group has {recorded} partitions, but this member is configured with {}; use {recorded}, or resize the group",
                     self.partitions
                 );
                 return self.wait_for(recorded, why);
@@ -228,7 +228,7 @@ impl Member {
         let admitted = self.slot.as_ref().is_some_and(|slot| self.admission.is_of(slot.term()));
         if let Some(theirs) = view.others(self.partitions).filter(|_| !admitted) {
             let why = format!(
-                "members with {theirs} partitions are still alive; this one has {}, and waits until they have left",
+                "members configured with {theirs} partitions are still alive; this one has {}, and waits until they have left",
                 self.partitions
             );
             return self.wait_for(theirs, why);
@@ -255,16 +255,16 @@ impl Member {
         let hung = self.hung();
         if let Some(index) = self.hung.lasts(hung, now, lease) {
             return Some(format!(
-                "an earlier run of partition {index} has not returned since its term was lost, so nobody works on the partition; if the \
-                 run never returns, restart this process"
+                "an earlier run of partition {index} has not returned since its term was lost, so the partition is not being processed; \
+                 if the run never returns, restart this process"
             ));
         }
         let taken = view.with_a_stranger(&self.assignment.borrow().target);
         let index = self.taken.lasts(taken, now, lease * 2)?;
         let name = partition_name(self.group.as_str(), index);
         Some(format!(
-            "a session outside the group holds partition {index}, so nobody works on it; an election, lock or schedule may use its name, \
-             {name:?}: rename that one"
+            "a session outside the group holds partition {index}, so it is not being processed; an election, lock or schedule may be \
+             using its name, {name:?}: rename that one"
         ))
     }
 
@@ -284,7 +284,9 @@ impl Member {
         match self.inspector.leases(prefix).await {
             Ok(leases) => Some(View::read(self.group.as_str(), self.partitions, &leases)),
             Err(error) => {
-                self.report(format!("cannot look at the group; keeping its partitions as they are: {error}"));
+                self.report(format!(
+                    "cannot read the group's state; keeping the current partitions: {error}"
+                ));
                 None
             }
         }
@@ -352,7 +354,7 @@ impl Member {
                 true
             }
             Err(error) => {
-                self.report(format!("cannot take a slot: {error}"));
+                self.report(format!("cannot acquire a member slot: {error}"));
                 false
             }
         }

@@ -1,4 +1,4 @@
-//! Partition groups: a fixed number of partitions, spread evenly over all living members.
+//! Partition groups: a fixed number of partitions, distributed evenly across all live members.
 //!
 //! Each member runs the work of its own partitions. A partition is a lease (`GROUP.INDEX`), so it has one owner at a time and a fencing
 //! token for each run. All members compute the same target owners from the current owners; see [`simba_core::group`] for the rule.
@@ -33,14 +33,14 @@
 //! | event | result |
 //! |---|---|
 //! | A member joins. | The others hand over their surplus, a few partitions at a time, in the handover order. |
-//! | A member stops. | Its work ends in the handover order. Then the others take over. |
-//! | A member dies. | Its partitions are free when its session ends. Then the others take over. |
+//! | A member stops. | Its work stops in the handover order. Then the others take over. |
+//! | A member dies. | Its partitions are free when its session expires. Then the others take over. |
 //! | It returns within the [grace](Group::grace) period. | It gets its partitions back. Nothing else has moved. |
-//! | It is killed and returns before its old session ends. | The new process waits for the partitions of the old one. Nothing else moves. |
+//! | It is killed and returns before its old session expires. | The new process waits for the partitions of the old one. Nothing else moves. |
 //! | The work of a partition returns, fails or panics. | The member releases the partition for a renew interval, or [longer after several failures in a row](crate::OnError), and then runs it again in a new term. |
-//! | The work of a lost term does not return, for example because it blocks its thread. | The partition stays with this member, but nobody works on it until the old run has returned. An event reports it. |
+//! | The work of a lost term does not return, for example because it blocks its thread. | The partition stays with this member, but it is not processed until the old run has returned. An event reports it. |
 //! | There are more members than partitions. | The members without a partition stand by. |
-//! | A member has another number of partitions than the group. | It waits, and reports both numbers; see [`Assignment::waits_for`]. |
+//! | A member has a different number of partitions from the group. | It waits, and reports both numbers; see [`Assignment::waits_for`]. |
 //!
 //! # Names
 //! All names that begin with the group's name and a dot belong to the group. For example, an election, lock or schedule `billing.3` would
@@ -48,8 +48,8 @@
 //!
 //! # How it works
 //! Membership is a lease too. Each member holds one of the slots `GROUP.m:COUNT.SLOT`, and loses it with its session. There are as many
-//! slots as partitions. Members look at each other four times in a renew interval. They also list the partitions while something moves,
-//! and once in a lease time.
+//! slots as partitions. Members poll the membership four times per renew interval. They also list the partitions during a rebalance, and
+//! once per lease duration.
 //!
 //! The first member writes its number of partitions to the group's record, as a claim under the lease `GROUP.m:`. To change the number,
 //! call [`Group::resize`]. Then members with the old number leave, and members with the new one start when the last of them has left.

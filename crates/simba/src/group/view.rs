@@ -120,7 +120,7 @@ pub struct GroupRecord {
     pub owners: BTreeMap<u32, HeldRecord>,
 }
 
-/// Whether this lease only says who is a member of a group, or how many partitions it has. Nobody works under it.
+/// Whether this lease only records who is a member of a group, or how many partitions it has. No work runs under it.
 ///
 /// ```
 /// use simba::{LeaseName, group::is_note};
@@ -134,8 +134,8 @@ pub fn is_note(lease: &LeaseName) -> bool {
     lease.as_str().ends_with(&record_name("")) || slot_of(lease.as_str()).is_some()
 }
 
-/// Returns the groups among these leases that have a living member. Pass all leases whose names begin with the group's name, sorted
-/// by name, as [`Inspector::leases`](crate::Inspector::leases) returns them.
+/// Returns the groups among these leases that have a live member. Pass all leases whose names begin with the group's name, sorted by name,
+/// as [`Inspector::leases`](crate::Inspector::leases) returns them.
 ///
 /// ```
 /// # tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {

@@ -51,7 +51,7 @@ impl State {
         }
     }
 
-    /// Whether an operator should look at the schedule.
+    /// Whether an operator should investigate the schedule.
     #[must_use]
     pub const fn is_problem(self) -> bool {
         matches!(self, Self::NoLeader | Self::Failing | Self::Overdue)
@@ -74,7 +74,7 @@ pub struct Status {
     pub is_running: bool,
     /// How many runs in a row have failed, timed out or were interrupted.
     pub failures: u32,
-    /// How long a success has been owed, even if a run is in progress. A spread and a pause do not count.
+    /// How long a successful run is overdue, even if a run is in progress. Jitter and a pause do not count.
     pub overdue: Duration,
     /// The scheduled time of the next run. It is in the past while that run waits for its random delay. `None` without a leader, and during
     /// a pause that has no end.

@@ -45,7 +45,7 @@
 //! |---|---|
 //! | `lease` | the name of the schedule; only in the attribute |
 //! | `every`, with `at` | a fixed rate: [`When::every_at`](crate::schedule::When::every_at) |
-//! | `cron`, with `tz` | a cron pattern, in UTC by default; needs the feature `cron` |
+//! | `cron`, with `tz` | a cron expression, in UTC by default; needs the feature `cron` |
 //! | `delay` | a fixed time after the end of each run: [`When::after`](crate::schedule::When::after) |
 //! | `missed` | `once`, `skip`, `last=3` or `younger=10m`: [`Missed`](crate::schedule::Missed) |
 //! | `at_least_once` | [`Schedule::at_least_once`](crate::schedule::Schedule::at_least_once) |
@@ -63,8 +63,8 @@
 //! | `enabled` | `false`: this node is not a member |
 //!
 //! # Errors
-//! A wrong attribute does not compile. All faults of a file, of variables and of the list come in one [`JobsError`], each with its
-//! source. Then no job starts.
+//! An invalid attribute does not compile. All errors in a file, in environment variables and in the list are reported in one [`JobsError`],
+//! each with its source. Then no job starts.
 
 mod job;
 mod register;

@@ -19,7 +19,7 @@ impl Simba {
     /// If both lists share their settings, use [`JobSettings::known`].
     ///
     /// # Errors
-    /// [`JobsError`] with all faults: invalid settings, duplicate names, and settings for jobs that are not in the list. Then no job
+    /// [`JobsError`] with all errors: invalid settings, duplicate names, and settings for jobs that are not in the list. Then no job
     /// starts. If a start itself fails (no runtime, a name in use, a closed client), the jobs that have started are stopped again.
     pub fn register<S: Clone + Send + Sync + 'static>(
         &self,
@@ -106,7 +106,7 @@ impl Simba {
     }
 }
 
-/// Started jobs. Dropping it changes nothing.
+/// Started jobs. Dropping it has no effect.
 #[derive(Debug, Default)]
 pub struct Jobs {
     schedules: BTreeMap<&'static str, Election>,

@@ -28,7 +28,7 @@ fn is_misspelled(variable: &str) -> bool {
         && (rest.contains("__") || SCHEDULED.iter().chain(PARTITIONED).any(|key| ends_with(key)))
 }
 
-/// Settings that override the attributes of jobs. If a key is set twice, the last setting counts.
+/// Settings that override the attributes of jobs. If a key is set twice, the last setting wins.
 ///
 /// ```
 /// use simba::jobs::JobSettings;
@@ -98,7 +98,7 @@ fn form_of(key: &str) -> &'static str {
     match key {
         "enabled" | "at_least_once" => "true or false",
         "partitions" | "moves_at_once" | "max_restarts" => "a whole number",
-        _ => "a text in quotes, like \"15s\"",
+        _ => "a quoted string, like \"15s\"",
     }
 }
 
@@ -124,7 +124,7 @@ impl JobSettings {
 
     /// Names all jobs of the program, so that several lists can share these settings.
     ///
-    /// Jobs with different types of state need separate lists. Without `known`, a setting for a job of another list is a fault.
+    /// Jobs with different types of state need separate lists. Without `known`, a setting for a job of another list is an error.
     ///
     /// ```
     /// use simba::{Simba, jobs::{Job, JobSettings}};
@@ -147,22 +147,22 @@ impl JobSettings {
         self
     }
 
-    /// Adds the variables `SIMBA_JOBS__NAME__KEY` of this process. For example, `SIMBA_JOBS__CLEAN_UP__EVERY` sets `every` of the job
-    /// `clean-up`. Empty variables have no effect.
+    /// Adds the environment variables `SIMBA_JOBS__NAME__KEY` of this process. For example, `SIMBA_JOBS__CLEAN_UP__EVERY` sets `every` of
+    /// the job `clean-up`. Empty variables have no effect.
     #[must_use]
     pub fn env(self) -> Self {
         self.variables(environment())
     }
 
-    /// Like [`env`](Self::env), for the given variables.
+    /// Like [`env`](Self::env), for the given environment variables.
     #[must_use]
     pub fn variables(mut self, all: impl IntoIterator<Item = (String, String)>) -> Self {
         for (name, value) in all {
             let Some(rest) = name.strip_prefix(PREFIX) else {
                 if is_misspelled(&name) {
                     self.unread.push(format!(
-                        "{name}: unknown variable; did you mean {PREFIX}NAME__KEY? If another program needs it, start this one without it, \
-                         with env -u {name}"
+                        "{name}: unknown environment variable; did you mean {PREFIX}NAME__KEY? If another program needs it, start this \
+                         one without it, with env -u {name}"
                     ));
                 }
                 continue;
@@ -176,7 +176,7 @@ impl JobSettings {
                     continue;
                 }
                 self.unread.push(format!(
-                    "{name}: it names no job and key; write two underscores between them, as in {PREFIX}CLEAN_UP__EVERY"
+                    "{name}: expected a job and a key; separate them with two underscores, as in {PREFIX}CLEAN_UP__EVERY"
                 ));
                 continue;
             };
@@ -191,9 +191,9 @@ impl JobSettings {
         self
     }
 
-    /// Adds the tables `[jobs.NAME]` of a TOML text, and ignores the rest of it. `source` is the text's name in error messages.
+    /// Adds the tables `[jobs.NAME]` of a TOML document, and ignores the rest of it. `source` is its name in error messages.
     ///
-    /// A text that is not valid is a [fault](Self::faults). [`Simba::register`](crate::Simba::register) reports it with all others.
+    /// An invalid document is an [error](Self::faults). [`Simba::register`](crate::Simba::register) reports it with all others.
     #[must_use]
     pub fn toml(mut self, text: &str, source: &str) -> Self {
         let line = line_numbers(text);
@@ -235,7 +235,7 @@ impl JobSettings {
         self
     }
 
-    /// Returns the faults that do not depend on the jobs: unreadable texts, unknown keys and invalid values.
+    /// Returns the errors that do not depend on the jobs: unparsable documents, unknown keys and invalid values.
     /// [`Simba::register`](crate::Simba::register) checks whether the settings fit their jobs.
     #[must_use]
     pub fn faults(&self) -> Vec<String> {
@@ -246,7 +246,7 @@ impl JobSettings {
             }
             let near = nearest(key, 3, known());
             let near = near.map_or_else(String::new, |near| format!("; did you mean {near:?}?"));
-            Some(format!("{origin}: {key:?} is no setting of a job{near}"))
+            Some(format!("{origin}: {key:?} is not a job setting{near}"))
         });
         self.unread.iter().cloned().chain(judged).collect()
     }
@@ -267,7 +267,7 @@ impl JobSettings {
             let meant: Vec<_> = names.iter().filter(|name| entry.is_of(name)).collect();
             if meant.len() > 1 {
                 faults.push(format!(
-                    "{}: ambiguous, it names each of {meant:?}; set it in a file",
+                    "{}: ambiguous, it matches each of {meant:?}; set it in a file",
                     entry.origin
                 ));
             }
@@ -348,7 +348,7 @@ impl SettingsOfJob {
     }
 }
 
-/// All faults of jobs and their settings, one per line.
+/// All errors in jobs and their settings, one per line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JobsError {
     faults: Vec<String>,
@@ -359,7 +359,7 @@ impl JobsError {
         Self { faults }
     }
 
-    /// Returns each fault with its source.
+    /// Returns each error with its source.
     #[must_use]
     pub fn faults(&self) -> &[String] {
         &self.faults

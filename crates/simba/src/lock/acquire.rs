@@ -22,10 +22,10 @@ use crate::{
     error::Error,
 };
 
-/// A lock that you can acquire by its name, any number of times.
+/// A named distributed lock, which you can acquire any number of times.
 ///
-/// Locks share their names with elections and schedules: you cannot acquire a lock while an election of the same name is started
-/// on this client. A lock is not reentrant, neither in a task nor in a process.
+/// Locks share a namespace with elections and schedules: you cannot acquire a lock while an election of the same name is running on this
+/// client. A lock is not reentrant, neither in a task nor in a process.
 ///
 /// ```
 /// use simba::Simba;
@@ -81,8 +81,8 @@ impl Lock {
         self
     }
 
-    /// Sets that nobody works under this lock, such as one that only shows that a process is there. A
-    /// [drained](crate::Builder::drainable) client keeps it, and still acquires it.
+    /// Declares that no work runs under this lock, as with a presence marker. A [drained](crate::Builder::drainable) client keeps it, and
+    /// still acquires it.
     pub const fn note(mut self) -> Self {
         self.kind = LockKind::Note;
         self
@@ -94,8 +94,7 @@ impl Lock {
         &self.name
     }
 
-    /// Waits for the lock, for ever or as long as [`Acquire::wait`] says. The tasks of one client get the lock in the order in
-    /// which they came.
+    /// Waits for the lock, forever or as long as [`Acquire::wait`] says. The tasks of one client get the lock in FIFO order.
     pub fn acquire(&self) -> Acquire {
         Acquire { lock: self.clone(), limit: None }
     }
@@ -107,7 +106,7 @@ impl Lock {
     /// confirm that.
     ///
     /// # Errors
-    /// [`LockError::TimedOut`] if the store has failed, or has not replied within one lease time. [`LockError::Simba`].
+    /// [`LockError::TimedOut`] if the store has failed, or has not replied within one lease duration. [`LockError::Simba`].
     ///
     /// # Cancel safety
     /// As for [`acquire`](Self::acquire).
@@ -130,8 +129,8 @@ impl Lock {
 
     /// Waits at most `limit` for the lock, runs `work`, and releases the lock.
     ///
-    /// If the lock is lost, Simba drops the work at its next await point. The same happens if the work awaits a
-    /// [close](Simba::close) of the client, because the close ends the lock.
+    /// If the lock is lost, Simba drops the work at its next await point. The same happens if the work awaits a [close](Simba::close) of
+    /// the client, because the close revokes the lock.
     ///
     /// # Errors
     /// As for [`acquire`](Self::acquire). [`LockError::Lost`] if the lock was lost, even if the work had just finished.
@@ -192,20 +191,20 @@ async fn while_valid<T>(term: &Term, work: impl Future<Output = T>) -> T {
 /// ```
 ///
 /// # Errors
-/// [`LockError::TimedOut`] says who holds the lock. [`LockError::Simba`]. An unreachable store is no error: the wait continues, as
-/// for a lock that somebody holds.
+/// [`LockError::TimedOut`] says who holds the lock. [`LockError::Simba`]. An unreachable store is not an error: the wait continues, as for
+/// a lock that somebody holds.
 ///
 /// # Cancel safety
 /// Dropping the future leaves the queue. If it has just won the lock, the client releases it in the background.
 #[derive(Clone, Debug)]
-#[must_use = "nothing is asked for until this is awaited"]
+#[must_use = "nothing is acquired until this is awaited"]
 pub struct Acquire {
     lock: Lock,
     limit: Option<Duration>,
 }
 
 impl Acquire {
-    /// Limits the whole wait. To try only once, use [`Lock::try_acquire`].
+    /// Sets a timeout for the whole wait. To try only once, use [`Lock::try_acquire`].
     pub const fn wait(mut self, limit: Duration) -> Self {
         self.limit = Some(limit);
         self

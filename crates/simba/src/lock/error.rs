@@ -19,7 +19,7 @@ pub enum InTheWay {
         /// Its number of slots.
         slots: u32,
     },
-    /// The host of this client is [drained](crate::Builder::drainable) for this time, so the client takes no lock.
+    /// The host of this client is [drained](crate::Builder::drainable) for this time, so the client acquires no lock.
     Drain(Duration),
     /// The store has not reported an owner.
     Unknown,
@@ -36,10 +36,13 @@ impl fmt::Display for InTheWay {
                 );
             }
             Self::Drain(left) => {
-                return write!(f, "this host is drained for {left:.0?} more; `simba drain --end` ends that");
+                return write!(
+                    f,
+                    "this host is drained for another {left:.0?}; run `simba drain --end` to cancel the drain"
+                );
             }
             Self::Full { slots } => return write!(f, "all {slots} slots are held"),
-            Self::Unknown => return write!(f, "the store did not reply in that time; wait longer"),
+            Self::Unknown => return write!(f, "the store did not reply in that time; use a longer timeout"),
             Self::Held(held) => held,
         };
         match &held.holder {
@@ -52,7 +55,7 @@ impl fmt::Display for InTheWay {
             write!(f, ", token {token}")?;
         }
         if let Some(remaining) = held.remaining {
-            write!(f, ", free in at most {} if it dies", Roughly(remaining))?;
+            write!(f, ", free in at most {} if its owner dies", Roughly(remaining))?;
         }
         Ok(())
     }
@@ -146,8 +149,8 @@ impl fmt::Display for LockError {
             }
             Self::Lost { name, token, reason } => write!(
                 f,
-                "the lock \"{name}\" with token {token} was lost ({reason}); unfinished work may have run beside its next owner: \
-                 let the resource refuse the token"
+                "the lock \"{name}\" with token {token} was lost ({reason}); unfinished work may have overlapped with the next owner: \
+                 make the resource reject stale tokens"
             ),
             Self::Simba(error) => error.fmt(f),
         }

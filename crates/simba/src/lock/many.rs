@@ -11,8 +11,8 @@ use std::{
 use super::{acquire::Lock, error::LockError, term::LockTerm};
 use crate::{client::Simba, error::Error};
 
-/// Several locks by their names. Simba always acquires them in the order of their names. So two tasks that need the same locks
-/// never deadlock, whatever order they give.
+/// Several named locks. Simba always acquires them sorted by name. So two tasks that need the same locks never deadlock, whatever order
+/// they give.
 ///
 /// ```
 /// # use simba::Simba;
@@ -57,8 +57,7 @@ impl LockAll {
         Ok(Self { client: client.clone(), locks })
     }
 
-    /// Waits for all locks, for ever or as long as [`AcquireAll::wait`] says. While it waits for one lock, it holds those before
-    /// it.
+    /// Waits for all locks, forever or as long as [`AcquireAll::wait`] says. While it waits for one lock, it holds those before it.
     pub fn acquire(&self) -> AcquireAll {
         AcquireAll { all: self.clone(), limit: None }
     }
@@ -91,14 +90,14 @@ impl LockAll {
 /// # Cancel safety
 /// Dropping the future releases the acquired locks in the background.
 #[derive(Clone, Debug)]
-#[must_use = "nothing is asked for until this is awaited"]
+#[must_use = "nothing is acquired until this is awaited"]
 pub struct AcquireAll {
     all: LockAll,
     limit: Option<Duration>,
 }
 
 impl AcquireAll {
-    /// Limits the whole wait, for all locks together.
+    /// Sets a timeout for the whole wait, for all locks together.
     pub const fn wait(mut self, limit: Duration) -> Self {
         self.limit = Some(limit);
         self
@@ -128,10 +127,10 @@ impl IntoFuture for AcquireAll {
     }
 }
 
-/// Several locks that you hold, sorted by name. Each is a term of its own with its own token, and may end by itself. Dropping
-/// this releases all of them in the background.
+/// Several locks that you hold, sorted by name. Each is a separate term with its own token, and can be lost independently. Dropping this
+/// releases all of them in the background.
 #[derive(Debug)]
-#[must_use = "the locks are given back when this is dropped"]
+#[must_use = "the locks are released when this is dropped"]
 pub struct LockTerms(Vec<LockTerm>);
 
 impl LockTerms {

@@ -6,15 +6,14 @@ use std::{fmt, future::Future, ops::Deref};
 use super::error::LockError;
 use crate::{client::Simba, driver::LockRequest, election::Term};
 
-/// A lock that you hold: a [`Term`], which may end by itself as every term may. A lost lock does not come back, and Simba does not
-/// acquire it again for this `LockTerm`.
+/// A lock that you hold: a [`Term`], which can be lost like any other term. A lost lock does not come back, and Simba does not acquire it
+/// again for this `LockTerm`.
 ///
-/// Dropping it releases the lock in the background. If the program ends right after the drop, the lock may stay held until its
-/// lease time is over; await a [close](Simba::close) of the client to avoid that.
+/// Dropping it releases the lock in the background. If the program exits right after the drop, the lock may stay held until its lease
+/// expires; await a [close](Simba::close) of the client to avoid that.
 ///
-/// A `LockTerm` keeps the client open. A [close](Simba::close) ends its term, and waits for you to drop it, but not beyond the
-/// deadline.
-#[must_use = "the lock is given back when this is dropped"]
+/// A `LockTerm` keeps the client open. A [close](Simba::close) revokes its term, and waits for you to drop it, but not beyond the deadline.
+#[must_use = "the lock is released when this is dropped"]
 pub struct LockTerm {
     // Dropped before the client, which may close with its last handle.
     request: LockRequest,
@@ -28,17 +27,16 @@ impl LockTerm {
         Self { request, client, term }
     }
 
-    /// Returns the term, to hand it to other code. The term does not keep the lock.
+    /// Returns the term, to pass it to other code. The term does not keep the lock.
     #[must_use]
     pub const fn term(&self) -> &Term {
         &self.term
     }
 
-    /// Releases the lock, and waits until the store has replied or the call's time limit has passed. Then you can use the name
-    /// again.
+    /// Releases the lock, and waits until the store has replied or the call has timed out. Then you can use the name again.
     ///
-    /// If the store does not reply, the client releases the lock after a later keep-alive. At the latest it is free when the session
-    /// ends.
+    /// If the store does not reply, the client releases the lock after a later keep-alive. At the latest it is free when the session closes
+    /// or expires.
     ///
     /// # Errors
     /// [`LockError::Lost`] if the term had ended before.

@@ -47,7 +47,7 @@ impl Feed {
             let begun = self.client.clock.now();
             if let Err(panic) = caught_sync(|| self.hand_over()) {
                 tracing::error!(
-                    "the recorder of metrics panicked, and gets no more of them: {}",
+                    "the metrics recorder panicked and will receive no more metrics: {}",
                     panic_text(&panic)
                 );
                 return;

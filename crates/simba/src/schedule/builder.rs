@@ -44,9 +44,9 @@ pub struct Schedule {
 }
 
 impl Simba {
-    /// Returns a schedule that runs at the instants of `when`. Its name must differ from those of elections and locks.
+    /// Returns a schedule that runs at the scheduled times of `when`. Its name must differ from those of elections and locks.
     ///
-    /// Use the same `when` on every node. If they differ, the current leader's counts, and the others emit
+    /// Use the same `when` on every node. If they differ, the current leader's applies, and the others emit
     /// [`Event::PatternsDiffer`](crate::Event::PatternsDiffer).
     ///
     /// # Errors
@@ -70,18 +70,18 @@ impl Simba {
 }
 
 impl Schedule {
-    /// Sets what happens to instants that passed without a run. The default is [`Missed::Once`]. It has no effect with
+    /// Sets what happens to scheduled times that passed without a run. The default is [`Missed::Once`]. It has no effect with
     /// [`When::after`], which misses nothing.
     pub const fn missed(mut self, missed: Missed) -> Self {
         self.manner.missed = missed;
         self
     }
 
-    /// Runs an instant again if its term ended before its run returned.
+    /// Runs a scheduled time again if its term ended before its run returned.
     ///
-    /// So some work may be done twice. All of it may be, if the store was unreachable at the end of the run. A run that returned an
-    /// error or panicked in a valid term does not run again. Work that notices the end of its term and gives up half-way should
-    /// return an error, so that it runs again.
+    /// So some work may be done twice, even all of it if the store was unreachable at the end of the run. A run that returned an error or
+    /// panicked in a valid term does not run again. Work that notices the end of its term and gives up half-way should return an error, so
+    /// that it runs again.
     ///
     /// It has no effect with [`When::after`].
     pub const fn at_least_once(mut self) -> Self {
@@ -89,8 +89,8 @@ impl Schedule {
         self
     }
 
-    /// Limits how often an [`at_least_once`](Self::at_least_once) schedule restarts one interrupted run. By default there is no limit, so
-    /// a run that kills its host does so for ever.
+    /// Limits how often an [`at_least_once`](Self::at_least_once) schedule restarts one interrupted run. By default there is no limit, so a
+    /// run that kills its host does so forever.
     ///
     /// At the limit the leader emits [`Event::RunAbandoned`](crate::Event::RunAbandoned), and continues with the next scheduled time.
     /// Restarts are counted in the [history](crate::Inspector::history). While that cannot be written, they are not limited.
@@ -105,11 +105,12 @@ impl Schedule {
         self
     }
 
-    /// Delays each run by a random time below `jitter`, so that many schedules do not start at the same moment. A run always starts
-    /// before the next planned instant.
+    /// Delays each run by a random time below `jitter`, so that many schedules do not start at the same moment. A run always starts before
+    /// the next scheduled time.
     ///
-    /// The leader claims the instant only after the delay. If it dies in between, the instant is missed. So with
-    /// [`Missed::Skip`] keep the jitter short: such an instant is lost, and so is the next one if the run still goes on by then.
+    /// The leader claims the scheduled time only after the delay. If it dies in between, the scheduled time is missed. So with
+    /// [`Missed::Skip`] keep the jitter short: such a scheduled time is lost, and so is the next one if the run is still in progress by
+    /// then.
     pub const fn jitter(mut self, jitter: Duration) -> Self {
         self.jitter = jitter;
         self
@@ -122,11 +123,11 @@ impl Schedule {
         self
     }
 
-    /// Sets a check whether this node can do the work, such as whether a program or a disk is there. Simba calls it before it claims an
-    /// instant.
+    /// Sets a precondition for running on this node, such as that a program or a disk is present. Simba calls it before it claims a
+    /// scheduled time.
     ///
-    /// If it returns an error or panics, the node claims nothing and steps down at once, so that another node can run the instant. It
-    /// competes again after two renew intervals, and later after 20 seconds if that is longer. Events report the error.
+    /// If it returns an error or panics, the node claims nothing and steps down at once, so that another node can run the scheduled time.
+    /// It competes again after two renew intervals, and later after 20 seconds if that is longer. Events report the error.
     ///
     /// Keep the check short: it must not block.
     pub fn check<E: fmt::Display>(
@@ -158,11 +159,11 @@ impl Schedule {
     /// Starts the schedule. It runs `work` on the caller's runtime or the client's [executor](crate::Builder::executor), with a
     /// clone of `state` for each run.
     ///
-    /// An error or a panic of the work does not end the schedule. After several in a row the node [lets another one
-    /// lead](crate::schedule#what-happens-to-a-run). Simba ignores a [`Flow`](crate::Flow) that the work returns.
+    /// An error or a panic of the work does not stop the schedule. After several in a row the node
+    /// [lets another one lead](crate::schedule#what-happens-to-a-run). Simba ignores a [`Flow`](crate::Flow) that the work returns.
     ///
-    /// The schedule continues when you drop the handle, and keeps the client open; see [`Election::abort_on_drop`]. It ends by itself
-    /// only when no instant will ever come again.
+    /// The schedule continues when you drop the handle, and keeps the client open; see [`Election::abort_on_drop`]. It stops automatically
+    /// only when there are no more scheduled times.
     ///
     /// # Errors
     /// [`Error::AlreadyStarted`], [`Error::Closed`], [`Error::Forked`], [`Error::NoRuntime`].
@@ -181,7 +182,7 @@ impl Schedule {
         Ok(started)
     }
 
-    /// Like [`run`](Self::run), for work that blocks. The schedule has a thread of its own, and the caller needs no runtime.
+    /// Like [`run`](Self::run), for work that blocks. The schedule has a dedicated thread, and the caller needs no runtime.
     ///
     /// Simba cannot interrupt the work: check [`Tick::term`] before each step. The client releases the lease only after the work has
     /// returned, but not later than the deadline.
@@ -244,7 +245,7 @@ impl Schedule {
     }
 }
 
-/// Runs at most this many of the missed instants: short for [`Missed::UpTo`].
+/// Runs at most this many of the missed scheduled times: short for [`Missed::UpTo`].
 ///
 /// # Panics
 /// If the number is zero. Use [`Missed::Skip`] instead.

@@ -1,8 +1,8 @@
-//! Schedules: work that runs at planned instants, each on one node.
+//! Schedules: work that runs at scheduled times, each run on one node.
 //!
-//! A schedule is an election whose leader runs the work when it is due. Before each run the leader **claims** the planned instant
-//! in the store, and only a granted claim starts the run. So an instant runs at most once on all nodes, whatever nodes, clocks and
-//! networks do. The next leader continues after the last claim and handles missed instants as [`Missed`] says.
+//! A schedule is an election whose leader runs the work when it is due. Before each run the leader **claims** the scheduled time in the
+//! store, and only a granted claim starts the run. So a scheduled time runs at most once on all nodes, whatever nodes, clocks and networks
+//! do. The next leader continues after the last claim and handles missed scheduled times as [`Missed`] says.
 //!
 //! ```
 //! use simba::{Simba, schedule::{Missed, When}};
@@ -30,18 +30,18 @@
 //! |---|---|
 //! | The work returns an error or panics. | Simba emits an event. The run is over. The schedule continues on this node. |
 //! | Three runs in a row fail. | The node steps down for two renew intervals, so that another node can lead. If none does, the node continues, and steps down after twice as many failures the next time. |
-//! | The [check](Schedule::check) before a run fails. | The node claims nothing and steps down. The next leader runs the instant, as [`Missed`] says. |
-//! | The term is lost during a run. | Simba interrupts the work as in an [election](crate::ElectionBuilder::interrupt). The instant does not run again, unless the schedule is [`at_least_once`](Schedule::at_least_once). |
+//! | The [check](Schedule::check) before a run fails. | The node claims nothing and steps down. The next leader runs the scheduled time, as [`Missed`] says. |
+//! | The term is lost during a run. | Simba interrupts the work as in an [election](crate::ElectionBuilder::interrupt). The scheduled time does not run again, unless the schedule is [`at_least_once`](Schedule::at_least_once). |
 //! | You stop the schedule, step down or close the client during a run. | Simba [interrupts](Schedule::interrupt) the work, by default at its next await point. It keeps the lease until the work has ended, but not beyond the deadline. Then the same applies as for a lost term. |
 //! | A run was interrupted and does not run again. | The next leader reports it as [`Event::RunCutOff`](crate::Event::RunCutOff). |
-//! | A run takes longer than the time to the next instant. | Two runs never overlap. The instants in between are missed. |
-//! | No node leads at the planned instant. | The instant is missed. |
-//! | An operator has [paused](crate::Inspector::pause_schedule) the schedule. | No scheduled run starts, and none is made up afterwards. |
+//! | A run takes longer than the time to the next scheduled time. | Two runs never overlap. The scheduled times in between are missed. |
+//! | No node leads at the scheduled time. | The scheduled time is missed. |
+//! | An operator has [paused](crate::Inspector::pause_schedule) the schedule. | No scheduled run starts, and none is caught up afterwards. |
 //! | The store is unreachable. | Nothing runs without a claim. The leader retries while its term is valid. |
-//! | The wall clock jumps forward past a planned instant. | The instant still runs if it is at most a minute late. Otherwise it is missed. |
+//! | The wall clock jumps forward past a scheduled time. | The scheduled time still runs if it is at most a minute late. Otherwise it is missed. |
 //!
-//! At-most-once has a price: if the term is lost between the claim and the first step of the work, that run is lost. Nobody can tell
-//! it from a run that has started.
+//! At-most-once has a price: if the term is lost between the claim and the first step of the work, that run is lost. It cannot be
+//! distinguished from a run that has started.
 //!
 //! [`Tick::token`] is a fencing token. Pass it with every write of the work.
 

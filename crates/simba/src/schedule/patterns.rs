@@ -79,8 +79,8 @@ pub(super) fn read(lease: &LeaseName) -> Option<(&str, String)> {
     (is_one || !end.is_empty()).then_some((schedule, pattern))
 }
 
-/// Whether a lease of this name is a note that schedules keep in the store: a pattern, or the requests for runs by hand. Nobody works
-/// under it.
+/// Whether a lease of this name is metadata that schedules keep in the store: a cron expression or interval, or the requests for manual
+/// runs. No work runs under it.
 ///
 /// ```
 /// use simba::{LeaseName, schedule::is_note};

@@ -28,15 +28,15 @@ const UNANNOUNCED: usize = 100;
 pub struct ScheduleRecord {
     /// The schedule.
     pub name: LeaseName,
-    /// When it runs: the pattern of the leader, or of the last one. `None` if that has an older version of Simba.
+    /// When it runs: the cron expression or interval of the leader, or of the last one. `None` if that leader runs an older version of Simba.
     pub pattern: Option<Box<str>>,
-    /// The same, to compute with. `None` also if the pattern is too long for the store.
+    /// The same, parsed. `None` also if the expression is too long for the store.
     pub when: Option<When>,
     /// The last run. `None` if there was none, and for schedules with a fixed delay, which claim nothing; see [`history`](Self::history).
     pub last: Option<LastRun>,
     /// The process that leads it.
     pub leader: Option<HeldRecord>,
-    /// Processes that stand by with another pattern. It does nothing until they lead.
+    /// Standbys with a different schedule. It has no effect until they lead.
     pub others: Vec<OtherPattern>,
     /// The recent runs. On a store without records it has only the last one.
     pub history: History,
@@ -46,11 +46,11 @@ pub struct ScheduleRecord {
     token: Option<FencingToken>,
 }
 
-/// The pattern of a process that stands by, where it differs from the leader's.
+/// The schedule of a standby, where it differs from the leader's.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct OtherPattern {
-    /// The pattern.
+    /// The cron expression or interval.
     pub pattern: Box<str>,
     /// One of the processes that have it.
     pub held: HeldRecord,
@@ -65,7 +65,7 @@ impl ScheduleRecord {
             .status(now)
     }
 
-    /// Whether the last run goes on.
+    /// Whether the last run is still in progress.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.history.runs.iter().any(|run| run.outcome == RunOutcome::Running)
@@ -76,7 +76,7 @@ impl ScheduleRecord {
         self.history.plan.as_ref().is_some_and(|plan| Some(plan.token) == self.token)
     }
 
-    /// The first planned instant after `now`, if the pattern is known.
+    /// The first scheduled time after `now`, if the schedule is known.
     #[must_use]
     pub fn next(&self, now: PlannedInstant) -> Option<PlannedInstant> {
         self.when.as_ref()?.next_after(self.last.map_or(now, |last| last.at.max(now)))

@@ -278,8 +278,8 @@ impl<R: Runs> Lead<'_, R> {
                     let by = claimed.as_millis().saturating_sub(self.now().as_millis());
                     if by > AHEAD && !std::mem::replace(&mut told, true) {
                         self.held_up(format!(
-                            "the last claim is {} ahead of this node's clock: this clock is behind, or an earlier leader's was \
-                             ahead; nothing runs before that instant",
+                            "the last claimed run is {} ahead of this node's clock: this clock is behind, or an earlier leader's was \
+                             ahead; nothing runs before that time",
                             Roughly(Duration::from_millis(by))
                         ));
                     }
@@ -288,8 +288,8 @@ impl<R: Runs> Lead<'_, R> {
                 }
                 Step::Superseded(claim) => {
                     self.held_up(format!(
-                        "a term with token {} has made the last claim, but this term has token {}: the store has lost tokens; \
-                         raising the token, and stepping down for a higher one",
+                        "a term with token {} claimed the last run, but this term has token {}: the store has lost tokens; raising the \
+                         token, and stepping down for a higher one",
                         claim.token,
                         self.term.token()
                     ));
@@ -624,7 +624,7 @@ impl<R: Runs> Lead<'_, R> {
                 Err(failure) => {
                     // Once in an outage.
                     if !std::mem::replace(&mut told, true) {
-                        self.held_up(format!("cannot reach the schedule's record; retrying: {failure}"));
+                        self.held_up(format!("cannot access the schedule's record; retrying: {failure}"));
                     }
                     self.sleep(wait).await?;
                     wait = (wait * 2).min(renew);

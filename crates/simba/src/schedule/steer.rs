@@ -138,8 +138,8 @@ impl Inspector {
         Ok(Paused { pause, running: schedule.is_running(), ignored_by })
     }
 
-    /// Ends the pause of a schedule, and returns whether it was paused. The schedule continues with its next scheduled time: earlier
-    /// ones are not made up.
+    /// Resumes a schedule, and returns whether it was paused. The schedule continues with its next scheduled time: earlier ones are not
+    /// caught up.
     ///
     /// # Errors
     /// As for [`history`](Self::history).

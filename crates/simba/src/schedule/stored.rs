@@ -33,7 +33,7 @@ pub(super) fn pause(record: Option<&Record>) -> Option<Pause> {
     let text = &record.filter(|record| !record.text.is_empty())?.text;
     Some(serde_json::from_str(text).unwrap_or_else(|_| {
         let mut pause = Pause::new(PlannedInstant::default());
-        pause.reason = Some("the record of the pause is unreadable".into());
+        pause.reason = Some("the pause record is unreadable".into());
         pause
     }))
 }

@@ -10,7 +10,7 @@ use std::{
 use super::stored;
 use crate::election::Term;
 
-/// The argument passed to a scheduled run: its term and its planned instant.
+/// The argument passed to a scheduled run: its term and its scheduled time.
 #[derive(Clone, Debug)]
 pub struct Tick {
     term: Term,
@@ -59,14 +59,13 @@ impl Tick {
         self.details.timed_out.get_or_init(|| ());
     }
 
-    /// Adds the last lines of a command's standard error to the [history](crate::Inspector::history), about 2,000 bytes at most. Everybody
-    /// who can read the store can read them. Only the first call counts.
+    /// Adds the last lines of a command's standard error to the [history](crate::Inspector::history), about 2,000 bytes at most. Anyone who
+    /// can read the store can read them. Only the first call counts.
     pub fn set_stderr(&self, output: &str) {
         self.details.stderr.get_or_init(|| stored::tail(output).to_owned());
     }
 
-    /// Whether somebody started this run [by hand](crate::Simba::trigger). Then [`planned`](Self::planned) is the instant of its
-    /// start.
+    /// Whether this run was [triggered manually](crate::Simba::trigger). Then [`planned`](Self::planned) is its start time.
     #[must_use]
     pub const fn is_by_hand(&self) -> bool {
         self.by_hand
@@ -90,26 +89,26 @@ impl Tick {
         self.term.token()
     }
 
-    /// Returns the planned instant, not the current one. It is the same on whichever node the run happens, so you can use it as a key
-    /// for the run's results.
+    /// Returns the scheduled time, not the current time. It is the same on whichever node the run happens, so you can use it as an
+    /// idempotency key for the run's results.
     #[must_use]
     pub fn planned(&self) -> SystemTime {
         UNIX_EPOCH + Duration::from_millis(self.planned_millis())
     }
 
-    /// Returns the planned instant as the store records it.
+    /// Returns the scheduled time as the store records it.
     #[must_use]
     pub const fn planned_instant(&self) -> PlannedInstant {
         self.planned
     }
 
-    /// Returns the planned instant in milliseconds since the start of 1970, UTC.
+    /// Returns the scheduled time in milliseconds since the Unix epoch.
     #[must_use]
     pub const fn planned_millis(&self) -> u64 {
         self.planned.as_millis()
     }
 
-    /// Returns how many planned instants were skipped since the last claim. It counts up to 1,000.
+    /// Returns how many scheduled times were skipped since the last claim. It counts up to 1,000.
     #[must_use]
     pub const fn missed(&self) -> u32 {
         self.missed

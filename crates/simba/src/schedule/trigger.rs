@@ -22,7 +22,7 @@ impl Simba {
     /// Returns a trigger for a schedule: it asks the leader to run the work once, now.
     ///
     /// The leader may be any process with a schedule of this name, on this client or on another host. It runs its own work between two
-    /// planned runs, never beside one. A run by hand happens at most once, also in a schedule that is
+    /// scheduled runs, never concurrently with one. A manual run happens at most once, even in a schedule that is
     /// [`at_least_once`](crate::schedule::Schedule::at_least_once).
     ///
     /// ```
@@ -232,7 +232,7 @@ impl Trigger {
     }
 }
 
-/// A run that was started by hand.
+/// A run that was triggered manually.
 #[derive(Clone, Debug)]
 pub struct TriggeredRun {
     trigger: Trigger,
@@ -298,7 +298,7 @@ pub struct NotStarted {
     pub waited: Duration,
     /// The process that leads the schedule, if there is one.
     pub leader: Option<Owner>,
-    /// Whether an earlier run still goes on there.
+    /// Whether an earlier run is still in progress there.
     pub is_running: bool,
     /// Whether the store knows a schedule of this name.
     pub is_schedule: bool,
@@ -318,24 +318,25 @@ impl fmt::Display for NotStarted {
             ),
             Some(leader) if *is_running => write!(
                 f,
-                "an earlier run of \"{schedule}\" still goes on at {leader}, so it was not started again; wait longer than {waited:?} for its end"
+                "an earlier run of \"{schedule}\" is still in progress on {leader}, so it was not started again; wait longer than \
+                 {waited:?} for it to finish"
             ),
             Some(leader) => write!(
                 f,
-                "{leader} leads \"{schedule}\" and has not started it within {waited:?}, so nothing ran; a leader with an older version of \
-                 simba, or with a clock minutes ahead, takes no requests"
+                "{leader} leads \"{schedule}\" and has not started it within {waited:?}, so nothing ran; a leader with an older version \
+                 of simba, or with a clock minutes ahead, ignores triggers"
             ),
         }
     }
 }
 
-/// Why a run by hand did not start, or its end is unknown.
+/// Why a manual run did not start, or its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TriggerError {
     /// Nothing ran for this request, and nothing will.
     NotStarted(Box<NotStarted>),
-    /// The leader had taken the request, and has died or lost its lease since. The run was interrupted, or never started. Nobody repeats it.
+    /// The leader accepted the request, and has died or lost its lease since. The run was interrupted, or never started. It is not retried.
     Lost {
         /// The schedule.
         schedule: LeaseName,
@@ -364,11 +365,11 @@ impl fmt::Display for TriggerError {
             Self::NotStarted(why) => why.fmt(f),
             Self::Lost { schedule } => write!(
                 f,
-                "the leader of \"{schedule}\" had taken the request, but its end is unknown: the run was interrupted, or never started; \
-                 check what it has left behind before you trigger it again"
+                "the leader of \"{schedule}\" accepted the request, but the outcome is unknown: the run was interrupted, or never \
+                 started; check its side effects before you trigger it again"
             ),
             Self::Lock(error) => {
-                write!(f, "cannot change the request, which the leader may still run: {error}")
+                write!(f, "cannot update the request, which the leader may still run: {error}")
             }
             Self::Simba(error) => error.fmt(f),
         }

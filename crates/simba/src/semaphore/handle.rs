@@ -21,7 +21,7 @@ use crate::{
 
 /// A semaphore: at most [`slots`](Self::slots) tasks, on all nodes together, hold a [`Permit`].
 ///
-/// The first acquire records the number of slots in the store. A node with another number gets [`Error::SlotsDiffer`], until somebody
+/// The first acquire records the number of slots in the store. A node with a different number gets [`Error::SlotsDiffer`], until somebody
 /// calls [`resize`](Self::resize).
 ///
 /// ```
@@ -83,7 +83,7 @@ impl Semaphore {
         self
     }
 
-    /// Waits for whichever slot is free first, for ever or as long as [`AcquirePermit::wait`] says.
+    /// Waits for whichever slot is free first, forever or as long as [`AcquirePermit::wait`] says.
     pub fn acquire(&self) -> AcquirePermit {
         AcquirePermit { slots: self.0.clone(), limit: None }
     }
@@ -112,7 +112,7 @@ impl Semaphore {
         held.run(|term| work(term, slot)).await
     }
 
-    /// Records this handle's number of slots in the store, and returns the number before.
+    /// Records this handle's number of slots in the store, and returns the previous number.
     ///
     /// Existing permits stay valid. From now on only nodes with the new number get a permit, and only while fewer than that are held.
     ///
@@ -120,7 +120,7 @@ impl Semaphore {
     /// [`LockError::TimedOut`] if another resize takes longer than a lease. [`LockError::Lost`], [`LockError::Simba`].
     ///
     /// # Cancel safety
-    /// If you drop the future, the number may have changed or not. You can safely repeat the call.
+    /// If you drop the future, the number may or may not have changed. You can safely repeat the call.
     pub async fn resize(&self) -> Result<Option<u32>, LockError> {
         count::resize(&self.0.client, &record_name(self.name().as_str()), self.slots()).await
     }
@@ -134,14 +134,14 @@ impl Semaphore {
 /// # Cancel safety
 /// Dropping the future leaves all queues. If it has just won a slot, the client releases it in the background.
 #[derive(Clone, Debug)]
-#[must_use = "nothing is asked for until this is awaited"]
+#[must_use = "nothing is acquired until this is awaited"]
 pub struct AcquirePermit {
     slots: Slots,
     limit: Option<Duration>,
 }
 
 impl AcquirePermit {
-    /// Limits the whole wait. To try only once, use [`Semaphore::try_acquire`].
+    /// Sets a timeout for the whole wait. To try only once, use [`Semaphore::try_acquire`].
     pub const fn wait(mut self, limit: Duration) -> Self {
         self.limit = Some(limit);
         self
@@ -157,9 +157,9 @@ impl IntoFuture for AcquirePermit {
     }
 }
 
-/// A slot that you hold. It behaves like a [`LockTerm`]: its term may end by itself, and dropping it releases the slot in the background.
+/// A slot that you hold. It behaves like a [`LockTerm`]: its term can be lost, and dropping it releases the slot in the background.
 ///
-/// Tokens rise within one slot, and those of different slots do not compare. To fence, keep the highest token for each slot.
+/// Tokens increase within one slot, and those of different slots are not comparable. To fence, keep the highest token for each slot.
 #[derive(Debug)]
 #[must_use = "the permit is released when this is dropped"]
 pub struct Permit {
@@ -178,7 +178,7 @@ impl Permit {
         self.slot
     }
 
-    /// Returns the term, to hand it to other code. The term does not keep the permit.
+    /// Returns the term, to pass it to other code. The term does not keep the permit.
     #[must_use]
     pub fn term(&self) -> &Term {
         self.held.term()

@@ -32,7 +32,7 @@ const LEASE: Duration = Duration::from_secs(365 * 24 * 3600);
 /// Returns a term that is valid for the rest of the test, to call a function that expects one. It needs no client, store or runtime.
 ///
 /// The lease is named `test`. Each term has a higher token than those made before it in this process, so that a test can show that your
-/// resource refuses the older one. [`lose`] ends it.
+/// resource rejects the older one. [`lose`] ends it.
 ///
 /// Within a tokio runtime, its [`sleep`](Term::sleep) uses the timers of that runtime, so a test can pause the time.
 ///
@@ -108,13 +108,13 @@ fn elect(engine: &mut Engine, mut now: Instant, token: FencingToken) -> simba_co
 /// Ends a term made by [`term`], [`tick`] or [`partition`], as if the store had been silent for too long.
 ///
 /// # Panics
-/// If the term belongs to a client. Cut that off in a [`Cluster`](super::Cluster) instead.
+/// If the term belongs to a client. Disconnect that client in a [`Cluster`](super::Cluster) instead.
 pub fn lose(term: &Term) {
     let shared = term.shared();
     assert_eq!(
         shared.id,
         Shared::NO_CLIENT,
-        "only a term of `testing::term` can be lost by hand; use a `Cluster` for others"
+        "only a term of `testing::term` can be lost manually; use a `Cluster` for others"
     );
     {
         let mut engine = lock(&shared.engine);
@@ -125,7 +125,7 @@ pub fn lose(term: &Term) {
     shared.terms.ended(term.id());
 }
 
-/// Returns the argument of a scheduled run that is planned for this moment, with a [term] of its own.
+/// Returns the argument of a scheduled run that is due now, with a [term] of its own.
 ///
 /// ```
 /// use simba::{schedule::Tick, testing};
@@ -145,16 +145,16 @@ pub fn tick() -> Tick {
     tick_at(UNIX_EPOCH + Duration::from_millis(BootClock.unix_millis()))
 }
 
-/// Like [`tick`], for a run that was planned for this instant.
+/// Like [`tick`], for a run that was scheduled for this time.
 ///
 /// # Panics
-/// If the instant is before 1970 or after the year 9999.
+/// If the time is before 1970 or after the year 9999.
 #[must_use]
 pub fn tick_at(planned: SystemTime) -> Tick {
     let since = planned.duration_since(UNIX_EPOCH).ok();
     let millis = since.and_then(|since| u64::try_from(since.as_millis()).ok());
     let planned = millis.and_then(PlannedInstant::from_millis);
-    Tick::new(term(), planned.expect("an instant from 1970 to the year 9999"), 0, false)
+    Tick::new(term(), planned.expect("a time from 1970 to the year 9999"), 0, false)
 }
 
 /// Returns the argument of a partition's work, with a [term] of its own. `index` counts from zero, and `of` is the number of partitions.

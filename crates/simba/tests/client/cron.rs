@@ -136,11 +136,11 @@ fn every_pattern_follows_the_rule_when_a_clock_is_set() {
 #[test]
 fn patterns_and_zones_are_checked_when_they_are_given() {
     for (pattern, zone, says) in [
-        ("0 3 31 2 *", "UTC", "never comes"),
+        ("0 3 31 2 *", "UTC", "never runs"),
         (
             "61 * * * *",
             "UTC",
-            "no cron pattern: the minute is \"61\", but a number from 0 to 59 is expected; it has",
+            "not a valid cron expression: the minute is \"61\", but a number from 0 to 59 is expected; it needs",
         ),
         ("3 24 * * *", "UTC", "the hour is \"24\""),
         ("0 0 32 * *", "UTC", "the day of the month is \"32\""),
@@ -150,9 +150,9 @@ fn patterns_and_zones_are_checked_when_they_are_given() {
         ("0 0 * * monday", "UTC", "a name from sun to sat"),
         ("0 22-5 * * *", "UTC", "write 22-23,0-5"),
         ("5/10 * * * *", "UTC", "write 5-59/10"),
-        ("0~30 * * * *", "UTC", "another random time"),
+        ("0~30 * * * *", "UTC", "a different random time"),
         ("x * * * *", "UTC", "the minute is \"x\""),
-        ("@reboot", "UTC", "no planned time"),
+        ("@reboot", "UTC", "no scheduled time"),
         ("* * *", "UTC", "five fields"),
         ("*/90 * * * *", "UTC", "--every 90m"),
         ("*/60 * * * *", "UTC", "write \"0 * * * *\""),
@@ -160,11 +160,11 @@ fn patterns_and_zones_are_checked_when_they_are_given() {
         ("0 */24 * * *", "UTC", "write \"0 0 * * *\""),
         ("0 0-23/5,*/24 * * *", "UTC", "step of 24"),
         ("0 0 3 * * *", "UTC", "five fields"),
-        ("", "UTC", "no cron pattern"),
+        ("", "UTC", "not a valid cron expression"),
         ("@every 5m", "UTC", "@yearly"),
         ("0 3 * * *", "Europe/Berln", "\"Europe/Berlin\"?"),
-        ("0 3 * * *", "", "no time zone"),
-        ("0 3 * * *", "Mars/Olympus", "no time zone"),
+        ("0 3 * * *", "", "not a known time zone"),
+        ("0 3 * * *", "Mars/Olympus", "not a known time zone"),
     ] {
         let error = When::cron(pattern, zone).unwrap_err().to_string();
         assert!(error.contains(says), "{pattern:?} in {zone:?}: {error}");

@@ -17,7 +17,7 @@ fn a_timing_is_read_like_the_settings_and_checked() {
     for (bad, why) in [
         (json!({ "lease_duration": "5s", "renew_interval": "4s" }), "two keep-alives must fit"),
         (json!({ "lease_duration": "0s" }), "it must be from 1ms"),
-        (json!({ "lease_duration": 15 }), "a text, such as \"1m 30s\""),
+        (json!({ "lease_duration": 15 }), "a string, such as \"1m 30s\""),
         (json!({ "lease_duration": "15" }), "\"15\" is not a duration"),
         (json!({ "lease": "15s" }), "unknown field `lease`"),
         (json!({ "drift": 0.7 }), "cannot be a drift"),

@@ -430,7 +430,10 @@ async fn another_number_of_partitions_is_refused_until_a_resize() {
     let task = work_on(&new, &board, "new", 6, secs(0));
     lab.run_until("it waits", || task.assignment().waits_for == Some(4)).await;
     let said = held_up(&mut events).await;
-    assert!(said.contains("has 4") && said.contains("given 6") && said.contains("resize"), "{said}");
+    assert!(
+        said.contains("has 4") && said.contains("configured with 6") && said.contains("resize"),
+        "{said}"
+    );
     lab.run_for(secs(20)).await;
     assert!(board.is_even(4, 1) && task.assignment().owned.is_empty(), "nothing is touched");
 

@@ -118,7 +118,7 @@ async fn a_variable_is_of_one_job_or_refused() {
     assert_eq!(started.names().count(), 0);
     let both = simba.register(App::default(), jobs![clean_up, other], &off("SIMBA_JOBS__CLEAN_UP__ENABLED"));
     let error = both.unwrap_err().to_string();
-    assert!(error.contains("ambiguous, it names each of [\"clean-up\", \"clean_up\"]"), "{error}");
+    assert!(error.contains("ambiguous, it matches each of [\"clean-up\", \"clean_up\"]"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -135,15 +135,15 @@ async fn every_fault_is_told_at_once_and_nothing_starts() {
     let twice = jobs![clean_up, tail, digest, bill, tail];
     let error = simba.register(app.clone(), twice, &settings).unwrap_err();
     for part in [
-        "simba.toml:2: 0s between two runs cannot be kept",
+        "simba.toml:2: cannot use an interval of 0s",
         "simba.toml:5: there is no job \"tial\", only",
         "did you mean \"tail\"?",
-        "simba.toml:8: \"1000001\" is no number from 1 to 10000",
-        "simba.toml:9: \"grase\" is none of enabled, partitions, grace, moves_at_once; did you mean \"grace\"?",
-        "\"Europe/Berln\" is no time zone (is it \"Europe/Berlin\"?)",
+        "simba.toml:8: \"1000001\" is not a number from 1 to 10000",
+        "simba.toml:9: \"grase\" is not one of enabled, partitions, grace, moves_at_once; did you mean \"grace\"?",
+        "\"Europe/Berln\" is not a known time zone (did you mean \"Europe/Berlin\"?)",
         "SIMBA_JOBS__NONE__EVERY: there is no job \"NONE\"",
-        "SIMBA_JOBS__DIGEST_ENABLED: it names no job and key; write two underscores",
-        "SIMBA_JOBS_DIGEST__ENABLED: unknown variable; did you mean SIMBA_JOBS__NAME__KEY?",
+        "SIMBA_JOBS__DIGEST_ENABLED: expected a job and a key; separate them with two underscores",
+        "SIMBA_JOBS_DIGEST__ENABLED: unknown environment variable; did you mean SIMBA_JOBS__NAME__KEY?",
         "two jobs are named \"tail\"",
     ] {
         assert!(error.to_string().contains(part), "{part:?} in:\n{error}");
@@ -159,7 +159,7 @@ async fn every_fault_is_told_at_once_and_nothing_starts() {
         ),
         ("jobs = 1\n", "must be tables"),
         ("[jobs]\nclean-up = 1\n", "simba.toml:2: \"clean-up\" must be a table"),
-        ("[jobs.clean-up]\nevery = 5\n", "simba.toml:2: \"every\" must be a text in quotes"),
+        ("[jobs.clean-up]\nevery = 5\n", "simba.toml:2: \"every\" must be a quoted string"),
     ] {
         // With what else is wrong, and not before it.
         let settings = JobSettings::new().toml(text, "simba.toml").set("digest", "tz", "Europe/Berln");
@@ -214,7 +214,7 @@ async fn lists_of_jobs_share_their_settings() {
     assert!(error.faults().len() == 1 && error.to_string().contains(told), "{error}");
     // And one variable cannot mean jobs of both.
     let error = simba.register(7, counts(), &settings.known(["COUNTS"])).unwrap_err();
-    assert!(error.to_string().contains("ambiguous, it names each of"), "{error}");
+    assert!(error.to_string().contains("ambiguous, it matches each of"), "{error}");
     soon("closed", simba.close()).await;
 }
 

@@ -275,7 +275,7 @@ async fn work_under_a_lock_is_dropped_when_it_is_lost() {
     assert!(dropped.load(Ordering::SeqCst));
     let error = result.unwrap().unwrap_err();
     assert!(matches!(error, LockError::Lost { reason: RevokeReason::DeadlinePassed, .. }), "{error:?}");
-    assert!(error.to_string().contains("refuse the token"), "{error}");
+    assert!(error.to_string().contains("reject stale tokens"), "{error}");
     lab.store.set(Mode::Pass);
     lab.run_until("a session", || a.status() == simba::SessionStatus::Live).await;
     lab.run_until("the old one is over", || !lab.is_held("x")).await;

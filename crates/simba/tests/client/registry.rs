@@ -57,7 +57,12 @@ async fn a_registered_store_opens_by_its_url_and_reloads_its_credentials() {
     assert!(Simba::builder_from_url(url).is_err());
     register_store::<Guarded>("guarded").unwrap();
     for taken in ["guarded", "postgres"] {
-        assert!(register_store::<Guarded>(taken).unwrap_err().to_string().contains("another store has it"));
+        assert!(
+            register_store::<Guarded>(taken)
+                .unwrap_err()
+                .to_string()
+                .contains("another store already uses it")
+        );
     }
     let store = open_store(url, &StoreOptions::default()).unwrap();
     assert_eq!(store.identify(None, limit).await.unwrap_err().kind, FailureKind::Denied);

@@ -603,7 +603,7 @@ fn what_cannot_be_kept_is_refused() {
         }
     }
     let error = When::every_at(secs(60), secs(60)).unwrap_err();
-    assert!(error.to_string().contains("below the 1m"), "{error}");
+    assert!(error.to_string().contains("less than the interval of 1m"), "{error}");
     assert_eq!(When::every_at(secs(60), secs(10)).unwrap().to_string(), "every 60s at 10s");
 }
 

@@ -527,7 +527,7 @@ async fn ensure_valid_is_strict_and_its_error_tells_all() {
     assert_eq!(term.ensure_valid(left - Duration::from_nanos(1)), Ok(()));
     let error = term.ensure_valid(left).unwrap_err();
     assert_eq!((error.reason, error.remaining, error.needed), (None, left, left));
-    assert!(error.to_string().contains("\"job\" with token 1 ends in 14.8s"), "{error}");
+    assert!(error.to_string().contains("\"job\" with token 1 expires in 14.8s"), "{error}");
     soon("stopped", election.stop()).await;
     let error = term.ensure_valid(Duration::ZERO).unwrap_err();
     assert_eq!((error.reason, error.remaining), (Some(RevokeReason::Stopped), Duration::ZERO));

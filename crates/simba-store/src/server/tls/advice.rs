@@ -26,13 +26,13 @@ impl Tls {
             Fault::UnknownIssuer | Fault::BadSignature => {
                 let trusted =
                     self.files.ca.as_ref().map_or("this system".into(), |path| path.to_string_lossy());
-                &format!("is not signed by a CA of {trusted}; name the file of its CA with ?{ca}=FILE")
+                &format!("is not signed by a CA of {trusted}; specify its CA file with ?{ca}=FILE")
             }
             Fault::NotValidForNameContext { presented, .. } if presented.is_empty() => &format!(
                 "has no subject alternative name; reissue it with a subjectAltName for the host{or_skip}"
             ),
             Fault::NotValidForNameContext { expected, presented } => &format!(
-                "is for {}, not for {}; write the host in the URL as the certificate names it{or_skip}",
+                "is for {}, not for {}; use a host name from the certificate in the URL{or_skip}",
                 presented.join(", "),
                 expected.to_str()
             ),

@@ -100,8 +100,8 @@ impl Tls {
             (None, CertificateCheck::Authority) => {
                 let setting = self.parameters.ca_only.unwrap_or("this setting");
                 return Err(format!(
-                    "{setting} does not verify the host name, so it needs your own CA: anybody can get a certificate from a \
-                     public one; name the CA with ?{ca}=FILE, or verify the host name too"
+                    "{setting} does not verify the host name, so it needs your own CA: anybody can get a certificate from a public one; \
+                     specify the CA with ?{ca}=FILE, or verify the host name too"
                 ));
             }
         };
@@ -156,7 +156,7 @@ fn certificates(file: &[u8]) -> Parsed<Vec<CertificateDer<'static>>> {
         found.push(file.to_vec().into());
     }
     let is_valid = found.iter().all(is_certificate);
-    if is_valid { Ok(found) } else { Err("it contains no certificate, or a damaged one".into()) }
+    if is_valid { Ok(found) } else { Err("it contains no certificate, or a corrupt one".into()) }
 }
 
 fn is_certificate(der: &CertificateDer<'_>) -> bool {
@@ -173,5 +173,5 @@ fn key_pair(chain: Vec<CertificateDer<'static>>, file: &[u8]) -> Parsed<Certifie
     let key = key.map_err(|_| "it contains no private key, or one that needs a passphrase")?;
     let pair = CertifiedKey::new(chain, cryptography().key_provider.load_private_key(key)?);
     let matches = pair.key.public_key() == Some(public_key(pair.end_entity_cert()?)?);
-    if matches { Ok(pair) } else { Err("it is not the key of the client certificate".into()) }
+    if matches { Ok(pair) } else { Err("it does not match the client certificate".into()) }
 }

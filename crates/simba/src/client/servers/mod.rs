@@ -26,8 +26,9 @@ pub fn register_store<S: ServerStore>(scheme: &'static str) -> Result<(), Error>
     if KINDS.iter().any(|kind| kind.schemes.contains(&scheme))
         || stores.iter().any(|(taken, _)| *taken == scheme)
     {
-        let text =
-            format!("cannot register the URL scheme {scheme:?}: another store has it; choose another scheme");
+        let text = format!(
+            "cannot register the URL scheme {scheme:?}: another store already uses it; choose another scheme"
+        );
         return Err(Error::Url(text.into()));
     }
     stores.push((scheme, open::<S>));

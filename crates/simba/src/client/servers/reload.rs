@@ -26,7 +26,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The limit of each call that tests a new URL. A login may take longer than the calls of a short lease.
 const TEST: Duration = Duration::from_secs(5);
 
-/// A store on servers that [`register_store`](crate::register_store) can give a URL. Clones share its connections.
+/// A server-based store to which [`register_store`](crate::register_store) can assign a URL scheme. Clones share its connections.
 pub trait ServerStore: Backend + Clone {
     /// Returns the store at a URL, without connecting to it. After a reload of the credentials, `before` is the store that this one
     /// replaces; it takes over whatever the running sessions need.
@@ -94,7 +94,7 @@ impl<S: ServerStore> Source<S> {
     /// The store at the URL as it is now; `None` if the URL is the same.
     async fn changed(&self, before: &OpenStore<S>) -> Result<Option<Arc<OpenStore<S>>>, String> {
         let Some(read) = self.options.renewed_url.clone() else { return Ok(None) };
-        let unreadable = |why: &dyn fmt::Display| format!("cannot read the store's URL again: {why}");
+        let unreadable = |why: &dyn fmt::Display| format!("cannot reload the store URL: {why}");
         let url = tokio::task::spawn_blocking(move || (read.0)()).await;
         let url = url.map_err(|_| unreadable(&"the function that reads it panicked"))?;
         let url = usual_url(&url.map_err(|error| unreadable(&error))?).map_err(|error| error.to_string())?;
@@ -105,7 +105,7 @@ impl<S: ServerStore> Source<S> {
         if !is_same_store(&url, &before.url) {
             // A file that is just being written may hold half a URL.
             open(None)?;
-            return Err("the URL has changed, and names another store or other parameters; restart this node to use it".into());
+            return Err("the URL now points to a different store or has different parameters; restart this node to use it".into());
         }
         let store = open(Some(&before.store))?;
         Ok(Some(Arc::new(OpenStore { url, store })))
