@@ -356,7 +356,7 @@ impl Backend for EtcdBackend {
     /// etcd has no tables, only permissions.
     fn schema(&self) -> Option<Schema> {
         let grants = format!(
-            "# A user with only the rights that leases need; etcdctl asks for its password.\n\
+            "# A user with only the permissions that leases need; etcdctl asks for its password.\n\
              etcdctl role add simba\n\
              etcdctl role grant-permission simba --prefix=true readwrite {}\n\
              etcdctl user add simba\n\

@@ -414,7 +414,7 @@ impl Backend for RedisBackend {
     /// Redis has no tables. The grants are for servers with users.
     fn schema(&self) -> Option<Schema> {
         let grants = format!(
-            "# A user with exactly the rights that Simba needs. Choose the password yourself.\n\
+            "# A user with exactly the permissions that Simba needs. Choose the password yourself.\n\
              ACL SETUSER simba on >PASSWORD resetkeys ~{prefix}* resetchannels &{prefix}* -@all \
              +eval +evalsha +time +hset +hsetnx +hget +hmget +hexists +hkeys +hlen +hdel +hincrby \
              +zadd +zrangebylex +zrem +unlink +pexpire +publish +subscribe +unsubscribe +ping +role +select \

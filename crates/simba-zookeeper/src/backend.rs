@@ -305,14 +305,14 @@ impl Backend for ZooKeeperBackend {
         let ends = chroot.match_indices('/').skip(1).map(|(at, _)| at).chain([chroot.len()]);
         let above: String = ends.map(|end| format!("create {} \"\" auth::cdrwa\n", &chroot[..end])).collect();
         let login = if self.config().user.is_none() && self.config().has_login() {
-            "# For zkCli, with the certificate of the URL: a node for which only its owner has rights.\n"
+            "# For zkCli, with the certificate of the URL: a node for which only its owner has permissions.\n"
         } else {
-            "# For zkCli: a node for which only one user has rights; choose the password yourself.\n\
+            "# For zkCli: a node for which only one user has permissions; choose the password yourself.\n\
              addauth digest simba:PASSWORD\n"
         };
         let grants = format!(
             "{login}\
-             # Simba creates all other nodes below it with the same rights. Leave out nodes above it that exist.\n\
+             # Simba creates all other nodes below it with the same ACL. Leave out nodes above it that exist.\n\
              {above}"
         );
         Some(Schema { version: 1, sql: "# ZooKeeper needs no tables.\n".to_owned(), grants: Some(grants) })

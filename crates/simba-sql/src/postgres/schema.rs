@@ -16,7 +16,7 @@ const SQL: &str = concat!(
 
 /// The functions run with the rights of the calling role.
 const GRANTS: &str = "\
--- A role with exactly the rights that Simba needs. If the tables are in another schema than public, write its name for public, and
+-- A role with exactly the privileges that Simba needs. If the tables are in another schema than public, write its name for public, and
 -- run: alter role simba set search_path = SCHEMA.
 create role simba login; -- set a password with: \\password simba
 grant usage on schema public to simba;

@@ -93,9 +93,9 @@ async fn a_change_by_hand_raises_the_version(store: Shared) -> Verdict {
     let kept = a.win("y").await?;
     ensure!(
         store.tamper_free(&name("x")),
-        "the store claims to see changes by hand, and its test cannot make one"
+        "the store claims to see manual changes, and its test cannot make one"
     );
-    ensure!(!unchanged(&a, 2).await?, "a lease was freed by hand, and the version is the same");
+    ensure!(!unchanged(&a, 2).await?, "a lease was freed manually, and the version is the same");
     let (_, list) = a.owned().await?;
     let has = |name: &str, token: FencingToken| list.contains(&(name.to_owned(), token.get()));
     // A store may list it as a later term, for its owner to give back.

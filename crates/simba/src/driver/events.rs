@@ -56,9 +56,9 @@ pub enum Event {
     SessionOpened {
         /// The session.
         session: SessionId,
-        /// The lease time that the store granted.
+        /// The lease duration that the store granted.
         granted: Duration,
-        /// The period of its keep-alives.
+        /// The renew interval.
         period: Duration,
     },
     /// The client could not open a session. It retries by itself.
@@ -68,8 +68,8 @@ pub enum Event {
         /// The time until the next attempt.
         retry_in: Duration,
     },
-    /// The store has refused this client's login or rights for two lease times, and for 10 seconds at least. The client retries, but
-    /// only another login or other rights can help: restart the process if it reads its login at the start alone. Reported once,
+    /// The store has refused this client's credentials or privileges for two lease durations, and for 10 seconds at least. The client retries, but
+    /// only other credentials or privileges can help: restart the process if it reads its credentials only at startup. Reported once,
     /// until the store accepts something again.
     LockedOut {
         /// The last refusal.
@@ -77,16 +77,16 @@ pub enum Event {
         /// The time since the first refusal.
         lasted: Duration,
     },
-    /// The store granted a shorter lease time than requested, so the client renews the session more often. At most once per
+    /// The store granted a shorter lease duration than requested, so the client renews the session more often. At most once per
     /// session.
     SessionLeaseShortened {
         /// The session.
         session: SessionId,
-        /// The requested lease time.
+        /// The requested lease duration.
         requested: Duration,
-        /// The granted lease time.
+        /// The granted lease duration.
         granted: Duration,
-        /// The new period of the keep-alives.
+        /// The new renew interval.
         period: Duration,
     },
     /// A keep-alive failed. Terms stay valid until their deadline.
@@ -241,15 +241,15 @@ pub enum Event {
         /// The number of failures in a row.
         failures: u32,
     },
-    /// A schedule has claimed a planned instant and runs its work.
+    /// A schedule has claimed a scheduled time and runs its work.
     RunStarted {
         /// The schedule.
         name: LeaseName,
         /// The token of the term.
         token: FencingToken,
-        /// The planned instant.
+        /// The scheduled time.
         planned: PlannedInstant,
-        /// How many earlier instants were skipped.
+        /// How many earlier scheduled times were skipped.
         missed: u32,
     },
     /// A run of a schedule has ended. A run that Simba dropped at the end of its term has no such event.
@@ -258,19 +258,19 @@ pub enum Event {
         name: LeaseName,
         /// The token of the term.
         token: FencingToken,
-        /// The planned instant.
+        /// The scheduled time.
         planned: PlannedInstant,
         /// The error or panic message, if it failed. The schedule continues.
         error: Option<Arc<str>>,
     },
-    /// An earlier term claimed this instant, and the store has no record of the end of its run. The run was interrupted, never
+    /// An earlier term claimed this scheduled time, and the store has no record of the end of its run. The run was interrupted, never
     /// started, or finished while the store was unreachable.
     ///
     /// An at-most-once schedule does not run it again: check what the run has left behind.
     RunCutOff {
         /// The schedule.
         name: LeaseName,
-        /// The planned instant.
+        /// The scheduled time.
         planned: PlannedInstant,
     },
     /// An interrupted run has reached the [limit on restarts](crate::schedule::Schedule::max_restarts), and does not run again.
@@ -296,7 +296,7 @@ pub enum Event {
         /// The reason, and what happens next.
         why: Arc<str>,
     },
-    /// This node stands by for a schedule, and the leader runs it by another pattern. The pattern of this node does nothing until it
+    /// This node is a standby for a schedule, and the leader runs it by another pattern. The pattern of this node does nothing until it
     /// leads. Reported once for each leader.
     PatternsDiffer {
         /// The schedule.

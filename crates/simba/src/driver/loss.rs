@@ -25,7 +25,7 @@ pub struct Loss {
     pub attempts: u32,
     /// Why the last of them failed, or the one before if the last had no reply yet.
     pub failure: Option<Failure>,
-    /// How long this process, or its machine, stood still since.
+    /// How long this process, or its machine, was paused since then.
     pub paused: Duration,
 }
 
@@ -43,7 +43,7 @@ impl Loss {
             _ => format!("no renewal succeeded for {}", Roughly(self.unrenewed)),
         };
         if self.paused * 10 >= self.unrenewed && !self.paused.is_zero() {
-            text += &format!("; this process stood still for {}", Roughly(self.paused));
+            text += &format!("; this process was paused for {}", Roughly(self.paused));
         }
         if let Some(failure) = &self.failure {
             let renewals = if self.attempts == 1 { "renewal" } else { "renewals" };
@@ -56,12 +56,12 @@ impl Loss {
     #[must_use]
     pub fn advice(&self) -> String {
         if self.reason == RevokeReason::TakenOver {
-            return "find out who freed it by force, or changed it in the store".to_owned();
+            return "find out who force-released it, or changed it in the store".to_owned();
         }
         // Without the pause, the term would have lasted.
         if self.paused * 2 >= self.unrenewed && !self.paused.is_zero() {
             return format!(
-                "find out what stopped the process (a suspended machine, swapping, too little processor time), or use a lease of at \
+                "find out what stopped the process (a suspended machine, swapping, CPU starvation), or use a lease of at \
                  least {}",
                 Roughly(lease_for(self.paused))
             );
@@ -70,14 +70,14 @@ impl Loss {
             None if self.reason == RevokeReason::SessionExpired => {
                 "look for an eviction, an emptied or restored store, or a step of the server's clock"
             }
-            None => "give this process more processor time, or use a longer lease",
+            None => "give this process more CPU time, or use a longer lease",
             Some(FailureKind::Unreachable) => {
                 "look for an outage of the store or the network, or use a longer lease to outlast it"
             }
             Some(FailureKind::TimedOut | FailureKind::Busy) => {
                 "find out why the store is slow (`simba doctor` measures it), or use a longer lease"
             }
-            Some(FailureKind::Denied) => "renew this node's login or its rights",
+            Some(FailureKind::Denied) => "check this node's credentials and privileges",
             Some(FailureKind::Unsuitable) => "run `simba doctor`, which checks the store",
         };
         advice.to_owned()
@@ -90,7 +90,7 @@ impl fmt::Display for Loss {
     }
 }
 
-/// The lease time that outlasts a pause. A pause may begin just before a renewal, when a third of the lease has passed.
+/// The lease duration that outlasts a pause. A pause may begin just before a renewal, when a third of the lease has passed.
 fn lease_for(pause: Duration) -> Duration {
     Duration::from_secs((pause * 8 / 5).as_secs() + 1)
 }
@@ -165,12 +165,12 @@ mod tests {
             ),
             (
                 loss(DeadlinePassed, 0, TimedOut, 12_000),
-                "no renewal succeeded for 14.8s; this process stood still for 12s; find out what stopped the process (a suspended machine, \
-                 swapping, too little processor time), or use a lease of at least 20s",
+                "no renewal succeeded for 14.8s; this process was paused for 12s; find out what stopped the process (a suspended machine, \
+                 swapping, CPU starvation), or use a lease of at least 20s",
             ),
             (
                 loss(DeadlinePassed, 2, Denied, 3_000),
-                "no renewal succeeded for 14.8s; this process stood still for 3s; 2 renewals failed: no reply within 5s; renew this node's login or its rights",
+                "no renewal succeeded for 14.8s; this process was paused for 3s; 2 renewals failed: no reply within 5s; check this node's credentials and privileges",
             ),
             (
                 loss(SessionExpired, 0, TimedOut, 0),
@@ -179,7 +179,7 @@ mod tests {
             ),
             (
                 loss(TakenOver, 0, TimedOut, 0),
-                "the store lists the lease under another owner or token; find out who freed it by force, or changed it in the store",
+                "the store lists the lease under another owner or token; find out who force-released it, or changed it in the store",
             ),
         ];
         for (text, expected) in cases {

@@ -68,7 +68,7 @@ async fn a_pause_of_the_process_is_told_with_its_length() {
     let (_, _, loss) = lost(&mut events).await;
     // The engine was due to wake after a second.
     assert_eq!((loss.paused, loss.unrenewed), (secs(31), secs(32)));
-    assert!(loss.to_string().contains("this process stood still for"), "{loss}");
+    assert!(loss.to_string().contains("this process was paused for"), "{loss}");
 }
 
 #[tokio::test(start_paused = true)]
