@@ -102,6 +102,7 @@ impl Default for RunCounters {
 
 /// The counters of one client.
 #[derive(Debug)]
+#[repr(align(128))]
 pub(crate) struct Counters {
     /// Keep-alives.
     pub(crate) renewals: Times,

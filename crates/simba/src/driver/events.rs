@@ -462,17 +462,24 @@ impl Publisher {
         }
     }
 
-    /// Publishes a refusal, or the routine of locks. The log writes it on the level `debug`, so without that level the log is not woken.
-    pub(crate) fn publish_routine(&self, event: Event) {
-        if let Some(sender) = self.sender()
-            && (sender.receiver_count() > 1 || LevelFilter::current() >= LevelFilter::DEBUG)
-        {
-            drop(sender.send(Entry { event, is_routine: true }));
-        }
+    /// The sender for refusals and the routine of locks, if anybody reads them. The log does so only on the level `debug`.
+    pub(super) fn routine(&self) -> Routine {
+        let is_logged: bool = LevelFilter::current() >= LevelFilter::DEBUG;
+        Routine(lock(&self.0).as_ref().filter(|sender| is_logged || sender.receiver_count() > 1).cloned())
     }
 
     pub(crate) fn end(&self) {
         drop(lock(&self.0).take());
+    }
+}
+
+pub(super) struct Routine(Option<Sender<Entry>>);
+
+impl Routine {
+    pub(super) fn publish(&self, event: impl FnOnce() -> Event) {
+        if let Some(sender) = &self.0 {
+            drop(sender.send(Entry { event: event(), is_routine: true }));
+        }
     }
 }
 

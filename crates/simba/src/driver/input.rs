@@ -2,8 +2,8 @@
 
 use simba_backend::{
     Claim, Claimed, DynBackend, Failure, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Grant,
-    GuardedClaim, Held, Hint, Identity, IfRecords, InspectQuery, Inspection, LeaseName, PlannedInstant,
-    Record, RecordQuery, RecordVersion, RecordWrite, Repeat, SessionId, StoreId, Turn,
+    GuardedClaim, Hint, Identity, IfRecords, InspectQuery, Inspection, LeaseName, PlannedInstant, Record,
+    RecordQuery, RecordVersion, RecordWrite, Repeat, SessionId, StoreId, Turn,
 };
 use simba_core::{CallId, ElectionId, Reply, RevokeReason, Term, TermId};
 use std::{
@@ -14,6 +14,8 @@ use std::{
 };
 use tokio::sync::oneshot;
 use tokio_util::sync::DropGuard;
+
+use super::lock_mailbox::{Demand, FailedAttempt, Mailbox, RequestId};
 
 /// The engine's id of an election. The driver sets it when it starts the election, before it looks at any later input.
 pub(crate) type LateId = Arc<OnceLock<ElectionId>>;
@@ -33,6 +35,16 @@ pub(crate) enum Input {
     },
     Resume(LateId),
     ProgressTimeout(LateId, Duration),
+    Lock {
+        id: RequestId,
+        demand: Demand,
+        mailbox: Mailbox,
+    },
+    /// The caller has dropped its request or its lock.
+    Unlock {
+        id: RequestId,
+        is_awaited: bool,
+    },
     Close,
     Reply {
         id: CallId,
@@ -97,15 +109,6 @@ pub(crate) trait ElectionObserver: Send {
 
     /// The election is over.
     fn over(self: Box<Self>);
-}
-
-/// How an attempt to acquire a lease failed.
-#[derive(Clone, Debug)]
-pub(crate) enum FailedAttempt {
-    /// Another session holds the lease.
-    Refused(Held),
-    /// The store did not answer, or could not.
-    Failed(Failure),
 }
 
 /// A call to the store for a person.

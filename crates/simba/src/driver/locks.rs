@@ -1,76 +1,52 @@
 //! The table of a client's locks: one request for each acquire, from its first poll until its lease is released.
 //!
-//! A lock has no task, channel or timer of its own. Its caller locks this table, calls the engine, and parks a waker; see
-//! [`super::lock_request`]. The driver records the engine's outputs here, and wakes the callers at the end of its turn.
+//! A lock has no task or timer of its own. The driver keeps this table ([`super::lock_steps`]), and wakes the callers at the end of its
+//! turn. Other threads lock the table only for rare operations, such as a drain.
 //!
 //! The engine has one election for a name. So the requests for a name form a queue, and only the first one competes. It stays first
 //! until the name can be used again: not when its caller drops it, but when its election is over.
 //!
-//! Code that holds this table may lock the engine, the registry of names and the table of terms, but not the other way round. It must not
-//! wake or drop a waker, which is foreign code.
-//!
-//! # Waking a batch
-//! One reply may grant locks to dozens of tasks. If the driver woke them one by one, the program's thread would run one task and sleep
-//! again each time. So the driver wakes only the first task, which wakes the others from the program's own thread. That task may never
-//! run, so the driver wakes those that are left after [`SWEEP`].
+//! Code that holds this table may lock the engine, the registry of names, the table of terms and a mailbox, but not the other way round.
+//! It must not wake or drop a waker, which is foreign code.
 
 use foldhash::HashMap;
 use simba_backend::LeaseName;
 use simba_core::{ElectionId, Instant, Term, TermId, Ticket, Wait};
 use std::{
-    collections::{BTreeSet, VecDeque},
-    mem::take,
-    sync::{Mutex, MutexGuard, atomic::AtomicBool},
+    collections::{BTreeSet, hash_map::Entry},
+    mem::{swap, take},
+    sync::{Mutex, MutexGuard, atomic::AtomicU64},
     task::Waker,
     time::Duration,
 };
 use tokio::{sync::Notify, time::Instant as TimerInstant};
 
-use super::input::FailedAttempt;
-use crate::{clock::timer_now, wait::lock};
-
-/// How long tasks depend on another task to wake them.
-const SWEEP: Duration = Duration::from_millis(1);
-
-/// Rises with each request, so it also orders a queue.
-pub(super) type RequestId = u64;
-
-/// Who works under a lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LockKind {
-    /// A task, which a drain lets finish.
-    Task,
-    /// Work that does not finish by itself, so a drain revokes its term.
-    Preemptible,
-    /// Nobody. A drain ignores the lock.
-    Note,
-}
+use super::lock_mailbox::{Demand, FailedAttempt, Mail, Mailbox, Obstacle, RequestId};
+use crate::wait::lock;
 
 #[derive(Default)]
 pub(crate) struct Locks {
     table: Mutex<Table>,
-    /// Whether a caller has asked for a turn of the driver that has not begun yet.
-    pub(super) is_nudged: AtomicBool,
+    pub(super) last_id: AtomicU64,
     /// Notified at the end of each turn of the driver.
     pub(super) changed: Notify,
 }
 
+/// Aligned, so that it shares no cache line with what callers use.
 #[derive(Default)]
+#[repr(align(128))]
 pub(super) struct Table {
     pub(super) requests: HashMap<RequestId, Request>,
     pub(super) queues: HashMap<LeaseName, Queue>,
     pub(super) elections: HashMap<ElectionId, RequestId>,
     /// The commands that the engine has not completed. A stop has its request, and a step-down has none.
     pub(super) tickets: HashMap<Ticket, Option<RequestId>>,
-    pub(super) last_id: RequestId,
     /// The number of terms under which tasks work.
     pub(super) tasks_at_work: usize,
-    /// Time limits that have not started. Only the driver can read the clock of its timers, which a test may have paused.
+    /// Time limits that start at the end of this turn.
     pub(super) new_limits: Vec<(RequestId, Duration)>,
-    limits: BTreeSet<(TimerInstant, RequestId)>,
-    pub(super) woken: VecDeque<Waker>,
-    sweep_at: Option<TimerInstant>,
-    pub(super) is_closed: bool,
+    pub(super) limits: BTreeSet<(TimerInstant, RequestId)>,
+    pub(super) woken: Vec<Waker>,
 }
 
 pub(super) struct Queue {
@@ -81,106 +57,88 @@ pub(super) struct Queue {
 }
 
 pub(super) struct Request {
-    pub(super) name: LeaseName,
-    pub(super) kind: LockKind,
-    pub(super) wait: Wait,
+    pub(super) demand: Demand,
+    pub(super) mailbox: Mailbox,
     pub(super) state: State,
-    pub(super) waker: Option<Waker>,
-    /// The end of its time limit, once that has started.
+    /// The end of its time limit, while that runs.
     pub(super) until: Option<TimerInstant>,
-    /// Its time is over, or its only attempt did not win.
-    pub(super) has_given_up: bool,
+    /// Its time ran out while it had a term.
+    pub(super) is_overdue: bool,
     pub(super) election: Option<ElectionId>,
     /// The term, until the engine ends it.
     pub(super) term: Option<Term>,
     /// The latest attempt, if it did not win.
-    pub(super) failed: Option<FailedAttempt>,
+    pub(super) failed: Option<Box<FailedAttempt>>,
 }
 
-/// What the caller does.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
     Waiting,
-    /// It has taken this term, and counts as its work.
+    /// The caller has this term or will find it in the mailbox, and counts as its work.
     Holding(TermId),
-    /// It has dropped the request.
-    Left,
+    /// The caller has dropped its lock.
+    Releasing,
+    /// It has stopped waiting without the lock.
+    Withdrawn,
+}
+
+impl Request {
+    /// Changes the mail, and returns the caller's waker.
+    pub(super) fn post(&self, change: impl FnOnce(&mut Mail)) -> Option<Waker> {
+        let mut mail = lock(&self.mailbox);
+        change(&mut mail);
+        mail.waker.take()
+    }
+
+    pub(super) fn was_refused(&self) -> bool {
+        matches!(self.failed.as_deref(), Some(FailedAttempt::Refused(_)))
+    }
 }
 
 impl Table {
-    /// Removes a request whose election is over or has not started, and wakes the next one in its queue.
-    pub(super) fn remove(&mut self, id: RequestId) {
-        let Some(request) = self.requests.remove(&id) else { return };
+    /// Removes a request whose election is over or has not started. Returns the request that is first in its place.
+    pub(super) fn remove(&mut self, id: RequestId) -> Option<RequestId> {
+        let request = self.requests.remove(&id)?;
         if let Some(at) = request.until {
             self.limits.remove(&(at, id));
         }
         if let Some(election) = request.election {
             self.elections.remove(&election);
         }
-        self.woken.extend(request.waker);
-        let Some(queue) = self.queues.get_mut(&request.name) else { return };
+        self.woken.extend(request.post(|mail| mail.is_over = true));
+        let Entry::Occupied(mut entry) = self.queues.entry(request.demand.name) else { return None };
+        let queue: &mut Queue = entry.get_mut();
         if queue.first != id {
             queue.waiting.remove(&id);
         } else if let Some(next) = queue.waiting.pop_first() {
             queue.first = next;
-            self.woken.extend(self.requests.get_mut(&next).and_then(|next| next.waker.take()));
+            return Some(next);
         } else {
-            self.queues.remove(&request.name);
+            entry.remove();
         }
+        None
     }
 
-    /// Keeps the queue's memory if nobody is in it.
-    pub(super) fn take_woken(&mut self) -> VecDeque<Waker> {
-        if self.woken.is_empty() { VecDeque::new() } else { take(&mut self.woken) }
-    }
-
-    /// Ends the waits whose time is over, and then starts the new limits. So a limit of zero allows for a reply that comes at once.
-    fn follow_limits(&mut self, now: TimerInstant) {
-        while let Some(&(_, id)) = self.limits.first().filter(|(at, _)| *at <= now) {
-            self.limits.pop_first();
-            if let Some(request) =
-                self.requests.get_mut(&id).filter(|request| request.state == State::Waiting)
-            {
-                request.has_given_up = true;
-                self.woken.extend(request.waker.take());
-            }
-        }
-        for (id, limit) in self.new_limits.drain(..) {
-            if let (Some(request), Some(at)) = (self.requests.get_mut(&id), now.checked_add(limit)) {
-                request.until = Some(at);
-                self.limits.insert((at, id));
-            }
+    /// Under overload each request becomes first just before its limit. So a queue that was contended in the second half of the wait is to
+    /// blame, rather than the store.
+    pub(super) fn obstacle(&self, id: RequestId, now: Instant) -> Option<Obstacle> {
+        let Demand { name, begun, .. } = &self.requests.get(&id)?.demand;
+        let queue = self.queues.get(name)?;
+        let first = self.requests.get(&queue.first)?;
+        let halfway: Instant = begun.saturating_add(now.saturating_since(*begun) / 2);
+        let is_held: bool = first.term.is_some() || matches!(first.state, State::Holding(_));
+        match first.failed.as_deref() {
+            Some(FailedAttempt::Refused(_)) if queue.first != id => Some(Obstacle::Queue),
+            Some(attempt) => Some(Obstacle::Attempt(attempt.clone())),
+            None => ((is_held && queue.first != id) || queue.contended_at >= Some(halfway))
+                .then_some(Obstacle::Queue),
         }
     }
 }
 
-/// The driver's side.
 impl Locks {
     pub(super) fn table(&self) -> MutexGuard<'_, Table> {
         lock(&self.table)
-    }
-
-    /// Offers a term to its caller. Returns `false` if the election is not that of a lock.
-    pub(super) fn elected(&self, election: ElectionId, term: Term) -> bool {
-        let table = &mut *self.table();
-        let Some(request) = table.elections.get(&election).and_then(|id| table.requests.get_mut(id)) else {
-            return false;
-        };
-        table.tasks_at_work += usize::from(request.kind == LockKind::Task);
-        (request.term, request.failed) = (Some(term), None);
-        if request.state == State::Waiting {
-            table.woken.extend(request.waker.take());
-        }
-        true
-    }
-
-    /// Returns the term that has ended, if the election is that of a lock.
-    pub(super) fn ended(&self, election: ElectionId) -> Option<(Term, LockKind)> {
-        let table = &mut *self.table();
-        let request = table.requests.get_mut(table.elections.get(&election)?)?;
-        let term = request.term.take()?;
-        table.tasks_at_work -= usize::from(request.kind == LockKind::Task);
-        Some((term, request.kind))
     }
 
     /// The owner looks dead, and only an observation can confirm that. A request that tries once waits for it, with a new time limit.
@@ -188,7 +146,8 @@ impl Locks {
     pub(super) fn observes(&self, name: &LeaseName, limit: Duration) -> bool {
         let table = &mut *self.table();
         let Some(id) = table.queues.get(name).map(|queue| queue.first) else { return false };
-        let is_once = |request: &&mut Request| request.state == State::Waiting && request.wait == Wait::Once;
+        let is_once =
+            |request: &&mut Request| request.state == State::Waiting && request.demand.wait == Wait::Once;
         let Some(request) = table.requests.get_mut(&id).filter(is_once) else { return false };
         if let Some(at) = request.until.take() {
             table.limits.remove(&(at, id));
@@ -198,55 +157,27 @@ impl Locks {
         true
     }
 
-    pub(super) fn not_elected(&self, name: &LeaseName, attempt: &dyn Fn() -> FailedAttempt) {
-        let table = &mut *self.table();
-        let first = table.queues.get(name).and_then(|queue| table.requests.get_mut(&queue.first));
-        if let Some(request) = first.filter(|request| request.state == State::Waiting) {
-            request.failed = Some(attempt());
-            if request.wait == Wait::Once {
-                request.has_given_up = true;
-                table.woken.extend(request.waker.take());
-            }
-        }
-    }
-
-    /// Completes the stop or step-down of a lock.
-    pub(super) fn finished(&self, ticket: Ticket) {
+    /// Ends a turn of the driver, and wakes the callers. Returns their number, and the next time limit.
+    pub(super) fn end_turn(&self, spare: &mut Vec<Waker>) -> (usize, Option<TimerInstant>) {
         let mut table = self.table();
-        if let Some(Some(stopped)) = table.tickets.remove(&ticket) {
-            table.remove(stopped);
-        }
-    }
-
-    /// Ends a turn of the driver: follows the time limits, and wakes the callers. Returns when the next turn is due.
-    pub(super) fn end_turn(&self, wakes_all: bool) -> Option<TimerInstant> {
-        let (now, mut table) = (timer_now(), self.table());
-        table.follow_limits(now);
-        let first: Option<Waker> = table.woken.pop_front();
-        let is_sweep: bool = table.sweep_at.take_if(|at| *at <= now).is_some();
-        let others = if wakes_all || is_sweep { table.take_woken() } else { VecDeque::new() };
-        if !table.woken.is_empty() {
-            table.sweep_at.get_or_insert(now + SWEEP);
-        }
-        let next = table.limits.first().map(|&(at, _)| at).into_iter().chain(table.sweep_at).min();
+        swap(&mut table.woken, spare);
+        let result = (spare.len(), table.limits.first().map(|&(at, _)| at));
         drop(table);
-        first.into_iter().chain(others).for_each(Waker::wake);
+        spare.drain(..).for_each(Waker::wake);
         self.changed.notify_waiters();
-        next
+        result
     }
 
     /// Lets the callers that wait for a lock see that the client is closing. The close may be waiting for their work.
     pub(super) fn wake_waiting(&self) {
         let table = &mut *self.table();
-        let waiting = table.requests.values_mut().filter(|request| request.state == State::Waiting);
-        table.woken.extend(waiting.filter_map(|request| request.waker.take()));
+        table.woken.extend(table.requests.values().filter_map(|request| request.post(|_| ())));
     }
 
     /// Ends all requests, because the client has closed.
     pub(super) fn close(&self) {
-        let closed = Table { is_closed: true, ..Table::default() };
-        let table: Table = std::mem::replace(&mut self.table(), closed);
-        let parked = table.requests.into_values().filter_map(|request| request.waker);
+        let table: Table = take(&mut self.table());
+        let parked = table.requests.values().filter_map(|request| request.post(|mail| mail.is_over = true));
         table.woken.into_iter().chain(parked).for_each(Waker::wake);
         self.changed.notify_waiters();
     }

@@ -7,10 +7,13 @@
 mod account;
 mod event_name;
 mod events;
+mod gather;
 mod hints;
 mod identity;
 mod input;
+mod lock_mailbox;
 mod lock_request;
+mod lock_steps;
 mod lockout;
 mod locks;
 mod loss;
@@ -31,11 +34,9 @@ mod wake;
 pub(crate) use events::Entry;
 pub use events::{Event, Events};
 pub(crate) use identity::new_store_id;
-pub(crate) use input::{
-    AdminCall, AdminReply, ElectionObserver, FailedAttempt, Input, LateId, LedgerCall, LedgerReply,
-};
-pub(crate) use lock_request::{LockRequest, Obstacle};
-pub(crate) use locks::LockKind;
+pub(crate) use input::{AdminCall, AdminReply, ElectionObserver, Input, LateId, LedgerCall, LedgerReply};
+pub(crate) use lock_mailbox::{Demand, FailedAttempt, LockKind, Obstacle};
+pub(crate) use lock_request::LockRequest;
 pub use loss::{EndedTerm, Loss};
 pub(crate) use registration::{AtWork, Pause, Registration, Use};
 pub(crate) use shared::{SemaphoreKey, Shared};

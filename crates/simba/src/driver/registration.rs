@@ -11,7 +11,7 @@ use std::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::locks::LockKind;
+use super::lock_mailbox::LockKind;
 use crate::counters::RunCounters;
 
 /// The names of elections, schedules and groups, each with its registration.

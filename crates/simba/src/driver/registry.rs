@@ -11,7 +11,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     input::Input,
-    locks::{LockKind, Request, RequestId, Table},
+    lock_mailbox::{LockKind, RequestId},
+    locks::{Request, Table},
     registration::{AtWork, Pause, Registration, Use},
     shared::Shared,
 };
@@ -46,8 +47,8 @@ impl Shared {
             .collect();
         let table = self.locks.table();
         for (&id, request) in table.elections.values().filter_map(|id| table.requests.get_key_value(id)) {
-            if request.kind != LockKind::Note {
-                let (name, kind) = (request.name.clone(), request.kind);
+            if request.demand.kind != LockKind::Note {
+                let (name, kind) = (request.demand.name.clone(), request.demand.kind);
                 all.push((
                     name.clone(),
                     Arc::new(RegisteredLock { shared: Arc::clone(self), id, name, kind }),
@@ -134,21 +135,17 @@ impl Registration for RegisteredLock {
                 self.until(|table| table.requests.get(&self.id).is_none_or(|request| request.term.is_none()))
                     .await;
             }
-            let ticket = self.shared.with_locks(|access| {
-                let election = access.table.requests.get(&self.id)?.election?;
-                let ticket = access.engine(|engine, now| engine.step_down(now, election, pause.left(now)));
-                access.table.tickets.insert(ticket, None);
-                Some(ticket)
+            let ticket = self.shared.command_lock(self.id, |engine, now, election| {
+                Some(engine.step_down(now, election, pause.left(now)))
             });
             self.until(|table| ticket.is_none_or(|ticket| !table.tickets.contains_key(&ticket))).await;
         })
     }
 
     fn resume(&self) {
-        self.shared.with_locks(|access| {
-            if let Some(election) = access.table.requests.get(&self.id).and_then(|request| request.election) {
-                access.engine(|engine, now| engine.resume(now, election));
-            }
+        self.shared.command_lock(self.id, |engine, now, election| {
+            engine.resume(now, election);
+            None
         });
     }
 

@@ -32,6 +32,8 @@ use crate::{clock::ClientClock, counters::Counters, error::Error, wait::lock};
 /// The name of a semaphore, its slots, and whether its permits are preemptible.
 pub(crate) type SemaphoreKey = (LeaseName, u32, bool);
 
+/// Aligned, so that the count of its `Arc`, which each lock changes, has a cache line of its own.
+#[repr(align(128))]
 pub(crate) struct Shared {
     /// Greater than zero, and different for every client of the process.
     pub(crate) id: u64,
@@ -48,7 +50,7 @@ pub(crate) struct Shared {
     /// callback.
     pub(crate) open: Mutex<Option<Arc<DropGuard>>>,
     pub(crate) session: watch::Sender<Session>,
-    /// Locked by the driver for each input, by the callers of locks and by a snapshot; never while user code runs.
+    /// Locked by the driver for each input, by a snapshot and by a drain; never while user code runs.
     pub(crate) engine: Mutex<Engine>,
     /// The names in use, except those of locks, from the start of an election until its last callback has run.
     pub(crate) names: Mutex<Names>,

@@ -9,10 +9,8 @@ use simba_core::{
 };
 use std::{
     collections::BTreeMap,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex, atomic::AtomicBool},
+    task::Waker,
     time::Duration,
 };
 use tokio::{
@@ -22,9 +20,11 @@ use tokio::{
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    events::{Event, Publisher},
+    events::{Event, Publisher, Routine},
+    gather::Gather,
     identity::KnownStore,
-    input::{ElectionObserver, FailedAttempt, Input, LateId},
+    input::{ElectionObserver, Input, LateId},
+    lock_mailbox::FailedAttempt,
     lockout::Lockout,
     locks::Locks,
     loss::EndedTerms,
@@ -59,7 +59,7 @@ pub(crate) struct Parts {
 }
 
 /// Runs one engine: takes every input that waits, then the wake-up if it is due, and carries out every output in
-/// order, then waits. The callers of locks give the engine their commands themselves.
+/// order, then waits.
 pub(crate) struct Driver {
     shared: Arc<Shared>,
     queue: mpsc::UnboundedReceiver<Input>,
@@ -68,9 +68,10 @@ pub(crate) struct Driver {
     backend: Arc<dyn DynBackend>,
     owner: Arc<Owner>,
     batches: Batches,
-    /// Replies on their way to the engine, and outputs on their way out. Both are kept for their memory.
+    /// Replies on their way to the engine, and outputs and wakers on their way out. All are kept for their memory.
     answers: Vec<Answer>,
     outputs: Vec<Output>,
+    wakers: Vec<Waker>,
     /// The elections that are not those of locks.
     elections: HashMap<ElectionId, Box<dyn ElectionObserver>>,
     held: HashMap<TermId, ElectionId>,
@@ -80,6 +81,7 @@ pub(crate) struct Driver {
     /// When the table of locks needs the next turn.
     locks_due: Option<TimerInstant>,
     waits: Waits,
+    gather: Gather,
     low_tokens: LowTokens,
     lockout: Lockout,
     /// When the next turn begins at the latest, unless the process stands still.
@@ -146,11 +148,13 @@ impl Driver {
             batches: Batches::new(&profile),
             answers: Vec::new(),
             outputs: Vec::new(),
+            wakers: Vec::new(),
             elections: HashMap::default(),
             held: HashMap::default(),
             tickets: HashMap::default(),
             sleepers: BTreeMap::new(),
             locks_due: None,
+            gather: Gather::default(),
             low_tokens: LowTokens::default(),
             lockout: Lockout::new(&timing),
             due: shared.clock.now(),
@@ -161,8 +165,8 @@ impl Driver {
     /// Runs until the client has closed. Must be called on a runtime whose timers are enabled.
     pub(crate) async fn run(mut self) {
         while !self.is_over() {
-            self.turn();
-            if self.backlog.is_empty() && !self.is_over() {
+            let woken: usize = self.turn();
+            if !self.gather(woken).await && self.backlog.is_empty() && !self.is_over() {
                 self.wait().await;
             }
         }
@@ -181,7 +185,7 @@ impl Driver {
     fn carry_out_all(&mut self) {
         let mut outputs: Vec<Output> = std::mem::take(&mut self.outputs);
         loop {
-            // The caller of a lock has panicked within a command.
+            // Another thread has panicked within a command.
             assert!(!self.shared.engine.is_poisoned(), "the engine has failed");
             let mut engine = lock(&self.shared.engine);
             outputs.extend(std::iter::from_fn(|| engine.poll_output()).take(MOST_OUTPUTS));
@@ -189,7 +193,8 @@ impl Driver {
             if outputs.is_empty() {
                 break;
             }
-            outputs.drain(..).for_each(|output| self.carry_out(output));
+            let routine: Routine = self.shared.events.routine();
+            outputs.drain(..).for_each(|output| self.carry_out(output, &routine));
         }
         self.outputs = outputs;
     }
@@ -198,8 +203,8 @@ impl Driver {
         self.tickets.is_empty() && self.backlog.is_empty() && lock(&self.shared.engine).is_closed()
     }
 
-    /// One turn of the loop.
-    fn turn(&mut self) {
+    /// One turn of the loop. Returns the number of callers of locks that it has woken.
+    fn turn(&mut self) -> usize {
         let mut backlog: Vec<Input> = std::mem::take(&mut self.backlog);
         backlog.drain(..).for_each(|input| self.take(input));
         self.backlog = backlog;
@@ -207,8 +212,6 @@ impl Driver {
             let Ok(input) = self.queue.try_recv() else { break };
             self.take(input);
         }
-        // After the last input, which may be a nudge, and before the outputs: a later command sends another nudge.
-        self.shared.locks.is_nudged.swap(false, Ordering::AcqRel);
         let now: Instant = self.shared.clock.now();
         // Before the outputs, which may be the end of a term.
         self.shared.renewals.woke(self.due, now);
@@ -223,12 +226,16 @@ impl Driver {
         self.waits.carry_out(&self.shared);
         let now = self.shared.clock.now();
         self.make_calls(now);
-        // A test that moves the clock expects no timer.
-        self.locks_due = self.shared.locks.end_turn(!self.shared.clock.is_real());
+        if self.shared.lock_steps().follow_limits() {
+            self.shared.report(Input::Nudge);
+        }
+        let (woken, locks_due) = self.shared.locks.end_turn(&mut self.wakers);
+        self.locks_due = locks_due;
         while let Some(due) = self.sleepers.first_entry().filter(|first| *first.key() <= now) {
             drop(due.remove());
         }
         self.due = now;
+        woken
     }
 
     /// Returns whether there were any.
@@ -240,6 +247,28 @@ impl Driver {
             has_called = true;
         }
         has_called
+    }
+
+    /// Takes inputs until the callers that were woken have returned, for less than a millisecond. Returns `false` if it has not tried.
+    async fn gather(&mut self, woken: usize) -> bool {
+        // Another clock may stand still.
+        let plan = self.gather.begin(woken).filter(|_| self.shared.clock.is_real());
+        let Some((mut callers, limit)) = plan else { return false };
+        let until: Instant = self.shared.clock.now().saturating_add(limit);
+        // The calls of this turn start only when the driver pauses.
+        tokio::task::yield_now().await;
+        while callers > 0 && self.shared.clock.now() < until {
+            let Ok(input) = self.queue.try_recv() else {
+                tokio::task::yield_now().await;
+                continue;
+            };
+            // A caller that does not await its release goes on, perhaps to its next lock.
+            callers -=
+                u32::from(matches!(input, Input::Lock { .. } | Input::Unlock { is_awaited: true, .. }));
+            self.take(input);
+        }
+        self.gather.end(callers == 0);
+        true
     }
 
     async fn wait(&mut self) {
@@ -317,6 +346,8 @@ impl Driver {
                     self.engine(|engine, _| engine.set_progress_timeout(id, timeout));
                 }
             }
+            Input::Lock { id, demand, mailbox } => self.shared.lock_steps().join(id, demand, mailbox),
+            Input::Unlock { id, .. } => self.shared.lock_steps().leave(id),
             Input::Close => {
                 let ticket = self.engine(|engine, now| engine.close(now));
                 self.tickets.insert(ticket, Waiting::Close);
@@ -379,7 +410,7 @@ impl Driver {
         }
     }
 
-    fn carry_out(&mut self, output: Output) {
+    fn carry_out(&mut self, output: Output, routine: &Routine) {
         match output {
             Output::Call { id, request, patience } => {
                 self.batches.add(self.shared.clock.now(), Call { id, request, patience });
@@ -392,9 +423,8 @@ impl Driver {
                 let is_delivered: bool = match self.elections.get_mut(&election) {
                     Some(observer) => observer.elected(term),
                     None => {
-                        let event = Event::Elected { name: term.name().clone(), token: term.token() };
-                        self.shared.events.publish_routine(event);
-                        self.shared.locks.elected(election, term)
+                        routine.publish(|| Event::Elected { name: term.name().clone(), token: term.token() });
+                        self.shared.lock_steps().elected(election, term)
                     }
                 };
                 if !is_delivered {
@@ -405,7 +435,7 @@ impl Driver {
                 if let Some(election) = self.held.remove(&term) {
                     match self.elections.get_mut(&election) {
                         Some(observer) => observer.ended(term, reason),
-                        None => self.lock_ended(election, reason),
+                        None => self.lock_ended(election, reason, routine),
                     }
                 }
                 if self.shared.terms.ended(term) {
@@ -418,14 +448,14 @@ impl Driver {
                 }
             }
             Output::Finished { ticket } => self.finished(ticket),
-            Output::Notice(notice) => self.notice(notice),
+            Output::Notice(notice) => self.notice(notice, routine),
         }
     }
 
-    fn lock_ended(&self, election: ElectionId, reason: RevokeReason) {
-        let Some((term, kind)) = self.shared.locks.ended(election) else { return };
+    fn lock_ended(&self, election: ElectionId, reason: RevokeReason, routine: &Routine) {
+        let Some((term, kind)) = self.shared.lock_steps().ended(election) else { return };
         let (name, token) = (term.name(), term.token());
-        self.shared.events.publish_routine(Event::Revoked { name: name.clone(), token, reason });
+        routine.publish(|| Event::Revoked { name: name.clone(), token, reason });
         self.shared.account_for(name, token, &Use::of_lock(name, kind), reason);
     }
 
@@ -442,7 +472,7 @@ impl Driver {
                 None => drop(done.disarm()),
             },
             Some(Waiting::Close) => self.end_all(),
-            None => self.shared.locks.finished(ticket),
+            None => self.shared.lock_steps().finished(ticket),
         }
     }
 
@@ -461,7 +491,7 @@ impl Driver {
         drop(open);
     }
 
-    fn notice(&mut self, notice: Notice) {
+    fn notice(&mut self, notice: Notice, routine: &Routine) {
         let locked_out = self.lockout.after(&notice, self.shared.clock.now());
         if matches!(notice, Notice::SessionOpened { .. } | Notice::Renewed { .. }) {
             self.shared.renewals.counted(self.shared.clock.now());
@@ -508,7 +538,7 @@ impl Driver {
             }
         }
         match notice {
-            Notice::Refused { .. } => self.shared.events.publish_routine(notice.into()),
+            Notice::Refused { .. } => routine.publish(|| notice.into()),
             _ => self.shared.events.publish(notice),
         }
         if let Some(event) = locked_out {
@@ -520,7 +550,7 @@ impl Driver {
         let id = self.engine(|engine, _| engine.election(name));
         match id.and_then(|id| self.elections.get(&id)) {
             Some(observer) => observer.not_elected(attempt),
-            None => self.shared.locks.not_elected(name, attempt),
+            None => self.shared.lock_steps().not_elected(name, attempt),
         }
     }
 
@@ -562,7 +592,12 @@ impl Drop for Driver {
         self.shared.terms.gone();
         self.mark_closed();
         self.queue.close();
-        while self.queue.try_recv().is_ok() {}
+        while let Ok(input) = self.queue.try_recv() {
+            if let Input::Lock { mailbox, .. } = input {
+                let waker = lock(&mailbox).waker.take();
+                waker.into_iter().for_each(Waker::wake);
+            }
+        }
         self.tickets.clear();
         self.end_all();
     }

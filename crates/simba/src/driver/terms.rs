@@ -12,6 +12,7 @@ use crate::wait::lock;
 pub(crate) struct TermTable(Mutex<Table>);
 
 #[derive(Debug, Default)]
+#[repr(align(128))]
 struct Table {
     entries: HashMap<TermId, Entry>,
     /// The engine is gone and will never report an end again.

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     client::Simba,
     counters::Outcome,
-    driver::{FailedAttempt, LockKind, LockRequest, Obstacle},
+    driver::{Demand, FailedAttempt, LockKind, LockRequest, Obstacle},
     election::Term,
     error::Error,
 };
@@ -117,12 +117,10 @@ impl Lock {
             return Ok(None);
         }
         let (begun, limit) = (shared.clock.now(), Some(self.client.timing().lease()));
-        let Some(request) = LockRequest::join(shared, &self.name, self.kind, limit, Wait::Once)? else {
-            return Ok(None);
-        };
-        match request.outcome(begun).await? {
+        let request = self.request(Wait::Once, begun, limit);
+        match request.outcome().await? {
             Ok(term) => Ok(Some(self.held(request, term))),
-            Err(Obstacle::Attempt(FailedAttempt::Refused(_))) => Ok(None),
+            Err(Obstacle::Queue | Obstacle::Attempt(FailedAttempt::Refused(_))) => Ok(None),
             Err(obstacle) => Err(self.timed_out(obstacle, begun)),
         }
     }
@@ -235,12 +233,16 @@ impl IntoFuture for Acquire {
 impl Lock {
     /// Waits for the earlier tasks of this client, then for the lease.
     async fn wait(&self, begun: Instant, limit: Option<Duration>) -> Result<LockTerm, LockError> {
-        let shared = self.client.shared();
         let until: Instant = limit.map_or(Instant::MAX, |limit| begun.saturating_add(limit));
         let wait: Wait = if self.is_ordinary() { Wait::Lock { until } } else { Wait::Standby };
-        let request = LockRequest::join(shared, &self.name, self.kind, limit, wait)?.ok_or(Error::Closed)?;
-        let term = request.outcome(begun).await?.map_err(|obstacle| self.timed_out(obstacle, begun))?;
+        let request = self.request(wait, begun, limit);
+        let term = request.outcome().await?.map_err(|obstacle| self.timed_out(obstacle, begun))?;
         Ok(self.held(request, term))
+    }
+
+    fn request(&self, wait: Wait, begun: Instant, limit: Option<Duration>) -> LockRequest {
+        let demand = Demand { name: self.name.clone(), kind: self.kind, wait, begun, limit };
+        LockRequest::join(self.client.shared(), demand)
     }
 
     fn is_ordinary(&self) -> bool {

@@ -39,6 +39,44 @@ async fn a_lock_is_had_by_one_and_its_token_rises() {
     assert_eq!(lab.clock.elapsed(), Duration::ZERO, "nothing waited for a timer");
 }
 
+/// The earlier request is still in the client's queue, because the driver has not run since.
+#[tokio::test(start_paused = true)]
+async fn a_try_finds_a_free_lock_right_after_a_request_that_did_not_get_it() {
+    let lab = Lab::new();
+    let (a, b) = (lab.node("a"), lab.node("b"));
+    for how in ["refused", "timed-out", "dropped"] {
+        let (_held, lock) = (take(&b, how).await, a.lock(how).unwrap());
+        let attempt = async {
+            match how {
+                "refused" => assert!(lock.try_acquire().await.unwrap().is_none()),
+                "timed-out" => assert!(lock.acquire().wait(millis(5)).await.is_err()),
+                _ => assert!(tokio::time::timeout(millis(5), lock.acquire()).await.is_err()),
+            }
+            lab.store.inner.with_store(|store, _| store.tamper_free(&name(how)));
+            lock.try_acquire().await
+        };
+        assert!(lab.run(how, attempt).await.unwrap().is_some(), "{how}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_term_that_is_lost_before_its_task_runs_is_skipped() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let mut patient = a.lock("x").unwrap().acquire().into_future();
+    let mut overdue = a.lock("y").unwrap().acquire().wait(secs(1)).into_future();
+    assert!(poll(&mut patient).is_pending() && poll(&mut overdue).is_pending());
+    until("both are granted", || lab.is_held("x") && lab.is_held("y")).await;
+    lab.run_for(secs(2)).await;
+    lab.store.set(Mode::Fail);
+    lab.run_for(secs(20)).await;
+    lab.store.set(Mode::Pass);
+    let error = soon("the limit", overdue).await.unwrap_err();
+    assert!(matches!(error, LockError::TimedOut { .. }), "{error:?}");
+    let held = lab.run("another term", patient).await.unwrap();
+    assert_eq!((held.is_valid(), held.token().get(), lab.is_held("y")), (true, 2, false));
+}
+
 /// Each release calls the client that has waited longest, and keeps the lock for it.
 #[tokio::test(start_paused = true)]
 async fn clients_get_a_lock_in_the_order_in_which_they_came() {

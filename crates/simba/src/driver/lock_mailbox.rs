@@ -1,0 +1,68 @@
+//! What the caller of a lock and the driver exchange. They share only the request's mailbox, so they rarely contend for a mutex.
+
+use simba_backend::{Failure, Held, LeaseName};
+use simba_core::{Instant, Term, Wait};
+use std::{
+    sync::{Arc, Mutex},
+    task::Waker,
+    time::Duration,
+};
+
+use crate::error::Error;
+
+/// Rises with each request, so it also orders a queue.
+pub(crate) type RequestId = u64;
+
+/// Who works under a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LockKind {
+    /// A task, which a drain lets finish.
+    Task,
+    /// Work that does not finish by itself, so a drain revokes its term.
+    Preemptible,
+    /// Nobody. A drain ignores the lock.
+    Note,
+}
+
+/// What a caller asks for.
+pub(crate) struct Demand {
+    pub(crate) name: LeaseName,
+    pub(crate) kind: LockKind,
+    pub(crate) wait: Wait,
+    pub(crate) begun: Instant,
+    pub(crate) limit: Option<Duration>,
+}
+
+/// How an attempt to acquire a lease failed.
+#[derive(Clone, Debug)]
+pub(crate) enum FailedAttempt {
+    /// Another session holds the lease.
+    Refused(Held),
+    /// The store did not answer, or could not.
+    Failed(Failure),
+}
+
+/// Why a request does not have its lock.
+pub(crate) enum Obstacle {
+    /// Earlier requests of this client.
+    Queue,
+    Attempt(FailedAttempt),
+    /// The store has not replied.
+    Silence,
+}
+
+pub(crate) type Mailbox = Arc<Mutex<Mail>>;
+
+#[derive(Default)]
+pub(crate) struct Mail {
+    /// Foreign code, so it is never woken or dropped under a mutex.
+    pub(super) waker: Option<Waker>,
+    /// The term, until the caller takes it. If it ends before, the driver takes it back.
+    pub(super) term: Option<Term>,
+    /// Why the driver has given the request up.
+    pub(super) failure: Option<Box<Result<Obstacle, Error>>>,
+    /// The request has left the table, so its name can be used again.
+    pub(super) is_over: bool,
+    /// The caller waits for that.
+    pub(super) is_awaited: bool,
+}
