@@ -10,6 +10,11 @@ local function terms_of(name)
   return is_keyed(name) and KEYED or P .. 'terms'
 end
 
+-- So long a value makes Redis keep a hash table, instead of a list that it scans for each key.
+local function plan_sweep(at)
+  redis.call('HSET', KEYED, '=sweep', string.format('%065.0f', at))
+end
+
 -- Returns the last term of each name, and how many of them are keyed.
 local function read_terms(names)
   local keys = 0
@@ -32,6 +37,7 @@ local function counter(counters, name)
     local record = redis.call('HGET', KEYED, family)
     if not record then
       redis.call('HSET', P .. 'terms', '=keyed', 1)
+      plan_sweep(0)
       -- The family is new, or the hash was lost. Another stamp tells the owners of its keys to compare.
       redis.call('HSETNX', P .. 'terms', '', now)
       redis.call('HINCRBY', P .. 'terms', '', 1)
@@ -86,8 +92,7 @@ local function sweep(at_once)
   if not left or not at_once and left > 0 and left <= pause then
     return
   end
-  -- So long a value makes Redis keep a hash table, instead of a list that it scans for each key.
-  redis.call('HSET', KEYED, '=sweep', string.format('%065.0f', now + pause))
+  plan_sweep(now + pause)
   local names, is_over, gone = redis.call('HKEYS', KEYED), {}, {}
   for i, term in ipairs(read(KEYED, names)) do
     if string.find(names[i], '^~.*=') then
