@@ -1,13 +1,13 @@
 //! Decides how long the driver polls for the callers that it has just woken.
 //!
 //! A task with short locks returns within microseconds, with its release or its next acquire. If the driver slept meanwhile, the first
-//! caller would have to wake it, and would get a call to the store for itself. Polling saves the wake-up and keeps the batch together. If
-//! callers do not return in time, the driver polls less and less often.
+//! caller would have to wake it, and would get a call to the store for itself. Polling saves the wake-up. The driver also holds its next calls
+//! back meanwhile, so that small batches merge. If callers do not return in time, the driver polls less and less often.
 
 use std::time::Duration;
 
 /// The time for a thread to wake up, and for each of its tasks to run.
-const WAKE_UP: Duration = Duration::from_micros(60);
+const WAKE_UP: Duration = Duration::from_micros(120);
 const PER_TASK: Duration = Duration::from_micros(4);
 
 /// The most callers to wait for. A larger batch gains little, and the store would be idle for longer.

@@ -55,7 +55,7 @@ pub(crate) enum Input {
     Turn(Turn),
     WorkExited(TermId),
     Refused(TermId),
-    /// Time may have moved, or a caller has given the engine a command.
+    /// Time may have moved, or the engine has outputs.
     Nudge,
     /// Drops `done` after this time on the client's clock, which may be one that a test moves.
     Rest {

@@ -166,7 +166,12 @@ impl Driver {
     pub(crate) async fn run(mut self) {
         while !self.is_over() {
             let woken: usize = self.turn();
-            if !self.gather(woken).await && self.backlog.is_empty() && !self.is_over() {
+            // Only once, because keep-alives are among the calls.
+            if self.gather(woken).await {
+                self.turn();
+            }
+            self.make_calls();
+            if self.backlog.is_empty() && !self.is_over() {
                 self.wait().await;
             }
         }
@@ -203,7 +208,7 @@ impl Driver {
         self.tickets.is_empty() && self.backlog.is_empty() && lock(&self.shared.engine).is_closed()
     }
 
-    /// One turn of the loop. Returns the number of callers of locks that it has woken.
+    /// One turn of the loop, without its calls to the store. Returns the number of callers of locks that it has woken.
     fn turn(&mut self) -> usize {
         let mut backlog: Vec<Input> = std::mem::take(&mut self.backlog);
         backlog.drain(..).for_each(|input| self.take(input));
@@ -225,7 +230,6 @@ impl Driver {
         self.carry_out_all();
         self.waits.carry_out(&self.shared);
         let now = self.shared.clock.now();
-        self.make_calls(now);
         if self.shared.lock_steps().follow_limits() {
             self.shared.report(Input::Nudge);
         }
@@ -238,15 +242,12 @@ impl Driver {
         woken
     }
 
-    /// Returns whether there were any.
-    fn make_calls(&mut self, now: Instant) -> bool {
-        let mut has_called: bool = false;
+    fn make_calls(&mut self) {
+        let now: Instant = self.shared.clock.now();
         while let Some(call) = self.batches.next_call(now) {
             let once: Vec<LeaseName> = lock(&self.shared.engine).once_in(&call.request);
             store_calls::make(&self.shared, &self.backend, &self.owner, call, once);
-            has_called = true;
         }
-        has_called
     }
 
     /// Takes inputs until the callers that were woken have returned, for less than a millisecond. Returns `false` if it has not tried.
@@ -255,11 +256,12 @@ impl Driver {
         let plan = self.gather.begin(woken).filter(|_| self.shared.clock.is_real());
         let Some((mut callers, limit)) = plan else { return false };
         let until: Instant = self.shared.clock.now().saturating_add(limit);
-        // The calls of this turn start only when the driver pauses.
+        // Callers on the same runtime need the thread.
         tokio::task::yield_now().await;
         while callers > 0 && self.shared.clock.now() < until {
             let Ok(input) = self.queue.try_recv() else {
-                tokio::task::yield_now().await;
+                // The system may have woken the callers on this core.
+                std::thread::yield_now();
                 continue;
             };
             // A caller that does not await its release goes on, perhaps to its next lock.
@@ -282,26 +284,6 @@ impl Driver {
         let at = others.into_iter().chain([engine]).flatten().min();
         self.due = wake::latest(&self.shared.clock, self.due, at);
         self.wait_until(at).await;
-        self.keep_store_busy().await;
-    }
-
-    /// If a reply has ended the wait, the next batch goes out before the engine reads it. Then the store and the engine work side by side.
-    async fn keep_store_busy(&mut self) {
-        // Other inputs may belong into that batch.
-        let is_lone_reply = |input: &mut Input| matches!(input, Input::Reply { .. }) && self.queue.is_empty();
-        let Some(Input::Reply { id, result }) = self.backlog.pop_if(is_lone_reply) else { return };
-        let now: Instant = self.shared.clock.now();
-        self.batches.answer_into(now, id, result, &mut self.answers);
-        if self.make_calls(now) {
-            tokio::task::yield_now().await;
-        }
-        self.hand_in();
-    }
-
-    fn hand_in(&mut self) {
-        for (id, result) in self.answers.drain(..) {
-            self.shared.with_engine(|engine, now| engine.handle_reply(now, id, result));
-        }
     }
 
     async fn wait_until(&mut self, at: Option<Instant>) {
@@ -323,6 +305,7 @@ impl Driver {
         {
             self.wait_until(Some(until)).await;
             self.turn();
+            self.make_calls();
         }
     }
 
@@ -355,7 +338,9 @@ impl Driver {
             }
             Input::Reply { id, result } => {
                 self.batches.answer_into(self.shared.clock.now(), id, result, &mut self.answers);
-                self.hand_in();
+                for (id, result) in self.answers.drain(..) {
+                    self.shared.with_engine(|engine, now| engine.handle_reply(now, id, result));
+                }
             }
             Input::Hint(hint) => self.engine(|engine, now| engine.handle_hint(now, &hint)),
             Input::Turn(turn) => {
