@@ -185,3 +185,54 @@ impl Connection {
         ))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use simba_services::Folder;
+
+    use super::*;
+
+    /// A login sends no request, so these servers need not exist.
+    fn write_kubeconfig(directory: &Folder, context: &str, user: &Value) -> Connector {
+        let cluster = |name, port| serde_json::json!({ "name": name, "cluster": { "server": format!("https://127.0.0.1:{port}"), "insecure-skip-tls-verify": true } });
+        let entry = |name| serde_json::json!({ "name": name, "context": { "cluster": name, "user": "me", "namespace": name } });
+        let file = serde_json::json!({
+            "current-context": context, "users": [{ "name": "me", "user": user }],
+            "clusters": [cluster("prod", 1), cluster("test", 2)], "contexts": [entry("prod"), entry("test")],
+        });
+        std::fs::write(directory.join("config"), file.to_string()).unwrap();
+        Connector::new(
+            KubernetesConfig::from_url(&format!("k8s:?kubeconfig={}", directory.text("config"))).unwrap(),
+        )
+    }
+
+    #[tokio::test]
+    async fn a_running_node_does_not_follow_the_current_context() {
+        let directory = Folder::new(None);
+        let running: Connector = write_kubeconfig(&directory, "prod", &serde_json::json!({}));
+        running.connection().await.unwrap();
+        let new: Connector = write_kubeconfig(&directory, "test", &serde_json::json!({}));
+        running.reset();
+        assert_eq!(running.connection().await.unwrap().place, "the Kubernetes namespace prod at 127.0.0.1:1");
+        assert_eq!(new.connection().await.unwrap().place, "the Kubernetes namespace test at 127.0.0.1:2");
+    }
+
+    #[tokio::test]
+    async fn a_failed_login_shows_no_secret() {
+        let plugin = |script: &str| {
+            serde_json::json!({ "exec": {
+                "apiVersion": "client.authentication.k8s.io/v1", "interactiveMode": "Never",
+                "command": "sh", "args": ["-c", script], "env": [{ "name": "KEY", "value": "hunter2" }],
+            }})
+        };
+        for (user, part) in [
+            (plugin("echo $KEY; echo expired >&2; exit 3"), "expired"),
+            (plugin("echo $KEY"), "no ExecCredential"),
+            (serde_json::json!("hunter2"), "cannot parse"),
+        ] {
+            let directory = Folder::new(None);
+            let text = write_kubeconfig(&directory, "prod", &user).connection().await.err().unwrap().message;
+            assert!(text.contains(part) && !text.contains("hunter2"), "{text}");
+        }
+    }
+}

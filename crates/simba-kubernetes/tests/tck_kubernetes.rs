@@ -22,6 +22,17 @@ use simba_tck::{
 
 use shifted::{Clocks, is_large};
 
+/// A write costs the API server about 5 ms of processor time, so only the thorough run has these too.
+const COSTLY: [&str; 7] = [
+    "C2_a_renewal_and_a_takeover_at_the_same_instant_have_one_outcome",
+    "C2_ids_are_never_used_again",
+    "C5_close_frees_everything_at_once",
+    "C9_names_that_look_alike_are_apart",
+    "C12_pages_of_every_size_are_whole_and_in_order",
+    "C14_of_two_owners_that_race_one_claims",
+    "C18_a_batch_mixes_keys_families_and_names",
+];
+
 struct Stage(KubernetesConfig, Clocks);
 
 impl Store for Stage {
@@ -42,5 +53,5 @@ fn main() -> ExitCode {
         let url: String = server.url(&format!("case-{}", NUMBER.fetch_add(1, Ordering::Relaxed)), "admin");
         Box::new(Stage(KubernetesConfig::from_url(&url).unwrap(), Clocks::default()))
     };
-    run_only(make, Some(2), |case| !is_large(case) || !skips("thorough"))
+    run_only(make, Some(2), |case| !(is_large(case) || COSTLY.contains(&case)) || !skips("thorough"))
 }

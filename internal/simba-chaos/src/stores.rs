@@ -166,10 +166,7 @@ single_server!([] Postgres, |server| url: server.url("postgres"), empty: server.
 single_server!([] Etcd, |server| url: server.url(), empty: server.start_empty());
 single_server!([] ZooKeeper, |server| url: server.url(), empty: server.start_empty());
 single_server!([] Minio, |server| url: server.url("chaos"), empty: server.start_empty());
-single_server!([] Kubernetes, |server| url: server.url("default", "admin"), empty: {
-    server.etcd().start_empty();
-    server.start_again()
-});
+single_server!([] Kubernetes, |server| url: server.url("default", "admin"), empty: server.start_empty());
 // Its data-loss topology has no persistence.
 single_server!([] Redis, |server| url: server.url(), empty: server.start_again());
 single_server!([B: Brand] Mysqld<B>, |server| url: server.url("chaos"), empty: {

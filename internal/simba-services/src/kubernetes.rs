@@ -56,7 +56,8 @@ impl Kubernetes {
     pub fn start_again(&mut self) {
         self.process = None;
         let (cert, key) = (self.certificates.cert(), self.certificates.key());
-        let mut command: Vec<String> = conda::command("kube-apiserver", &[]);
+        // Less garbage collection saves a third of the processor time of a start.
+        let mut command: Vec<String> = conda::command("kube-apiserver", &["GOGC=400"]);
         command.extend([
             format!("--etcd-servers=http://127.0.0.1:{}", self.etcd.port()),
             format!("--secure-port={}", self.port),
@@ -91,6 +92,16 @@ impl Kubernetes {
         }
         // It creates this namespace only some time after it is ready.
         drop(self.try_kubectl(&["create", "namespace", "default"]));
+    }
+
+    /// Starts it again with an empty etcd.
+    ///
+    /// # Panics
+    /// As [`start`](Self::start).
+    pub fn start_empty(&mut self) {
+        self.process = None;
+        self.etcd.start_empty();
+        self.start_again();
     }
 
     fn is_ready(&self) -> bool {

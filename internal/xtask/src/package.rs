@@ -2,7 +2,7 @@
 //! libraries that their manifests allow.
 
 use std::{
-    fs::OpenOptions,
+    fs::{self, OpenOptions},
     io::Write,
     path::{Path, PathBuf},
     process::Command,
@@ -14,6 +14,9 @@ use crate::steps::{Report, cargo};
 
 /// The programs, in `internal/xtask/programs`. Each gets a folder for its files.
 const PROGRAMS: &[&str] = &["beside-sqlx-0_9", "beside-sqlx-0_8"];
+
+/// Not in the workspace, where `kube`'s runtime would add 16 crates to every build.
+const OPERATOR: &str = "examples/operator";
 
 pub(crate) fn run(report: &mut Report, root: &Path) {
     let place = match tempfile::tempdir() {
@@ -47,6 +50,7 @@ fn unpack(place: &Path) -> Result<(), String> {
     let mut pack = cargo(&["package", "--quiet", "--no-verify", "--allow-dirty"]);
     finish(pack.args(packages.iter().flat_map(|package| ["-p", &package.name])))?;
     finish(Command::new("cp").args(["--recursive", "internal/xtask/programs/."]).arg(place))?;
+    add_operator(place).map_err(|error| format!("cannot copy {OPERATOR}: {error}"))?;
     let mut patches = String::new();
     for Package { name, version, .. } in &packages {
         let packed = target_directory.join(format!("package/{name}-{version}.crate"));
@@ -59,6 +63,16 @@ fn unpack(place: &Path) -> Result<(), String> {
     let manifest = OpenOptions::new().append(true).open(place.join("Cargo.toml"));
     let written = manifest.and_then(|mut manifest| manifest.write_all(patches.as_bytes()));
     written.map_err(|error| format!("cannot write the manifest of the programs: {error}"))
+}
+
+/// Makes the example one of the programs. It is only built, because it needs a cluster.
+fn add_operator(place: &Path) -> std::io::Result<()> {
+    fs::create_dir_all(place.join("operator/src"))?;
+    fs::copy(format!("{OPERATOR}/src/main.rs"), place.join("operator/src/main.rs"))?;
+    let manifest: String = fs::read_to_string(format!("{OPERATOR}/Cargo.toml"))?;
+    let manifest =
+        manifest.replace("[workspace]", "").replace(r#"path = "../../crates/simba""#, r#"version = "*""#);
+    fs::write(place.join("operator/Cargo.toml"), manifest)
 }
 
 /// What `cargo metadata` says of the workspace.

@@ -117,6 +117,21 @@ on!(on_etcd, Etcd);
 #[cfg(feature = "zookeeper")]
 on!(on_zookeeper, ZooKeeper);
 
+#[cfg(feature = "kubernetes")]
+#[test]
+fn on_kubernetes() {
+    waiters_follow_each_other(&crate::stage::Kubernetes::start().url());
+}
+
+#[cfg(feature = "kubernetes")]
+#[test]
+fn thorough_on_kubernetes() {
+    use crate::stage::{OwnKubernetes, Server};
+    let mut store = OwnKubernetes::start();
+    a_node_waits_for_many_keys(&store.url());
+    a_family_heals(&mut store, OwnKubernetes::start_empty);
+}
+
 #[cfg(feature = "sqlite")]
 #[test]
 fn on_sqlite() {

@@ -1,19 +1,86 @@
 //! What operators and a troubled API server do to nodes on Kubernetes.
 
 use crate::crowd::leads;
-use crate::machine::{expiring, found, until, wait};
-use crate::stage::{Kubernetes, Stage, shared};
+use crate::machine::{brisk, dormant, expiring, found, until, wait};
+use crate::stage::{Server, Stage};
 use crate::support::{LONG, led, secs};
 use crate::witness::Witness;
+use serde_json::{Value, json};
 use simba::backend::{Examination, FailureKind, Level};
 use simba::{Election, Event, FencingToken, Leadership, Simba, StoreOptions, Timing};
-use std::sync::{Arc, Mutex};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, LazyLock, Mutex};
 
-/// The server of the suite, and a namespace on it.
-fn namespace(name: &str) -> Arc<Kubernetes> {
-    let server = shared(&crate::on_kubernetes::PLACE);
-    server.0.kubectl(&["create", "namespace", name]);
-    server
+/// A start takes seconds of processor time, so all tests that leave the server running share this one.
+static SERVER: LazyLock<simba_services::Kubernetes> = LazyLock::new(simba_services::Kubernetes::start);
+
+/// A new namespace on the shared server.
+pub(crate) struct Kubernetes(String);
+
+impl Stage for Kubernetes {
+    fn start() -> Self {
+        static NUMBER: AtomicU32 = AtomicU32::new(0);
+        Self::named(&format!("test-{}", NUMBER.fetch_add(1, Ordering::Relaxed)))
+    }
+
+    fn url(&self) -> String {
+        SERVER.url(&self.0, "admin")
+    }
+}
+
+impl Kubernetes {
+    fn named(name: &str) -> Self {
+        SERVER.kubectl(&["create", "namespace", name]);
+        Self(name.to_owned())
+    }
+
+    /// Runs `kubectl` on the Leases of one directory.
+    fn leases(&self, verb: &str, directory: &str, more: &[&str]) -> String {
+        let selector: String = format!("--selector=simba/directory={directory}");
+        SERVER.kubectl(&[&[verb, "leases", "-n", &self.0, &selector], more].concat())
+    }
+
+    /// Reads a list or a watch of the namespace's Leases.
+    fn raw(&self, query: &str) -> Vec<Value> {
+        let path: String = format!("--raw=/apis/coordination.k8s.io/v1/namespaces/{}/leases?{query}", self.0);
+        SERVER.kubectl(&["get", &path]).lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    }
+}
+
+/// A server for a test that breaks it.
+pub(crate) struct OwnKubernetes(simba_services::Kubernetes);
+
+impl Stage for OwnKubernetes {
+    fn start() -> Self {
+        Self(simba_services::Kubernetes::start())
+    }
+
+    fn url(&self) -> String {
+        self.0.url("default", "admin")
+    }
+}
+
+impl Server for OwnKubernetes {
+    fn port(&self) -> u16 {
+        self.0.port()
+    }
+
+    fn url_at(&self, port: u16) -> String {
+        self.url().replace(&format!("127.0.0.1:{}", self.port()), &format!("127.0.0.1:{port}"))
+    }
+
+    fn process(&self) -> &simba_services::Process {
+        self.0.process()
+    }
+
+    fn start_again(&mut self) {
+        self.0.start_again();
+    }
+
+    fn start_empty(&mut self) {
+        self.0.start_empty();
+    }
 }
 
 /// The session survives any stall of the machine.
@@ -69,59 +136,133 @@ fn term_above(nodes: &[Node; 2], last: FencingToken) -> FencingToken {
 
 #[test]
 fn a_deleted_lease_is_restored_by_its_owner_and_no_token_is_issued_twice() {
-    let server = namespace("deleted-lease");
-    let url: String = server.0.url("deleted-lease", "admin");
-    let kubectl = |verb: &str, directory: &str| {
-        server.0.kubectl(&[
-            verb,
-            "leases",
-            "-n",
-            "deleted-lease",
-            "-l",
-            &format!("simba/directory={directory}"),
-        ])
-    };
-    let (_witness, [a, b], first) = pair(&url, lasting());
-    assert!(kubectl("get", "lease").contains(&format!("a (pid {}", std::process::id())));
-    kubectl("delete", "lease");
-    until("the Lease is back", || kubectl("get", "lease").contains("simba-job-"));
+    let store = Kubernetes::start();
+    let (_witness, [a, b], first) = pair(&store.url(), lasting());
+    let listed: String = store.leases("get", "lease", &[]);
+    assert!(listed.contains(&format!("a (pid {}", std::process::id())), "the holder is missing: {listed}");
+    store.leases("delete", "lease", &["--wait=false"]);
+    until("the Lease is back", || store.leases("get", "lease", &[]).contains("simba-job-"));
     assert_eq!((a.token(), b.token()), (Some(first), None));
 
     wait(a.simba.close());
     let second: FencingToken = wait(led(&b.job)).token();
     wait(b.simba.close());
-    assert_eq!(kubectl("get", "session"), "", "a close removes the session object");
-    kubectl("delete", "lease");
+    store.leases("delete", "lease", &["--wait=false"]);
     // This node has seen no token.
-    let third: FencingToken = wait(led(&Node::start(&url, "c", lasting()).job)).token();
+    let third: FencingToken = wait(led(&Node::start(&store.url(), "c", lasting()).job)).token();
     assert!(first < second && second < third, "{first} {second} {third}");
 }
 
+/// The documented limit: a node that has never seen the owner cannot know of it.
 #[test]
-fn deleted_session_objects_end_the_term_without_an_overlap() {
-    let server = namespace("deleted-session");
-    let timing = Timing::builder().lease(secs(6)).build().unwrap();
-    let (_witness, nodes, first) = pair(&server.0.url("deleted-session", "admin"), timing);
-    server.0.kubectl(&[
-        "delete",
-        "leases",
-        "-n",
-        "deleted-session",
-        "-l",
-        "simba/directory in (session,meta)",
-    ]);
+fn a_new_node_wins_a_deleted_lease_with_a_higher_token_and_the_owner_stops() {
+    let store = Kubernetes::start();
+    let owner = Node::start(&store.url(), "owner", lasting());
+    let (term, new) = found("a new node before the restore", || {
+        let term = wait(led(&owner.job));
+        owner.next("a renewal", |event| matches!(event, Event::Renewed { .. }));
+        store.leases("delete", "lease", &["--wait=false"]);
+        let simba = Simba::builder_from_url(&store.url()).unwrap().timing(lasting()).build().unwrap();
+        Some((term, wait(simba.lock("job").unwrap().try_acquire()).unwrap()?))
+    });
+    assert!(new.token() > term.token());
+    until("the owner stops", || !term.is_valid());
+    assert!(new.term().is_valid());
+}
+
+#[test]
+fn a_deleted_session_stops_the_term_without_an_overlap() {
+    let store = Kubernetes::start();
+    let timing = Timing::builder().lease(secs(3)).build().unwrap();
+    let (_witness, nodes, first) = pair(&store.url(), timing);
+    store.leases("delete", "session", &["--wait=false"]);
     term_above(&nodes, first);
 }
 
 #[test]
+fn a_deleted_identity_changes_the_store_id_and_no_term() {
+    let store = Kubernetes::start();
+    let (_witness, [a, _b], first) = pair(&store.url(), lasting());
+    let id = || {
+        wait(a.simba.inspect().limit(LONG).create_store()).unwrap();
+        let body: String = store.leases("get", "meta", &["--output=jsonpath={..annotations.simba/body}"]);
+        serde_json::from_str::<Value>(&body).unwrap()["body"].take()
+    };
+    let before: Value = id();
+    store.leases("delete", "meta", &["--wait=false"]);
+    assert_ne!(id(), before);
+    a.next("a renewal", |event| matches!(event, Event::Renewed { .. }));
+    assert_eq!(a.token(), Some(first));
+}
+
+#[test]
+fn a_renewal_is_one_write_however_many_leases_the_node_holds() {
+    let store = Kubernetes::start();
+    let node = Node::start(&store.url(), "a", brisk());
+    let start = |number: u32| node.simba.election(&format!("more-{number}")).unwrap().start().unwrap();
+    let more: Vec<Election> = (0..10).map(start).collect();
+    until("all terms", || more.iter().chain([&node.job]).all(leads));
+    let renewals = || {
+        let events = node.events.lock().unwrap();
+        events
+            .iter()
+            .filter(|event| matches!(event, Event::Renewed { .. } | Event::SessionSuspended { .. }))
+            .count()
+    };
+    // A write that timed out is repeated at the next renewal.
+    node.next("a renewal", |event| matches!(event, Event::Renewed { .. }));
+    let before: usize = renewals();
+    let version: Value = store.raw("")[0]["metadata"]["resourceVersion"].take();
+    let known: usize = renewals();
+    until("renewals", || renewals() >= known + 2);
+    let writes =
+        store.raw(&format!("watch=true&timeoutSeconds=1&resourceVersion={}", version.as_str().unwrap()));
+    assert!(writes.iter().all(|write| write["object"]["metadata"]["labels"]["simba/directory"] == "session"));
+    // One may be in flight.
+    assert!((1..=renewals() - before + 1).contains(&writes.len()), "{writes:#?}");
+}
+
+#[test]
+fn sessions_do_not_pile_up() {
+    let store = Kubernetes::start();
+    let start = |label: &str| {
+        let simba =
+            Simba::builder_from_url(&store.url()).unwrap().node(label).timing(dormant()).build().unwrap();
+        wait(simba.ready(LONG)).unwrap();
+        simba
+    };
+    let _crashed: Simba = start("crashed");
+    let name: String = store.leases("get", "session", &["--output=name"]);
+    let _alive: Simba = start("alive");
+    // The server takes the time of the last write from here.
+    let patch = json!([{ "op": "replace", "path": "/metadata/managedFields/0/time", "value": "2020-01-01T00:00:00Z" }]);
+    SERVER.kubectl(&["patch", &name, "-n", &store.0, "--type=json", "--patch", &patch.to_string()]);
+    wait(start("closed").close());
+    let left: String = store.leases("get", "session", &["--no-headers"]);
+    assert!(left.lines().count() == 1 && left.contains("alive"), "{left}");
+}
+
+#[test]
+fn a_semaphore_admits_as_many_as_it_has_permits() {
+    let store = Kubernetes::start();
+    let nodes =
+        [(); 3].map(|()| Simba::builder_from_url(&store.url()).unwrap().timing(lasting()).build().unwrap());
+    let [a, b, c] = nodes.each_ref().map(|simba| simba.semaphore("pool", 2).unwrap());
+    let (first, _second) =
+        (wait(a.acquire().into_future()).unwrap(), wait(b.acquire().into_future()).unwrap());
+    assert!(wait(c.try_acquire()).unwrap().is_none());
+    wait(first.release()).unwrap();
+    assert!(wait(c.try_acquire()).unwrap().is_some());
+}
+
+#[test]
 fn a_lease_of_another_program_is_left_alone() {
-    let server = namespace("foreign");
-    let url: String = server.0.url("foreign", "admin");
-    let node = Node::start(&url, "a", lasting());
+    let store = Kubernetes::start();
+    let node = Node::start(&store.url(), "a", lasting());
     wait(led(&node.job));
     wait(node.simba.close());
-    server.0.kubectl(&["annotate", "leases", "-n", "foreign", "-l", "simba/directory=lease", "simba/key-"]);
-    let simba = Simba::builder_from_url(&url).unwrap().timing(lasting()).build().unwrap();
+    store.leases("annotate", "lease", &["simba/key-"]);
+    let simba = Simba::builder_from_url(&store.url()).unwrap().timing(lasting()).build().unwrap();
     let error = wait(simba.lock("job").unwrap().try_acquire()).unwrap_err();
     assert!(error.to_string().contains("is not Simba's"), "{error}");
 }
@@ -148,10 +289,10 @@ spec:
 
 #[test]
 fn the_printed_role_is_enough_and_a_leader_outlasts_a_burst_of_429s() {
-    let server = namespace("granted");
-    server.0.kubectl(&["create", "serviceaccount", "simba", "-n", "granted"]);
-    server.0.add_user("pod", &server.0.kubectl(&["create", "token", "simba", "-n", "granted"]));
-    let url: String = server.0.url("granted", "pod");
+    Kubernetes::named("granted");
+    SERVER.kubectl(&["create", "serviceaccount", "simba", "-n", "granted"]);
+    SERVER.add_user("pod", &SERVER.kubectl(&["create", "token", "simba", "-n", "granted"]));
+    let url: String = SERVER.url("granted", "pod");
     let schema = simba::store_schema(&url).unwrap().unwrap();
     let doctor_says = |level: Level, part: &str| {
         until(part, || {
@@ -162,33 +303,58 @@ fn the_printed_role_is_enough_and_a_leader_outlasts_a_burst_of_429s() {
         });
     };
     doctor_says(Level::Fail, "may not get, list, watch, create, update, delete");
-    server.0.apply(&schema.grants.unwrap());
+    SERVER.apply(&schema.grants.unwrap());
     doctor_says(Level::Warn, "share their API priority level");
-    server.0.apply(&schema.sql);
+    SERVER.apply(&schema.sql);
     doctor_says(Level::Ok, "priority level simba");
 
     let (_witness, nodes, first) = pair(&url, lasting());
-    server.0.apply(JAIL);
+    SERVER.apply(JAIL);
     nodes[0].next("a 429", |event| matches!(event, Event::SessionSuspended { failure, .. } if failure.kind == FailureKind::Busy && failure.message.contains("429")));
-    server.0.kubectl(&["delete", "flowschema", "jail"]);
+    SERVER.kubectl(&["delete", "flowschema", "jail"]);
     nodes[0].next("a renewal", |event| matches!(event, Event::Renewed { .. }));
     assert_eq!(nodes[0].token(), Some(first));
     wait(nodes[0].simba.close());
     term_above(&nodes, first);
 }
 
+fn files_under(directory: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    entries.flat_map(|path| if path.is_dir() { files_under(&path) } else { vec![path] }).collect()
+}
+
 #[test]
-fn the_manifests_pass_pod_security_restricted() {
-    let server = namespace("restricted");
-    server.0.kubectl(&["label", "namespace", "restricted", "pod-security.kubernetes.io/warn=restricted"]);
-    let directory: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/kubernetes");
-    let strictly = ["--dry-run=server", "--warnings-as-errors", "-n", "restricted"];
-    let applied: String =
-        server.0.kubectl(&[&["create", "--validate=strict", "-f", directory][..], &strictly].concat());
-    assert_eq!(applied.matches("deployment.apps/").count(), 3, "{applied}");
-    let refused =
-        server.0.try_kubectl(&[&["create", "deployment", "plain", "--image=none"][..], &strictly].concat());
-    assert!(refused.is_err_and(|error| error.contains("PodSecurity")));
+fn all_manifests_pass_pod_security_restricted() {
+    let root: &Path = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
+    let files = ["packaging", "docs"].into_iter().flat_map(|directory| files_under(&root.join(directory)));
+    let mut manifests: Vec<String> = Vec::new();
+    for file in files.chain([root.join("README.md")]) {
+        let text: String = std::fs::read_to_string(&file).unwrap_or_default();
+        match file.extension().and_then(|extension| extension.to_str()) {
+            Some("yaml" | "yml") => manifests.push(text),
+            _ => manifests.extend(
+                text.split("```yaml").skip(1).filter_map(|rest| Some(rest.split_once("```")?.0.into())),
+            ),
+        }
+    }
+    manifests.retain(|text| text.contains("apiVersion:"));
+    let (directory, all) = (tempfile::tempdir().unwrap(), manifests.join("\n---\n"));
+    let file: String = directory.path().join("all.yaml").display().to_string();
+    std::fs::write(&file, &all).unwrap();
+
+    let Kubernetes(namespace) = Kubernetes::start();
+    SERVER.kubectl(&["label", "namespace", &namespace, "pod-security.kubernetes.io/warn=restricted"]);
+    let create = |what: &[&str]| {
+        SERVER.try_kubectl(
+            &[&["create", "--dry-run=server", "--warnings-as-errors", "-n", &namespace], what].concat(),
+        )
+    };
+    let created: String = create(&["--validate=strict", "-f", &file]).unwrap();
+    assert_eq!(created.lines().count(), all.matches("apiVersion:").count(), "{created}");
+    assert!(created.contains("deployment.apps/key-counter"), "{created}");
+    assert!(
+        create(&["deployment", "plain", "--image=none"]).is_err_and(|error| error.contains("PodSecurity"))
+    );
 }
 
 mod thorough {
@@ -196,7 +362,7 @@ mod thorough {
 
     #[test]
     fn the_api_server_is_down_for_a_minute() {
-        let mut server = Kubernetes::start();
+        let mut server = OwnKubernetes::start();
         let (witness, nodes, first) = pair(&server.url(), Timing::default());
         server.0.kill();
         witness.silence();
@@ -210,7 +376,7 @@ mod thorough {
     /// The restore resets the tokens. Running nodes remember the highest one, and raise it.
     #[test]
     fn etcd_is_restored_from_an_old_copy() {
-        let mut server = Kubernetes::start();
+        let mut server = OwnKubernetes::start();
         let (_witness, nodes, mut last) = pair(&server.url(), expiring());
         server.0.etcd().back_up();
         let high = FencingToken::new(last.get() + 1_000_000).unwrap();

@@ -151,4 +151,15 @@ mod thorough {
     faults::on!(etcd_in_trouble, Etcd, alike);
     #[cfg(feature = "zookeeper")]
     faults::on!(zookeeper_in_trouble, ZooKeeper, alike);
+    // Each case starts an API server. The simulation of `simba-observed` loses single replies.
+    #[cfg(feature = "kubernetes")]
+    faults::on!(
+        kubernetes_in_trouble,
+        OwnKubernetes,
+        frozen,
+        half_open_connections,
+        connections_that_are_reset,
+        replies_that_are_dropped,
+        a_way_that_takes_long
+    );
 }

@@ -436,18 +436,7 @@ mod with_zookeeper {
 }
 
 #[cfg(feature = "kubernetes")]
-pub(crate) struct Kubernetes(pub(crate) simba_services::Kubernetes);
-
-#[cfg(feature = "kubernetes")]
-impl Stage for Kubernetes {
-    fn start() -> Self {
-        Self(simba_services::Kubernetes::start())
-    }
-
-    fn url(&self) -> String {
-        self.0.url("default", "admin")
-    }
-}
+pub(crate) use crate::kubernetes::{Kubernetes, OwnKubernetes};
 
 #[cfg(feature = "bucket")]
 pub(crate) struct Minio(simba_services::Minio);

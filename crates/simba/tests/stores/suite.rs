@@ -16,7 +16,7 @@ use std::time::Duration;
 macro_rules! on {
     ($module:ident, $stage:ident) => {
         mod $module {
-            pub(crate) static PLACE: $crate::stage::Shared<$crate::stage::$stage> =
+            static PLACE: $crate::stage::Shared<$crate::stage::$stage> =
                 std::sync::Mutex::new(std::sync::Weak::new());
             $crate::suite::cases! { $crate::stage::$stage =>
                 a_lease_is_handed_over_with_a_higher_token

@@ -1,13 +1,18 @@
 //! Measures handovers and the request rate on a real `kube-apiserver`, and handovers on MinIO. Arguments select parts: `handover`,
-//! `client-go`, `load`.
+//! `client-go`, `failover`, `load`.
 
-use std::{thread::sleep, time::Duration};
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    thread::sleep,
+    time::Duration,
+};
 
 use simba::{
     Election, Event, Simba,
     blocking::wait,
     clock::{BootClock, Clock},
 };
+use simba_proxy::Proxy;
 use simba_services::{Kubernetes, Minio, Process, wait_until};
 
 const NODES: u32 = 200;
@@ -22,7 +27,7 @@ fn timed(act: impl FnOnce()) -> Duration {
 fn report(what: &str, mut times: Vec<Duration>) {
     times.sort();
     let (median, longest) = (times[times.len() / 2], times[times.len() - 1]);
-    println!("{what}: median {median:.0?}, longest {longest:.0?} of {}", times.len());
+    println!("{what}: median {median:.1?}, longest {longest:.1?} of {}", times.len());
 }
 
 fn node(url: &str) -> Simba {
@@ -51,6 +56,31 @@ fn handovers(url: &str, rounds: u32, waited: Duration) -> Vec<Duration> {
         })
     };
     (0..rounds).map(round).collect()
+}
+
+/// From the moment at which the leader is cut off to the term of a waiting candidate, with the default timing. The elections run side by
+/// side, and are cut off at different points of the renew interval.
+fn failovers(server: &Kubernetes) -> Vec<Duration> {
+    let url: String = server.url("default", "admin");
+    let round = |round: u32| {
+        sleep(Duration::from_millis(300) * round);
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, server.port()));
+        let (name, proxy) = (format!("failover-{round}"), Proxy::start(address).expect("a proxy"));
+        let leader: Election =
+            start(&node(&url.replace(&address.to_string(), &proxy.addr().to_string())), &name);
+        let term = wait(leader.elected()).expect("no runtime");
+        let candidate: Election = start(&node(&url), &name);
+        sleep(Duration::from_secs(5) + Duration::from_millis(500) * round);
+        proxy.mute();
+        proxy.freeze();
+        let took: Duration = timed(|| drop(wait(candidate.elected())));
+        assert!(term.is_some_and(|term| !term.is_valid()), "two leaders");
+        took
+    };
+    std::thread::scope(|scope| {
+        let rounds: Vec<_> = (0..10).map(|number| scope.spawn(move || round(number))).collect();
+        rounds.into_iter().map(|round| round.join().expect("no panic")).collect()
+    })
 }
 
 /// From the leader's SIGTERM to the candidate's log line.
@@ -134,6 +164,9 @@ fn main() {
     }
     if wants("client-go") {
         report("client-go", client_go(&server));
+    }
+    if wants("failover") {
+        report("failover", failovers(&server));
     }
     if wants("load") {
         load(&server);

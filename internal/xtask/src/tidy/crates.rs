@@ -233,7 +233,7 @@ pub(crate) fn check() -> Vec<String> {
 }
 
 fn judge(metadata: &Value, read: &dyn Fn(&str) -> String) -> Vec<String> {
-    let mut faults = Vec::new();
+    let mut faults = second_tls_providers(&read("Cargo.lock"));
     let packages = metadata["packages"].as_array().cloned().unwrap_or_default();
     let names: Vec<&str> = packages.iter().filter_map(|package| package["name"].as_str()).collect();
     let table: BTreeMap<_, _> = TABLE.iter().map(|row| (row.name, row)).collect();
@@ -261,6 +261,9 @@ fn judge(metadata: &Value, read: &dyn Fn(&str) -> String) -> Vec<String> {
                 faults.push(format!("{name} switches planted bugs of {on} on, in a product"));
             }
         }
+        if name == "simba-lease" {
+            faults.extend(unwanted_stores(package));
+        }
         if ["simba-backend", "simba-core"].contains(&name) {
             let serde =
                 package["dependencies"].as_array().into_iter().flatten().find(|on| on["name"] == "serde");
@@ -278,6 +281,30 @@ fn judge(metadata: &Value, read: &dyn Fn(&str) -> String) -> Vec<String> {
         }
     }
     faults
+}
+
+/// A program compiles the dependencies of a store only if it enables the store's feature.
+fn unwanted_stores(library: &Value) -> Vec<String> {
+    const ALWAYS: [&str; 4] = ["simba-backend", "simba-core", "simba-schedule", "simba-store"];
+    let dependencies = library["dependencies"].as_array().into_iter().flatten();
+    let required = dependencies.filter(|on| on["kind"].is_null() && on["optional"] != true);
+    let mut faults: Vec<String> = required
+        .filter_map(|on| on["name"].as_str().filter(|on| on.starts_with("simba-") && !ALWAYS.contains(on)))
+        .map(|on| format!("simba-lease must depend on {on} only through a feature"))
+        .collect();
+    if library["features"]["default"].as_array().is_some_and(|features| !features.is_empty()) {
+        faults.push("simba-lease must have no default features".to_owned());
+    }
+    faults
+}
+
+/// With two providers `rustls` has no default, and drivers panic at their first connection.
+fn second_tls_providers(lock_file: &str) -> Vec<String> {
+    let others = ["aws-lc-rs", "native-tls", "openssl-sys"].into_iter();
+    others
+        .filter(|name| lock_file.contains(&format!("name = \"{name}\"")))
+        .map(|name| format!("Cargo.lock has {name}, but ring is the only TLS provider; see `cargo tree --all-features -i {name}`"))
+        .collect()
 }
 
 fn reason(name: &str) -> &'static str {
@@ -323,6 +350,13 @@ mod tests {
         };
         assert!(serde(false).contains("only behind its feature"));
         assert_eq!(serde(true), "");
+        assert!(
+            faults(&package("simba-lease", dependency("simba-kubernetes")))
+                .contains("only through a feature")
+        );
+        let eager = serde_json::json!({ "features": { "default": ["bucket"] } });
+        assert_eq!(unwanted_stores(&eager), ["simba-lease must have no default features"]);
+        assert!(judge(&Value::Null, &|_| "name = \"aws-lc-rs\"".to_owned())[0].contains("only TLS provider"));
         let dev = serde_json::json!([{ "name": "proptest", "kind": "dev", "features": [] }]);
         assert_eq!(faults(&package("simba-core", dev)), "");
     }
