@@ -99,7 +99,7 @@ fn connect(ours: KubernetesConfig, first: &OnceLock<KubernetesConfig>) -> Result
     let namespace: String = config.default_namespace.clone();
     let server: &str =
         config.cluster_url.authority().and_then(|all| all.as_str().rsplit('@').next()).unwrap_or_default();
-    let place: String = format!("the Kubernetes namespace {namespace} at {server}");
+    let place: String = format!("k8s:{namespace} on {server}");
     Ok(Connection { client: log_in(config)?, namespace, place })
 }
 
@@ -153,6 +153,7 @@ impl Connection {
         // The HTTP client has no other way to say that it has sent nothing.
         let is_unsent: bool = successors(Some(error as &dyn Error), |error| (*error).source())
             .any(|error| error.to_string().contains("(Connect)"));
+        let text: String = text.replacen("ServiceError: ", "", 1).replacen("client error (Connect): ", "", 1);
         let effect: Effect = if is_unsent { Effect::None } else { Effect::Unknown };
         denial(error).unwrap_or_else(|| Failure::new(FailureKind::Unreachable, effect, text))
     }
@@ -213,8 +214,8 @@ mod tests {
         running.connection().await.unwrap();
         let new: Connector = write_kubeconfig(&directory, "test", &serde_json::json!({}));
         running.reset();
-        assert_eq!(running.connection().await.unwrap().place, "the Kubernetes namespace prod at 127.0.0.1:1");
-        assert_eq!(new.connection().await.unwrap().place, "the Kubernetes namespace test at 127.0.0.1:2");
+        assert_eq!(running.connection().await.unwrap().place, "k8s:prod on 127.0.0.1:1");
+        assert_eq!(new.connection().await.unwrap().place, "k8s:test on 127.0.0.1:2");
     }
 
     #[tokio::test]

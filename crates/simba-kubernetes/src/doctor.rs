@@ -13,9 +13,9 @@ pub(crate) async fn examine(connector: &Connector) -> Result<Examination, Failur
     let version: Value = connector.request(Method::GET, "/version", None).await?.json;
     let connection = connector.connection().await?;
     let mut findings = vec![Finding::ok(format!(
-        "{}, version {}",
+        "{}, Kubernetes {}",
         connection.place,
-        version["gitVersion"].as_str().unwrap_or("unknown")
+        version["gitVersion"].as_str().unwrap_or("of unknown version")
     ))];
     let mut missing: Vec<&str> = Vec::new();
     for verb in VERBS {

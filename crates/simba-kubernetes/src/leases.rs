@@ -102,7 +102,10 @@ impl ObjectStore for Leases {
                 .ok_or_else(|| unreadable(self.place(), "a Lease has no resource version"));
         }
         if reply.status == StatusCode::NOT_FOUND && replaces.is_none() {
-            let text = format!("{} does not exist; create it with `kubectl create namespace`", self.place());
+            let text = format!(
+                "{}: the namespace does not exist; create it with `kubectl create namespace`",
+                self.place()
+            );
             return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
         }
         Ok(None)

@@ -6,7 +6,7 @@ spec:
   type: Limited
   limited:
     nominalConcurrencyShares: 20
-    limitResponse: { type: Queue }
+    limitResponse: { type: Queue, queuing: {} }
 ---
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: FlowSchema

@@ -234,8 +234,11 @@ fn sessions_do_not_pile_up() {
     let _crashed: Simba = start("crashed");
     let name: String = store.leases("get", "session", &["--output=name"]);
     let _alive: Simba = start("alive");
-    // The server takes the time of the last write from here.
-    let patch = json!([{ "op": "replace", "path": "/metadata/managedFields/0/time", "value": "2020-01-01T00:00:00Z" }]);
+    // Backdates the last write. The server ignores a change of the time alone.
+    let patch = json!([
+        { "op": "replace", "path": "/metadata/managedFields/0/time", "value": "2020-01-01T00:00:00Z" },
+        { "op": "replace", "path": "/metadata/managedFields/0/manager", "value": "test" },
+    ]);
     SERVER.kubectl(&["patch", &name, "-n", &store.0, "--type=json", "--patch", &patch.to_string()]);
     wait(start("closed").close());
     let left: String = store.leases("get", "session", &["--no-headers"]);
