@@ -151,10 +151,23 @@ impl Kubernetes {
     /// # Errors
     /// Its status and all that it printed.
     pub fn try_kubectl(&self, arguments: &[&str]) -> Result<String, String> {
+        try_run(&self.kubectl_command("admin", arguments), None)
+    }
+
+    fn kubectl_command(&self, user: &str, arguments: &[&str]) -> Vec<String> {
         let mut command: Vec<String> =
             conda::command("kubectl", &[&format!("HOME={}", self.folder.text(""))]);
-        command.extend(words(&[&["--kubeconfig", &self.kubeconfig("admin")], arguments].concat()));
-        try_run(&command, None)
+        command.extend(words(&[&["--kubeconfig", &self.kubeconfig(user)], arguments].concat()));
+        command
+    }
+
+    /// Starts a POST whose body never arrives. It occupies a seat of the user's API priority level.
+    #[must_use]
+    pub fn start_upload(&self, user: &str, path: &str) -> Process {
+        let script = r#"[ -p "$0" ] || mkfifo "$0"; exec "$@" <>"$0""#;
+        let mut command: Vec<String> = words(&["sh", "-c", script, &self.folder.text("body")]);
+        command.extend(self.kubectl_command(user, &["create", "--raw", path, "-f", "-"]));
+        Process::start(&command, None, &self.folder.join("upload"))
     }
 
     /// As [`try_kubectl`](Self::try_kubectl).

@@ -62,6 +62,9 @@ impl Stage for OwnKubernetes {
 }
 
 impl Server for OwnKubernetes {
+    /// After a lost reply a renewal is three requests, and the first one needs a TLS handshake.
+    const WAY: std::time::Duration = std::time::Duration::from_millis(50);
+
     fn port(&self) -> u16 {
         self.0.port()
     }
@@ -110,6 +113,10 @@ impl Node {
         }
     }
 
+    fn count(&self, matches: impl Fn(&Event) -> bool) -> usize {
+        self.events.lock().unwrap().iter().filter(|event| matches(event)).count()
+    }
+
     /// Waits for an event that happens from now on.
     fn next(&self, what: &str, matches: impl Fn(&Event) -> bool) {
         let before: usize = self.events.lock().unwrap().len();
@@ -117,14 +124,16 @@ impl Node {
     }
 }
 
+const fn is_renewal(event: &Event) -> bool {
+    matches!(event, Event::Renewed { .. })
+}
+
 /// A leader and a candidate that has been refused, under a witness.
 fn pair(url: &str, timing: Timing) -> (Witness, [Node; 2], FencingToken) {
     let a = Node::start(url, "a", timing);
     wait(led(&a.job));
     let b = Node::start(url, "b", timing);
-    until("a refusal", || {
-        leads(&b.job) || b.events.lock().unwrap().iter().any(|event| matches!(event, Event::Refused { .. }))
-    });
+    until("a refusal", || leads(&b.job) || b.count(|event| matches!(event, Event::Refused { .. })) > 0);
     let witness = Witness::start(timing.lease(), vec![(0, a.job.clone()), (1, b.job.clone())]);
     let token = found("a leader", || a.token().max(b.token()));
     (witness, [a, b], token)
@@ -160,7 +169,7 @@ fn a_new_node_wins_a_deleted_lease_with_a_higher_token_and_the_owner_stops() {
     let owner = Node::start(&store.url(), "owner", lasting());
     let (term, new) = found("a new node before the restore", || {
         let term = wait(led(&owner.job));
-        owner.next("a renewal", |event| matches!(event, Event::Renewed { .. }));
+        owner.next("a renewal", is_renewal);
         store.leases("delete", "lease", &["--wait=false"]);
         let simba = Simba::builder_from_url(&store.url()).unwrap().timing(lasting()).build().unwrap();
         Some((term, wait(simba.lock("job").unwrap().try_acquire()).unwrap()?))
@@ -191,7 +200,7 @@ fn a_deleted_identity_changes_the_store_id_and_no_term() {
     let before: Value = id();
     store.leases("delete", "meta", &["--wait=false"]);
     assert_ne!(id(), before);
-    a.next("a renewal", |event| matches!(event, Event::Renewed { .. }));
+    a.next("a renewal", is_renewal);
     assert_eq!(a.token(), Some(first));
 }
 
@@ -202,15 +211,10 @@ fn a_renewal_is_one_write_however_many_leases_the_node_holds() {
     let start = |number: u32| node.simba.election(&format!("more-{number}")).unwrap().start().unwrap();
     let more: Vec<Election> = (0..10).map(start).collect();
     until("all terms", || more.iter().chain([&node.job]).all(leads));
-    let renewals = || {
-        let events = node.events.lock().unwrap();
-        events
-            .iter()
-            .filter(|event| matches!(event, Event::Renewed { .. } | Event::SessionSuspended { .. }))
-            .count()
-    };
+    let renewals =
+        || node.count(|event| is_renewal(event) || matches!(event, Event::SessionSuspended { .. }));
     // A write that timed out is repeated at the next renewal.
-    node.next("a renewal", |event| matches!(event, Event::Renewed { .. }));
+    node.next("a renewal", is_renewal);
     let before: usize = renewals();
     let version: Value = store.raw("")[0]["metadata"]["resourceVersion"].take();
     let known: usize = renewals();
@@ -270,7 +274,7 @@ fn a_lease_of_another_program_is_left_alone() {
     assert!(error.to_string().contains("is not Simba's"), "{error}");
 }
 
-/// A priority level without any seat, for one service account.
+/// A priority level with a single seat, for one service account.
 const JAIL: &str = r#"
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: PriorityLevelConfiguration
@@ -313,9 +317,20 @@ fn the_printed_role_is_enough_and_a_leader_outlasts_a_burst_of_429s() {
 
     let (_witness, nodes, first) = pair(&url, lasting());
     SERVER.apply(JAIL);
-    nodes[0].next("a 429", |event| matches!(event, Event::SessionSuspended { failure, .. } if failure.kind == FailureKind::Busy && failure.message.contains("429")));
-    SERVER.kubectl(&["delete", "flowschema", "jail"]);
-    nodes[0].next("a renewal", |event| matches!(event, Event::Renewed { .. }));
+    let is_429 = |event: &Event| match event {
+        Event::SessionSuspended { failure, .. } => {
+            failure.kind == FailureKind::Busy && failure.message.contains("429")
+        }
+        _ => false,
+    };
+    // The upload gets no seat if it collides with a renewal, or comes before the FlowSchema takes effect.
+    until("a 429", || {
+        let _upload = SERVER.start_upload("pod", "/apis/coordination.k8s.io/v1/namespaces/granted/leases");
+        let before: usize = nodes[0].count(is_renewal);
+        until("a 429 or renewals", || nodes[0].count(is_429) > 0 || nodes[0].count(is_renewal) >= before + 2);
+        nodes[0].count(is_429) > 0
+    });
+    nodes[0].next("a renewal", is_renewal);
     assert_eq!(nodes[0].token(), Some(first));
     wait(nodes[0].simba.close());
     term_above(&nodes, first);
