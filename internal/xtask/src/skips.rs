@@ -87,6 +87,10 @@ impl Skips {
                 "the tests on Kubernetes and MinIO ({why}); install micromamba, and run: cargo xtask services install"
             ));
         }
+        if std::process::Command::new("node").arg("--version").output().is_err() {
+            skips.words.push("nodejs");
+            skips.reasons.push("the manual's Node.js example; run: sudo apt-get install nodejs".to_owned());
+        }
         if !fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0) {
             skips.words.push("as_root");
             skips.reasons.push("the tests with as_root in their names, which need root".to_owned());

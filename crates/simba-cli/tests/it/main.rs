@@ -20,6 +20,7 @@ mod jobs;
 mod join;
 mod keyed;
 mod login;
+mod manual;
 mod native_clients;
 mod observed;
 mod page;
