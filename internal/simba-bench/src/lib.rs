@@ -1,10 +1,12 @@
 //! Measures what the design promises, as ratios to floors in interleaved runs, and writes the table to
 //! `docs/contributing/benchmarks.md`. Absolute times of this or any machine mean little; ratios and counts are what is kept.
 //!
-//! With names of parts or of stores, it measures only these, and puts their rows in the place of the former ones.
+//! With names of parts or of stores, it measures only these, and puts their rows in the place of the former ones. Then it draws
+//! the charts from that page. With `charts` alone, it measures nothing.
 
 mod alloc;
 mod burst;
+mod chart;
 mod client;
 mod clock;
 mod contended;
@@ -54,6 +56,9 @@ pub fn run(sections: &[Section]) -> Result<()> {
             println!("## {title}\n\n{}\n", page.table(title)?);
         }
     }
+    for (path, svg) in chart::all(&page)? {
+        std::fs::write(path, svg)?;
+    }
     Ok(())
 }
 
@@ -94,7 +99,7 @@ fn stores(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 
 const FILE: &str = "docs/contributing/benchmarks.md";
 const STORES: [&str; 7] = ["memory", "sqlite", "redis", "postgres", "mariadb", "zookeeper", "etcd"];
-const PARTS: [&str; 7] = ["engine", "calls", "locks", "distance", "burst", "crowd", "rush"];
+const PARTS: [&str; 8] = ["engine", "calls", "locks", "distance", "burst", "crowd", "rush", "charts"];
 
 /// What is to be measured: all, or what was named.
 struct Wanted(Vec<String>);
