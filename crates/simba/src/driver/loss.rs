@@ -170,7 +170,8 @@ mod tests {
             ),
             (
                 loss(DeadlinePassed, 2, Denied, 3_000),
-                "no renewal succeeded for 14.8s; this process was paused for 3s; 2 renewals failed: no reply within 5s; check this node's credentials and privileges",
+                "no renewal succeeded for 14.8s; this process was paused for 3s; 2 renewals failed: no reply within 5s; \
+                 check this node's credentials and privileges",
             ),
             (
                 loss(SessionExpired, 0, TimedOut, 0),
