@@ -22,7 +22,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let maps: Api<ConfigMap> = Api::default_namespaced(Client::try_default().await?);
     let simba = Simba::connect("k8s:").await?;
     // On SIGTERM the reconciliations in progress finish before the lease is released. If the lease is lost, they are cancelled at once.
-    simba.election("key-counter")?.graceful().run_while_leader(maps, control)?;
+    simba.election("key-counter")?.graceful().run_while_leader(maps, control)?.detach();
     simba.shutdown_on_signal()?.await;
     Ok(())
 }
