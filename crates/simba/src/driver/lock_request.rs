@@ -34,7 +34,9 @@ fn poll_mailbox<T>(
     let found = look(&mut mail);
     let old_waker = if found.is_none() { mail.waker.replace(context.waker().clone()) } else { None };
     drop((mail, old_waker));
-    found.map_or(Poll::Pending, Poll::Ready)
+    let Some(found) = found else { return Poll::Pending };
+    shared.locks.wake_batch();
+    Poll::Ready(found)
 }
 
 impl LockRequest {
