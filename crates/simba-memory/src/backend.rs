@@ -68,7 +68,8 @@ impl MemoryBackend {
             let mut store = lock(&self.0.store);
             store.tell_time(now);
             let result = act(&mut store, now);
-            (result, store.take_freed(), store.take_turns())
+            let freed = store.take_freed_if(!lock(&self.0.watchers).is_empty());
+            (result, freed, store.take_turns())
         };
         // Outside the lock, because a sink may call the store.
         if !freed.is_empty() || !turns.is_empty() {

@@ -365,6 +365,11 @@ impl Store {
         std::mem::take(&mut self.freed)
     }
 
+    /// Without a reader it discards the names, and keeps their memory for the next release.
+    pub(crate) fn take_freed_if(&mut self, has_reader: bool) -> Vec<LeaseName> {
+        self.freed.drain(..).filter(|_| has_reader).collect()
+    }
+
     /// Takes the notifications of the queues since the last call.
     pub fn take_turns(&mut self) -> Vec<Turn> {
         self.queues.take_notifications()
