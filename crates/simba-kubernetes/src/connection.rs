@@ -195,7 +195,10 @@ mod tests {
 
     /// A login sends no request, so these servers need not exist.
     fn write_kubeconfig(directory: &Folder, context: &str, user: &Value) -> Connector {
-        let cluster = |name, port| serde_json::json!({ "name": name, "cluster": { "server": format!("https://127.0.0.1:{port}"), "insecure-skip-tls-verify": true } });
+        let cluster = |name, port| {
+            let server: String = format!("https://127.0.0.1:{port}");
+            serde_json::json!({ "name": name, "cluster": { "server": server, "insecure-skip-tls-verify": true } })
+        };
         let entry = |name| serde_json::json!({ "name": name, "context": { "cluster": name, "user": "me", "namespace": name } });
         let file = serde_json::json!({
             "current-context": context, "users": [{ "name": "me", "user": user }],
