@@ -87,11 +87,6 @@ pub(crate) fn inspector(settings: &Settings) -> Result<Inspector, Exit> {
     })
 }
 
-/// The store's name in `top` and the web UI. The plain URL of some stores keeps the login.
-pub(crate) fn display_name(settings: &Settings) -> String {
-    crate::secret::hide_in_url(&simba::plain_url(&settings.url)).into_owned()
-}
-
 /// The file that is the store, if this is the URL of one.
 pub(crate) fn file_at(url: &str) -> Option<PathBuf> {
     cfg_select! {

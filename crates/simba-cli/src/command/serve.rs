@@ -32,7 +32,7 @@ pub(crate) fn serve(settings: &Settings, args: &ServeArgs) -> Result<ExitCode, E
             }
             Err(exit) => return Err(exit),
         }
-        let routes = simba_axum::store_router(&inspector, &store::display_name(settings));
+        let routes = simba_axum::store_router(&inspector, &simba::plain_url(&settings.url));
         log::info(format!("serving the web UI at {}", server.url()));
         ready("serving the web UI");
         tokio::select! {

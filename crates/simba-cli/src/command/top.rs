@@ -31,7 +31,7 @@ pub(crate) fn top(settings: &Settings, format: Format) -> Result<ExitCode, Exit>
     }
     check_that_there_is_a_store(settings)?;
     let inspector = store::inspector(settings)?;
-    let place = store::display_name(settings);
+    let place = simba::plain_url(&settings.url);
     block_on(async {
         if Terminal::is_there() {
             live(&inspector, &place).await

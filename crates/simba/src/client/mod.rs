@@ -26,5 +26,6 @@ pub use inspect::Inspector;
 pub use servers::{ServerStore, register_store};
 pub use store::{open_store, store_schema};
 pub use store_options::StoreOptions;
+pub(crate) use store_url::canonical_url;
 pub use store_url::plain_url;
 pub use usual_url::usual_url;

@@ -89,17 +89,65 @@ pub(super) const KINDS: [StoreKind; 9] = [
     },
 ];
 
-/// Returns the canonical URL of a store, without credentials and TLS parameters.
+/// The parameters that decide how a client logs in and encrypts, and not which leases it finds.
+pub(super) const FREE: [&str; 12] = [
+    "sslmode",
+    "sslrootcert",
+    "sslcert",
+    "sslkey",
+    "channel_binding",
+    "password",
+    "passfile",
+    "ssl-mode",
+    "ssl-ca",
+    "ca",
+    "cert",
+    "key",
+];
+
+/// Returns a URL of the same leases that you can show: it has no login, and no parameters for logins or TLS.
 ///
-/// Different clients of a server spell its URL differently. The result is the same for all spellings, except for the order of hosts. It is
-/// the URL itself if this kind of store has only one spelling, or if the URL is invalid.
+/// All spellings of a Redis or MySQL URL give the same text, except for the order of hosts. If a malformed URL does not show where its
+/// login ends, only the scheme remains.
 ///
 /// ```
+/// assert_eq!(simba::plain_url("postgres://app:secret@db/app?sslmode=require"), "postgres://db/app");
 /// # #[cfg(feature = "redis")]
 /// assert_eq!(simba::plain_url("valkeys://app:secret@cache:6379?db=2"), "redis://cache/2");
 /// ```
 #[must_use]
 pub fn plain_url(url: &str) -> String {
+    let url: String = canonical_url(url);
+    // These have no login, and an @ may be part of a path or a context.
+    let has_login = |(scheme, _): &(&str, &str)| !["sqlite", "k8s", "kubernetes"].contains(scheme);
+    let Some((scheme, rest)) = url.split_once(':').filter(has_login) else { return url };
+    let (slashes, rest) = rest.strip_prefix("//").map_or(("", rest), |rest| ("//", rest));
+    let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
+    if login.contains(['/', '?']) {
+        return format!("{scheme}:{slashes}");
+    }
+    let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
+    let value = |name: &str| query.rsplit('&').find_map(|one| one.strip_prefix(name));
+    // PostgreSQL names the database after the user if the URL does not name one.
+    let user: &str = value("user=").or(login.split(':').next()).unwrap_or_default();
+    let place: String = match place.split_once('/').unwrap_or((place, "")) {
+        (hosts, "") if scheme.starts_with("postgres") && !user.is_empty() && value("dbname=").is_none() => {
+            format!("{hosts}/{user}")
+        }
+        _ => place.to_owned(),
+    };
+    let is_shown = |parameter: &&str| {
+        let name: &str = parameter.split('=').next().unwrap_or_default();
+        let is_login: bool =
+            name == "user" || ["ssl", "pass", "secret"].iter().any(|part| name.contains(part));
+        !name.is_empty() && !is_login && !FREE.contains(&name)
+    };
+    let query: String = query.split('&').filter(is_shown).collect::<Vec<_>>().join("&");
+    format!("{scheme}:{slashes}{place}{}{query}", if query.is_empty() { "" } else { "?" })
+}
+
+/// Returns one spelling of a URL, which may keep the login. The control socket's name depends on it, so it must not change.
+pub(crate) fn canonical_url(url: &str) -> String {
     #[cfg(feature = "mysql")]
     if let Ok(config) = simba_sql::mysql::MysqlConfig::from_url(url) {
         return config.plain_url();
@@ -109,4 +157,31 @@ pub fn plain_url(url: &str) -> String {
         return config.plain_url();
     }
     usual_url(url).unwrap_or_else(|_| simba_backend::trim_url(url).to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plain_url_has_no_login() {
+        for (url, plain) in [
+            ("postgres://app:secret@db/app?sslmode=require&broadcast=off", "postgres://db/app?broadcast=off"),
+            ("postgres://db/app?user=app&password=secret&sslpassword=secret", "postgres://db/app"),
+            ("postgresql://app:secret@db", "postgresql://db/app"),
+            ("postgres://app:secret@db?dbname=other", "postgres://db?dbname=other"),
+            ("etcds://app:secret@a,b/space?cert=/c&key=/k", "etcds://a,b/space"),
+            ("http://app:secret@a:2379", "etcd://a:2379"),
+            ("zk://app:secret@a/x", "zk://a/x"),
+            ("s3://key:secret@b/x?endpoint=http://h:9000&ca=/c", "s3://b/x?endpoint=http://h:9000"),
+            ("postgres://app:sec/ret@db/app", "postgres://"),
+            ("postgres://db/app?password=sec@ret", "postgres://"),
+            ("mysql://app:sec@ret@db/app", "mysql://db/app"),
+            ("sqlite:/a@b/simba.db", "sqlite:/a@b/simba.db"),
+            ("k8s:billing?context=admin@prod", "k8s:billing?context=admin@prod"),
+            ("memory:", "memory:"),
+        ] {
+            assert_eq!(plain_url(url), plain);
+        }
+    }
 }

@@ -32,7 +32,7 @@ pub fn location(url: &str) -> String {
         let path = std::fs::canonicalize(config.path()).or_else(|_| std::path::absolute(config.path()));
         return path.map_or_else(|_| url.to_owned(), |path| format!("sqlite:{}", path.display()));
     }
-    let url = crate::plain_url(url);
+    let url = crate::client::canonical_url(url);
     let (scheme, rest) = url.split_once(':').unwrap_or(("", &url));
     let (kind, port) = match scheme.split('+').next().unwrap_or_default() {
         "postgres" | "postgresql" => ("postgres", ":5432"),
@@ -66,7 +66,7 @@ pub fn location(url: &str) -> String {
     servers.sort_unstable();
     let named = match (kind, named.trim_end_matches('/')) {
         // What these use if none is named.
-        ("redis", "0") | ("zk", "simba") => "",
+        ("redis", "0") | ("zk" | "s3" | "gs" | "az", "simba") => "",
         (_, named) => named,
     };
     format!("{kind}:{}/{named}{special}", servers.join(","))
@@ -92,6 +92,7 @@ mod tests {
             ("etcd://a,b,c/space", "etcds://c,b:2379,a/space?versions=any"),
             ("zk://a/x", "zookeeper://a:2181/x"),
             ("zk://a", "zk://a:2181/simba/"),
+            ("s3://key:secret@b", "s3://b/simba/?region=x"),
             ("zks://a", "zks://a:2281"),
             ("http://b:2379,http://a:2379", "etcd://a,b"),
             ("a:2181/x", "zk://a/x"),
