@@ -200,6 +200,9 @@ impl<S: ObjectStore> Protocol<S> {
             });
         }
         examination
+            .tokens
+            .take_if(|_| examination.findings.iter().any(|finding| finding.level == Level::Fail));
+        examination
     }
 
     /// Tests the conditions on a session of its own. Returns how long a read takes.

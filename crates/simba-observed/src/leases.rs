@@ -189,15 +189,20 @@ impl<S: ObjectStore> Protocol<S> {
     }
 
     /// Reads some of the session's leases again, to notice objects that somebody has deleted, edited or restored.
+    ///
+    /// If one is gone and no operator has announced that, the store may have lost them all. The renewal does not show that on a server
+    /// that replaces a missing object, as MinIO does.
     pub(crate) async fn verify(&self, call: &Call<'_, S>, own: &Own) -> Result<(), Failure> {
         let names: Vec<LeaseName> = own.list().next_to_verify(self.store.features().read_batch);
+        let before: Vec<_> = names.iter().map(|name| own.list().token(name)).collect();
         let found = call.read_all::<Lease>(&names.iter().map(lease_key).collect::<Vec<_>>()).await?;
         let mut list = own.list();
-        for (name, found) in names.iter().zip(found) {
+        for ((name, found), before) in names.iter().zip(found).zip(before) {
             let Some(token) = list.token(name) else { continue };
-            match found.filter(|found| found.body.is_held_by(own.id) && found.body.token() == Some(token)) {
-                Some(stored) => list.gain(name, stored),
-                None => list.doubt(name),
+            match found.filter(|found| found.body.is_held_by(own.id)) {
+                Some(stored) if stored.body.token() == Some(token) => list.gain(name, stored),
+                None if before == Some(token) && !list.is_in_doubt(name) => list.doubt_all(),
+                _ => list.doubt(name),
             }
         }
         Ok(())

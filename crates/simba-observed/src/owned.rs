@@ -124,6 +124,12 @@ impl List {
         self.doubts.entry(name.clone()).or_default();
     }
 
+    pub(crate) fn doubt_all(&mut self) {
+        for name in self.owned.keys() {
+            self.doubts.entry(name.clone()).or_default();
+        }
+    }
+
     pub(crate) fn is_in_doubt(&self, name: &LeaseName) -> bool {
         self.doubts.contains_key(name)
     }
