@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::Command};
 
-use simba_services::{MariaDb, Postgres, Redis};
+use simba_services::{MariaDb, Minio, Postgres, Redis};
 
 /// Runs the tests that `selection` names. `url` is the store of the tests that take any.
 fn pytest(url: &str, selection: &[&str]) {
@@ -60,6 +60,11 @@ fn on_postgres() {
 #[test]
 fn on_redis() {
     pytest(&Redis::start().url(), &["test_locks.py", "test_work.py", "test_process.py"]);
+}
+
+#[test]
+fn on_minio() {
+    pytest(&Minio::start().url("python"), &["test_bucket.py"]);
 }
 
 #[test]
