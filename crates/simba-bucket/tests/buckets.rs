@@ -1,11 +1,13 @@
 //! The fenced writer, the server's timestamps and the messages of failures, on a real MinIO and on Azurite.
 
-#[expect(dead_code, reason = "each test program uses its part")]
 mod support;
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::{
+    sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
+};
 
-use simba_backend::{Backend, FailureKind, FencingToken, Level};
+use simba_backend::{Backend, FailureKind, FencingToken, KeepAlive, LeaseName, Level, Owned};
 use simba_bucket::{Bucket, BucketBackend, BucketConfig, fence};
 use simba_observed::ObjectStore;
 use simba_services::{Azurite, Minio};
@@ -96,6 +98,27 @@ fn on_minio() {
     all_cases(|prefix| server.url(prefix));
 }
 
+/// MinIO accepts `If-Match` on a missing object, so the renewal itself succeeds.
+#[test]
+fn thorough_on_minio_one_renewal_notices_the_loss_of_all_objects() {
+    let (mut server, lease) = (Minio::start(), Duration::from_secs(600));
+    let names: Vec<LeaseName> = (0..5).map(|number| format!("job-{number}").parse().unwrap()).collect();
+    let win_all = |url: &str| {
+        let backend = BucketBackend::new(bucket(url));
+        let session = wait(backend.open(lease, &owner(), PLENTY)).unwrap().session;
+        wait(backend.acquire(session, &names, PLENTY)).unwrap();
+        move || match wait(backend.keep_alive(session, None, PLENTY)).unwrap() {
+            KeepAlive::Alive { owned: Owned::Listed { leases, .. }, .. } => leases.len(),
+            other => panic!("{other:?}"),
+        }
+    };
+    let renew_old = win_all(&server.url("lost"));
+    assert_eq!(renew_old(), 5);
+    server.start_empty();
+    let renew_new = win_all(&server.url("lost"));
+    assert_eq!((renew_old(), renew_new()), (0, 5));
+}
+
 #[test]
 fn thorough_fencing_kit_on_minio() {
     let server = Minio::start();
@@ -107,6 +130,7 @@ fn thorough_on_azurite_with_both_conformance_suites() {
     let server = Azurite::start();
     all_cases(|prefix| server.url(prefix));
     the_fenced_object_passes_the_fencing_kit(&server.url("unused"));
-    let judged = backend::judge(|| support::stage(&server.url("suite")));
+    // The emulator needs many minutes for the other cases.
+    let judged = backend::judge_only(|| support::stage(&server.url("suite")), support::is_quick);
     assert_eq!(failed(&judged), [] as [&str; 0], "{judged:#?}");
 }

@@ -107,6 +107,10 @@ impl From<simba::Error> for Exit {
             | simba::Error::Slots { .. }
             | simba::Error::GroupName(_) => Self::new(USAGE, error.to_string()),
             simba::Error::NoSchedule(_) => Self::new(USAGE, error.to_string()),
+            simba::Error::NoKeyedLocks => Self::new(
+                USAGE,
+                "this store does not support keyed locks; remove --key and use a bounded set of names, or use another store",
+            ),
             simba::Error::NoRecords(_) | simba::Error::Record(_) => Self::new(UNAVAILABLE, error.to_string()),
             simba::Error::StillLed { .. } => Self::new(BUSY, error.to_string()),
             simba::Error::SlotsDiffer { .. } => Self::new(CONFIG, error.to_string()),

@@ -64,7 +64,8 @@ fn drive(topology: Topology, seed: u64, duration: Duration, python_nodes: usize,
     servers.track_primary(recorder);
 
     let processes = nodes.iter().map(|node| (Goal::Process, node.name.as_str()));
-    for (goal, name) in processes.chain(workload::goals().map(|(goal, name)| (goal, name as &str))) {
+    let goals = workload::goals(&servers.store.url_of(0));
+    for (goal, name) in processes.chain(goals.map(|(goal, name)| (goal, name as &str))) {
         recorder.record(Event::Expect { goal, name: name.into() });
     }
     recorder.record(Event::Healed);

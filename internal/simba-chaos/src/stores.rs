@@ -3,8 +3,8 @@
 use std::{fs, thread};
 
 use simba_services::{
-    Brand, Cluster, Ensemble, Etcd, EtcdCluster, Folder, Kubernetes, MariaDb, Minio, MySql, Mysqld, Postgres,
-    Process, Redis, Sentinels, ZooKeeper, wait_until,
+    Azurite, Brand, Cluster, Ensemble, Etcd, EtcdCluster, Folder, Kubernetes, MariaDb, Minio, MySql, Mysqld,
+    Postgres, Process, Redis, Sentinels, ZooKeeper, wait_until,
 };
 
 use crate::{
@@ -38,6 +38,8 @@ pub(crate) const TOPOLOGIES: &[Topology] = &[
     topology("zookeeper", SINGLE, || Box::new(ZooKeeper::start())),
     topology("kubernetes", SINGLE, || Box::new(Kubernetes::start())),
     topology("minio", SINGLE, || Box::new(Minio::start())),
+    // The emulator loses its data when it is killed.
+    topology("azurite", &[PauseServer], || Box::new(Azurite::start())),
     topology("etcd-cluster", REPLICATED, || Box::new(EtcdCluster::start())),
     topology("zookeeper-ensemble", REPLICATED, || Box::new(Ensemble::start())),
     topology("postgres-sync-standby", REPLICATED, || Box::new(Replicated::start(true))),
@@ -173,6 +175,20 @@ single_server!([B: Brand] Mysqld<B>, |server| url: server.url("chaos"), empty: {
     server.start_empty();
     server.create_database("chaos")
 });
+
+impl Store for Azurite {
+    fn url_of(&self, _: usize) -> String {
+        self.url("chaos")
+    }
+
+    fn proxied_ports(&self) -> Vec<u16> {
+        vec![self.port()]
+    }
+
+    fn processes(&self) -> Vec<&Process> {
+        vec![self.process()]
+    }
+}
 
 fn with_database<B: Brand>(server: Mysqld<B>) -> Box<dyn Store> {
     server.create_database("chaos");

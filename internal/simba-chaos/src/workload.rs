@@ -33,10 +33,18 @@ pub(crate) const LONG_LEASES: [&str; 6] = [ELECTION, SCHEDULE, "group.0", "group
 /// The time between the check of a term and the write that relies on it. Nearly every pause falls into it.
 const STEP: Duration = Duration::from_millis(25);
 
+/// The locks that the store at this URL has.
+fn locks(url: &str) -> impl Iterator<Item = &'static str> + Clone + use<> {
+    let store = simba::open_store(url, &simba::StoreOptions::default()).expect("the URL of a store");
+    let has_keyed: bool = store.profile().keyed_locks;
+    LOCKS.into_iter().filter(move |name| has_keyed || !name.starts_with('~'))
+}
+
 /// What the workloads must achieve after the faults.
-pub(crate) fn goals() -> impl Iterator<Item = (Goal, &'static str)> {
-    let writes = LOCKS.into_iter().chain(LONG_LEASES).map(|lease| (Goal::Write, lease));
-    let terms = LOCKS.into_iter().chain([ELECTION]).map(|lease| (Goal::Term, lease));
+pub(crate) fn goals(url: &str) -> impl Iterator<Item = (Goal, &'static str)> + use<> {
+    let locks = locks(url);
+    let writes = locks.clone().chain(LONG_LEASES).map(|lease| (Goal::Write, lease));
+    let terms = locks.chain([ELECTION]).map(|lease| (Goal::Term, lease));
     let permits = SLOTS.into_iter().map(|lease| (Goal::Term, lease));
     writes.chain(terms).chain(permits).chain([(Goal::Run, SCHEDULE)])
 }
@@ -99,7 +107,7 @@ pub(crate) fn run(name: &str, url: &str, recorder: &Path) -> Result<Infallible, 
         join_group(&simba, reporter.clone())?;
         schedule(&simba, reporter.clone())?;
         tokio::spawn(take_permits(simba.semaphore(SEMAPHORE, 2)?, reporter.clone()));
-        take_locks(&simba, &reporter).await
+        take_locks(&simba, &locks(url).collect::<Vec<_>>(), &reporter).await
     })
 }
 
@@ -143,9 +151,13 @@ fn schedule(simba: &Simba, reporter: Reporter) -> Result<(), Box<dyn Error>> {
     Ok(simba.schedule(SCHEDULE, every)?.missed(up_to(40)).run(reporter, run).map(drop)?)
 }
 
-async fn take_locks(simba: &Simba, reporter: &Reporter) -> Result<Infallible, Box<dyn Error>> {
+async fn take_locks(
+    simba: &Simba,
+    names: &[&str],
+    reporter: &Reporter,
+) -> Result<Infallible, Box<dyn Error>> {
     loop {
-        for name in LOCKS {
+        for name in names {
             let lock = match name.strip_prefix("~keyed=") {
                 Some(key) => simba.keyed_lock("keyed", key)?,
                 None => simba.lock(name)?,

@@ -88,8 +88,10 @@ impl Skips {
             ));
         }
         if std::process::Command::new("node").arg("--version").output().is_err() {
-            skips.words.push("nodejs");
-            skips.reasons.push("the manual's Node.js example; run: sudo apt-get install nodejs".to_owned());
+            skips.words.extend(["nodejs", "azurite"]);
+            skips
+                .reasons
+                .push("the tests that need Node.js; run: sudo apt-get install nodejs npm".to_owned());
         }
         if !fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0) {
             skips.words.push("as_root");

@@ -1,7 +1,7 @@
 //! A bucket as the conformance suite uses it.
 
 #[path = "../../../simba-observed/tests/support/shifted.rs"]
-pub(crate) mod shifted;
+mod shifted;
 
 use std::{
     sync::{
@@ -15,7 +15,15 @@ use simba_backend::DynBackend;
 use simba_bucket::{Bucket, BucketConfig};
 use simba_tck::backend::Store;
 
-use shifted::Clocks;
+use shifted::{Clocks, is_large};
+
+/// Each of these writes hundreds of objects, which takes MinIO seconds.
+const SLOW: [&str; 5] =
+    ["look_alike", "at_the_same_instant", "two_owners_that_race", "everything_at_once", "never_used_again"];
+
+pub(crate) fn is_quick(case: &str) -> bool {
+    !is_large(case) && !SLOW.iter().any(|part| case.contains(part))
+}
 
 struct Stage(BucketConfig, Clocks);
 

@@ -44,9 +44,43 @@ fn single_tries_are_refused_by_a_live_owner_and_take_over_from_a_crashed_one(url
     }
 }
 
+/// Each run has the dummy keys from one source, and a loopback endpoint.
+fn a_bucket_is_found_as_the_aws_cli_finds_it(server: &Minio) {
+    let (stage, endpoint) = (Stage::new(), format!("http://127.0.0.1:{}", server.port()));
+    let (key, secret) = Minio::LOGIN.split_once(':').expect("a key and its secret");
+    let json = format!(r#"{{"Version":1,"AccessKeyId":"{key}","SecretAccessKey":"{secret}"}}"#);
+    let config = format!(
+        "[profile keys]\naws_access_key_id = {key}\naws_secret_access_key = {secret}\n\
+         [profile process]\ncredential_process = echo run >> runs; echo '{json}'\n\
+         [profile broken]\ncredential_process = echo '{json}'; echo log in first >&2; exit 1\n"
+    );
+    std::fs::write(stage.path("aws"), config).expect("a file");
+    let run = |variables: &[(&str, &str)], args: &[&str]| -> Ran {
+        let place =
+            [("SIMBA_URL", "s3://leases/found"), ("AWS_ENDPOINT_URL", &endpoint), ("AWS_CONFIG_FILE", "aws")];
+        let ran: Ran = Running::of(stage.simba(args).envs(place).envs(variables.iter().copied())).wait();
+        assert!(!ran.out.contains("canary") && !ran.err.contains("canary"), "it shows a secret: {ran:?}");
+        ran
+    };
+    let job = ["run", "job", LONG_LEASE, "--connect-timeout=80s", "-c", "echo $SIMBA_TOKEN"];
+    let keys = [("AWS_ACCESS_KEY_ID", key), ("AWS_SECRET_ACCESS_KEY", secret)];
+    let sources: [&[_]; 3] = [&keys, &[("AWS_PROFILE", "keys")], &[("AWS_PROFILE", "process")]];
+    for (variables, token) in sources.into_iter().zip(["1", "2", "3"]) {
+        let ran: Ran = run(variables, &job);
+        assert_eq!((ran.code, ran.out.trim()), (Some(0), token), "{ran:?}");
+    }
+    assert_eq!(stage.read("runs").trim(), "run", "one run of the program serves all requests");
+    let broken: Ran = run(&[("AWS_PROFILE", "broken")], &job);
+    assert!(broken.code == Some(77) && broken.err.contains("log in first"), "{broken:?}");
+    let keyed: Ran = run(&keys, &["run", "job", "--key", "42", "--", "true"]);
+    assert!(keyed.code == Some(64) && keyed.err.contains("does not support keyed locks"), "{keyed:?}");
+}
+
 #[test]
 fn on_minio() {
-    single_tries_are_refused_by_a_live_owner_and_take_over_from_a_crashed_one(&Minio::start().url("cron"));
+    let server = Minio::start();
+    a_bucket_is_found_as_the_aws_cli_finds_it(&server);
+    single_tries_are_refused_by_a_live_owner_and_take_over_from_a_crashed_one(&server.url("cron"));
 }
 
 #[test]

@@ -78,7 +78,17 @@ suite::on!(on_zookeeper, ZooKeeper);
 #[cfg(feature = "kubernetes")]
 suite::on!(on_kubernetes, Kubernetes);
 #[cfg(feature = "bucket")]
-suite::on!(on_minio, Minio);
+mod on_minio {
+    use crate::stage::{Minio, Shared};
+
+    // Candidates poll a bucket once a second, so the other cases are slow.
+    static PLACE: Shared<Minio> = std::sync::Mutex::new(std::sync::Weak::new());
+    crate::suite::cases! { Minio =>
+        a_close_frees_everything_at_once
+        a_crash_frees_everything_after_the_lease
+        a_job_fails_is_paused_through_a_restart_and_succeeds
+    }
+}
 
 #[cfg(feature = "redis")]
 faults::on!(redis_in_trouble, Redis, own, alike, connections_that_the_server_cuts);
@@ -139,6 +149,10 @@ mod thorough {
     suite::on!(on_mysql, MySql);
     #[cfg(feature = "zookeeper")]
     suite::on!(on_a_zookeeper_ensemble, Ensemble);
+    #[cfg(feature = "bucket")]
+    suite::on!(on_minio, Minio);
+    #[cfg(feature = "bucket")]
+    suite::on!(on_azurite, Azurite);
 
     #[cfg(feature = "postgres")]
     faults::on!(postgres_in_trouble, Postgres, alike, connections_that_the_server_cuts);
@@ -160,6 +174,23 @@ mod thorough {
         half_open_connections,
         connections_that_are_reset,
         replies_that_are_dropped,
+        a_way_that_takes_long
+    );
+    // The cases of a lost reply need an acquire of one request. The simulation of `simba-observed` loses each of its replies.
+    #[cfg(all(feature = "bucket", feature = "redis"))]
+    faults::on!(
+        minio_in_trouble,
+        Minio,
+        killed_and_started_again_with_its_data,
+        killed_and_started_again_without_its_data,
+        frozen,
+        half_open_connections,
+        connections_that_are_never_answered,
+        connections_that_are_refused,
+        replies_that_are_dropped,
+        calls_that_are_dropped,
+        calls_that_are_held,
+        connections_that_are_reset,
         a_way_that_takes_long
     );
 }

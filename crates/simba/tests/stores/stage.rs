@@ -451,3 +451,43 @@ impl Stage for Minio {
         self.0.url("simba")
     }
 }
+
+#[cfg(feature = "bucket")]
+impl Server for Minio {
+    // A call is several requests.
+    const WAY: Duration = Duration::from_millis(50);
+
+    fn port(&self) -> u16 {
+        self.0.port()
+    }
+
+    fn url_at(&self, port: u16) -> String {
+        self.url().replace(&format!(":{}", self.port()), &format!(":{port}"))
+    }
+
+    fn process(&self) -> &Process {
+        self.0.process()
+    }
+
+    fn start_again(&mut self) {
+        self.0.start_again();
+    }
+
+    fn start_empty(&mut self) {
+        self.0.start_empty();
+    }
+}
+
+#[cfg(feature = "bucket")]
+pub(crate) struct Azurite(simba_services::Azurite);
+
+#[cfg(feature = "bucket")]
+impl Stage for Azurite {
+    fn start() -> Self {
+        Self(simba_services::Azurite::start())
+    }
+
+    fn url(&self) -> String {
+        self.0.url("simba")
+    }
+}
