@@ -179,11 +179,8 @@ impl Connection {
         };
         let message: Option<String> =
             json.ok().and_then(|json| Some(format!(": {}", json["message"].as_str()?)));
-        Err(Failure::new(
-            kind,
-            effect,
-            format!("{}: {}{}{advice}", self.place, parts.status, message.unwrap_or_default()),
-        ))
+        let text = format!("{}: {}{}{advice}", self.place, parts.status, message.unwrap_or_default());
+        Err(Failure::new(kind, effect, text))
     }
 }
 

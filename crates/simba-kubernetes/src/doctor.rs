@@ -60,9 +60,6 @@ async fn priority(connector: &Connector) -> Result<Finding, Failure> {
     let text = format!(
         "renewals seem to share their API priority level (UID {uid}) with other workloads, so an overloaded server may reject them with 429"
     );
-    Ok(Finding::new(
-        Level::Warn,
-        text,
-        "ask an administrator to apply the FlowSchema that `simba schema print` prints",
-    ))
+    let advice = "ask an administrator to apply the FlowSchema that `simba schema print` prints";
+    Ok(Finding::new(Level::Warn, text, advice))
 }

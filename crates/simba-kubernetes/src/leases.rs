@@ -122,12 +122,8 @@ impl ObjectStore for Leases {
 
     async fn delete(&self, key: &str, revision: &Revision) -> Result<bool, Failure> {
         let options: Value = json!({ "preconditions": preconditions(revision) });
-        Ok(self
-            .connector
-            .request(Method::DELETE, &self.layout.name(key), Some(&options))
-            .await?
-            .status
-            .is_success())
+        let reply = self.connector.request(Method::DELETE, &self.layout.name(key), Some(&options)).await?;
+        Ok(reply.status.is_success())
     }
 
     async fn watch(&self, directories: &[&str], report: &(dyn Fn(Change<'_>) + Send + Sync)) -> Failure {

@@ -39,11 +39,8 @@ pub(crate) async fn run(
     loop {
         let connection: Connection = connector.connection().await?;
         let ended = |why: &str| {
-            Failure::new(
-                FailureKind::Unreachable,
-                Effect::None,
-                format!("{}: the watch has ended: {why}", connection.place),
-            )
+            let text = format!("{}: the watch has ended: {why}", connection.place);
+            Failure::new(FailureKind::Unreachable, Effect::None, text)
         };
         let path: String = format!(
             "?{selector}&watch=true&allowWatchBookmarks=true&timeoutSeconds={SECONDS}&resourceVersion={version}"
@@ -69,10 +66,8 @@ pub(crate) async fn run(
                 };
                 (version, has_events) = (next.to_owned(), true);
                 if let Some((key, object)) = layout.object(lease, None) {
-                    report(Change::Object {
-                        key,
-                        body: (event["type"] != "DELETED").then_some(&object.body),
-                    });
+                    let body = (event["type"] != "DELETED").then_some(object.body.as_str());
+                    report(Change::Object { key, body });
                 }
             }
         }
