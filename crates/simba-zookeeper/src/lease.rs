@@ -182,6 +182,15 @@ impl Session {
         free
     }
 
+    /// Assumes that these names have no nodes, unless the session knows better.
+    fn as_new(&self, names: &[LeaseName]) -> Vec<LeaseNodes> {
+        let is_unknown = |name: &&LeaseName| {
+            !self.owned().contains_key(*name) && self.places.path(self.id, name).is_none()
+        };
+        let new = |name: &LeaseName| LeaseNodes { name: name.clone(), lease: None, held: None, waiting: 0 };
+        self.fitting(names.iter().filter(is_unknown).map(new).collect(), &mut Progress::default())
+    }
+
     /// There was no room for any of the free leases.
     fn full(&self, left_out: usize) -> Failure {
         let text = format!(
@@ -225,8 +234,20 @@ impl Session {
         let mut at = Version::default();
         for round in 0..ROUNDS {
             let rivals = lock(&self.rivals).clone();
-            let looked = self.look_with_owners(connection, &open, &rivals, &mut owners, deadline).await?;
-            let Some((version, leases)) = looked else { return Ok(None) };
+            // Without contention a name is probably new. The read follows in the same round trip, in case it is not.
+            let new = if round == 0 && rivals.is_empty() { self.as_new(&open) } else { Vec::new() };
+            let (taken, looked) = tokio::join!(
+                biased;
+                self.take(connection, &new, progress, deadline),
+                self.look_with_owners(connection, &open, &rivals, &mut owners, deadline),
+            );
+            let taken = match taken {
+                Ok(()) => new,
+                Err(Fault::Node { .. }) => Vec::new(),
+                Err(fault) => return Err(fault),
+            };
+            let Some((version, mut leases)) = looked? else { return Ok(None) };
+            leases.retain(|nodes| !taken.iter().any(|new| new.name == nodes.name));
             at = version;
             let free = self.refuse(connection, leases, &mut owners, &mut progress.outcomes, deadline).await?;
             let free = self.open_to_us(free, progress);
@@ -318,6 +339,9 @@ impl Session {
         progress: &mut Progress,
         deadline: Deadline,
     ) -> Result<(), Fault> {
+        if part.is_empty() {
+            return Ok(());
+        }
         let (mut ops, mut places) = (Vec::with_capacity(part.len() * 4 + 1), BTreeMap::new());
         ops.push(Op::Check(self.layout.session(self.id), ANY));
         let mut eras = Vec::with_capacity(part.len());
@@ -345,12 +369,13 @@ impl Session {
             self.owned().remove(name);
         }
         let set = connection.commit(&ops, deadline).await.inspect_err(|fault| {
-            // A family may have been raised.
-            lock(&self.families).clear();
+            let Fault::Node { at, .. } = fault else { return };
+            // A family was raised.
+            if let Some(Op::Check(..)) = ops.get(*at) {
+                lock(&self.families).clear();
+            }
             // The session has let a turn pass, and so has lost its place.
-            if let Fault::Node { at, .. } = fault
-                && let Some(name) = places.get(at)
-            {
+            if let Some(name) = places.get(at) {
                 self.places.leave(self.id, name);
             }
         })?;

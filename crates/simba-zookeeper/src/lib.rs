@@ -25,10 +25,10 @@
 //! that opened a session can renew it. Any other process gets the answer that it has expired.
 //!
 //! # Cost
-//! A keep-alive, a release and a batch of releases take one transaction each. An acquire takes a read and a transaction, or only the
-//! transaction if the session was notified in the queue, or had the lease last and nobody waits. A refused session that waits needs another
-//! transaction for its place in the queue. Each session sends one heartbeat per tick: half a write per second at the usual tick, which
-//! changes no data.
+//! A keep-alive, a release and a batch of releases take one transaction each. A release of keyed locks reads first. An acquire takes one
+//! round trip for a new name or a key, if the session was notified in the queue, or if it had the lease last and nobody waits. Otherwise it
+//! reads, and then writes. A refused session that waits needs another transaction for its place in the queue. Each session sends one
+//! heartbeat per tick: half a write per second at the usual tick, which changes no data.
 //!
 //! # Limits
 //! * The servers' `tickTime` must be at most the one in the URL, if it has one (`?tick=`). `simba doctor` compares them. Without one the
