@@ -204,22 +204,30 @@ async fn a_lease_is_kept_for_a_moment_only(store: Shared) -> Verdict {
 }
 
 async fn who_lets_a_turn_pass_delays_the_others_once(store: Shared) -> Verdict {
-    let (owner, token, _sleeps, next) = queued(&store).await?;
-    let last = Waiter::new(&store, "last").await?;
+    while !is_passed_once(&store).await? {}
+    Ok(())
+}
+
+/// Returns `false` if the test itself was too slow: after three turns a backend may notice a stall, and move the last one up.
+async fn is_passed_once(store: &Shared) -> Result<bool, String> {
+    let (owner, token, sleeps, next) = queued(store).await?;
+    let last = Waiter::new(store, "last").await?;
     last.waits().await?;
     let released = now();
     owner.release("job", token).await?;
     next.is_called(Turn::NEXT_AFTER).await?;
-    let_a_turn_pass(&store).await;
+    let_a_turn_pass(store).await;
     let token = next.wins().await?;
-    // After three turns a backend may notice a stall, and move the last one up.
     let is_late: bool = released.elapsed() >= Turn::LASTS * 3;
     next.node.release("job", token).await?;
     last.is_called(Duration::ZERO).await?;
     let heard = last.turns.lock().unwrap_or_else(PoisonError::into_inner).len();
     ensure!(heard == 1 || is_late, "the last one was called {heard} times, and it had one turn");
     last.wins().await?;
-    Ok(())
+    for node in [&sleeps.node, &last.node] {
+        node.close().await?;
+    }
+    Ok(heard == 1)
 }
 
 /// How many neighbours in a queue are paused.
