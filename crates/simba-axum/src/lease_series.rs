@@ -1,25 +1,26 @@
 //! Which leases get a series in the metrics of a store.
 //!
 //! Alerts need the series of an election that has lost its leader. But the store cannot tell it from a released lock, and programs may
-//! lock ever new names, such as `order.4711`. So only a limited number of free leases keep their series: those with the rarest names.
+//! lock ever new names, such as `order.4711`. So a free lease keeps its series if this process has seen it as an election. Of the others,
+//! only a limited number do: those with the rarest names.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use simba::LeaseRecord;
 
-use crate::{scan::Scan, view::is_idle};
+use crate::{journal::Terms, scan::Scan, view::is_idle};
 
-/// The most free leases with a series, besides schedules and partitions.
+/// The most free leases with a series, besides known elections, schedules and partitions.
 const MOST_FREE: usize = 100;
 
 /// The leases that get a series, and the number of those that do not.
-pub(crate) fn lease_series(scan: &Scan) -> (Vec<&LeaseRecord>, usize) {
+pub(crate) fn lease_series<'a>(scan: &'a Scan, terms: &Terms) -> (Vec<&'a LeaseRecord>, usize) {
     let jobs: BTreeSet<&str> = scan.jobs.iter().map(|job| job.name.as_str()).collect();
     let groups: BTreeSet<&str> = scan.groups.iter().map(|group| group.name.as_str()).collect();
     let is_certain = |record: &&LeaseRecord| {
         let name = record.name.as_str();
         let is_partition = name.rsplit_once('.').is_some_and(|(group, _)| groups.contains(group));
-        record.held.is_some() || jobs.contains(name) || is_partition
+        record.held.is_some() || jobs.contains(name) || is_partition || terms.is_election(name)
     };
     let (mut shown, free): (Vec<_>, Vec<_>) =
         scan.leases.iter().filter(|record| !is_idle(&record.name)).partition(is_certain);

@@ -15,6 +15,7 @@ use simba::{
 use crate::{
     App,
     api::PATIENCE,
+    journal::Terms,
     scan::Scan,
     view::{last_run, sessions},
 };
@@ -24,14 +25,14 @@ pub(crate) async fn metrics(State(app): State<App>) -> Response {
         Some(simba) => simba.metrics(),
         None => {
             let seen = app.store.seen(PATIENCE).await;
-            of_store(seen.scan.as_deref(), seen.failure.is_none())
+            app.journal.terms(|terms| of_store(seen.scan.as_deref(), seen.failure.is_none(), terms))
         }
     };
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response()
 }
 
 /// The names in it need no escape: they have no quotes and no backslashes.
-fn of_store(scan: Option<&Scan>, is_up: bool) -> String {
+fn of_store(scan: Option<&Scan>, is_up: bool, terms: &Terms) -> String {
     let mut text = String::new();
     let mut gauge = |name: &str, help: &str, values: Vec<(String, f64)>| {
         // A string takes everything.
@@ -98,7 +99,7 @@ fn of_store(scan: Option<&Scan>, is_up: bool) -> String {
         "Number of processes that hold leases or stand by.",
         one(sessions(&scan.leases).len()),
     );
-    let (held, omitted) = crate::lease_series::lease_series(scan);
+    let (held, omitted) = crate::lease_series::lease_series(scan, terms);
     gauge("simba_store_leases_omitted", "Number of free leases omitted to limit cardinality.", one(omitted));
     let keys = scan.families.iter().map(|family| (name(&family.name), family.held as f64));
     gauge("simba_store_keyed_locks_held", "Number of keyed locks held in the family.", keys.collect());

@@ -123,6 +123,10 @@ impl Terms {
         }
     }
 
+    pub(crate) fn is_election(&self, name: &str) -> bool {
+        self.0.get(name).is_some_and(|timeline| timeline.is_election)
+    }
+
     /// The terms of each election, the oldest first.
     pub(crate) fn elections(&self) -> BTreeMap<String, Vec<Span>> {
         let elections = self.0.iter().filter(|(_, timeline)| timeline.is_election);

@@ -52,6 +52,27 @@ fn a_store_is_shown_to_this_host_only() {
 }
 
 #[test]
+fn an_election_without_a_leader_keeps_its_series_among_locks_with_similar_names() {
+    let stage = Stage::new();
+    let leader = stage.spawn(&["lead", "worker.7", "--", "sleep", "60"]);
+    stage.until_held("worker.7");
+    let url = format!("sqlite:{}", stage.path("simba.db").display());
+    let client = simba::Simba::builder_from_url(&url).expect("a store").build().expect("a client");
+    for number in 100..250 {
+        let lock = client.lock(&format!("worker.{number}")).expect("a name");
+        drop(simba::blocking::wait(lock.acquire()).expect("no runtime").expect("it is free"));
+    }
+    simba::blocking::wait(client.close()).expect("no runtime");
+    let server = stage.spawn(&["serve", "--listen", "0"]);
+    let shows = |line: &str| get(&address(&server), "/metrics", "").contains(line).then_some(());
+    until("the leader", || shows("simba_store_lease_held{name=\"worker.7\"} 1"));
+    until("the locks have no series", || shows("simba_store_leases_omitted 150"));
+    leader.end();
+    until("no leader", || shows("simba_store_lease_held{name=\"worker.7\"} 0"));
+    server.end();
+}
+
+#[test]
 fn other_hosts_need_a_password() {
     let stage = Stage::new();
     // It ends before it opens the address.
