@@ -45,7 +45,7 @@ impl Optional {
         Self { addition, is_found: AtomicBool::new(false) }
     }
 
-    pub(crate) fn is_found(&self) -> bool {
+    fn is_found(&self) -> bool {
         self.is_found.load(Ordering::Relaxed)
     }
 

@@ -3,7 +3,15 @@
 //! They are rows of `simba_lease`, so keep-alives, queues, forced releases and fenced transactions treat them like any lease. Only the
 //! acquire differs, and a free row is deleted. `keyed.sql` of each server has the statements.
 
-use std::{borrow::Cow, future::Future, time::Duration};
+use std::{
+    borrow::Cow,
+    future::Future,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU32, Ordering},
+    },
+    time::Duration,
+};
 
 use simba_backend::{Acquired, Effect, Failure, FailureKind, Held, LeaseName, Outcome};
 use simba_store::{Deadline, Slot, Steps};
@@ -17,11 +25,24 @@ pub(crate) struct KeyedLocks<D: Installer> {
     create: bool,
     /// The statement that deletes the rows of sessions that are over.
     sweep: String,
+    is_used: AtomicBool,
+    renewals: AtomicU32,
 }
 
+/// A client without keyed locks sweeps after so many keep-alives: five minutes by default.
+const RARELY: u32 = 60;
+
 impl<D: Installer> KeyedLocks<D> {
-    pub(crate) fn new(addition: &'static Addition, slot: &Slot<D>, create: bool, sweep: String) -> Self {
-        Self { addition: Optional::new(addition), slot: slot.clone(), create, sweep }
+    pub(crate) fn new(addition: &'static Addition, slot: &Slot<D>, create: bool, sweep: String) -> Arc<Self> {
+        let (is_used, renewals) = Default::default();
+        Arc::new(Self {
+            addition: Optional::new(addition),
+            slot: slot.clone(),
+            create,
+            sweep,
+            is_used,
+            renewals,
+        })
     }
 
     /// Makes an acquire with one `call` for the named leases and one for the keyed locks.
@@ -44,6 +65,7 @@ impl<D: Installer> KeyedLocks<D> {
                     self.addition.advice(&self.slot),
                 ));
             }
+            self.is_used.store(true, Ordering::Relaxed);
             call(keys.into(), deadline.left()).await.map_err(|failure| self.addition.failed(failure))
         };
         if named.is_empty() {
@@ -66,24 +88,20 @@ impl<D: Installer> KeyedLocks<D> {
         })
     }
 
-    /// After a keep-alive: deletes the rows of crashed owners in the background, if this client uses keyed locks.
-    pub(crate) fn sweep_later(&self, limit: Duration) {
-        if self.addition.is_found() {
-            let (slot, sweep) = (self.slot.clone(), self.sweep.clone());
-            tokio::spawn(async move { D::query(&slot, sweep, limit).await });
+    /// After a keep-alive: sweeps in the background, and only rarely unless this client uses keyed locks.
+    pub(crate) fn sweep_later(self: &Arc<Self>, limit: Duration) {
+        if self.renewals.fetch_add(1, Ordering::Relaxed) % RARELY == RARELY - 1
+            || self.is_used.load(Ordering::Relaxed)
+        {
+            let this = Arc::clone(self);
+            tokio::spawn(async move { this.sweep(&this.slot, Deadline::after(limit)).await });
         }
     }
 
-    /// After a close. A row that stays is free all the same, and the next sweep deletes it.
-    pub(crate) async fn sweep_if_used(&self, deadline: Deadline) {
-        if self.addition.is_found() {
-            drop(D::query(&self.slot, self.sweep.clone(), deadline.left()).await);
+    /// Deletes the rows of sessions that are over. A row that stays is free all the same, and the next sweep deletes it.
+    pub(crate) async fn sweep(&self, slot: &Slot<D>, deadline: Deadline) {
+        if self.addition.require(slot, false, deadline.left()).await == Ok(true) {
+            drop(D::query(slot, self.sweep.clone(), deadline.left()).await);
         }
-    }
-
-    /// After an operator has freed leases of another client.
-    pub(crate) async fn sweep(&self, deadline: Deadline) {
-        drop(self.addition.require(&self.slot, false, deadline.left()).await);
-        self.sweep_if_used(deadline).await;
     }
 }

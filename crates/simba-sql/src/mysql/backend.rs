@@ -43,7 +43,7 @@ struct Inner {
     admin: ConnectionSlot,
     searches: Searches,
     records: Optional,
-    keyed: KeyedLocks<MysqlConnector>,
+    keyed: Arc<KeyedLocks<MysqlConnector>>,
     turnstile: Arc<dyn Turnstile>,
 }
 
@@ -196,7 +196,7 @@ impl Backend for MysqlBackend {
         let text = format!("call simba_close(x'{session}')");
         let deadline = Deadline::after(limit);
         self.repeatable(&self.0.sessions, limit, text).await?;
-        self.0.keyed.sweep_if_used(deadline).await;
+        self.0.keyed.sweep(&self.0.sessions, deadline).await;
         Ok(())
     }
 
@@ -217,7 +217,7 @@ impl Backend for MysqlBackend {
         let deadline = Deadline::after(limit);
         let results = blockers::force_release(&self.0.admin, self.key(name), limit, call).await?;
         if name.is_keyed() {
-            self.0.keyed.sweep(deadline).await;
+            self.0.keyed.sweep(&self.0.admin, deadline).await;
         }
         self.parsed(admin::forced(&results))
     }
@@ -229,7 +229,7 @@ impl Backend for MysqlBackend {
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
         let deadline = Deadline::after(limit);
         let results = self.call(&self.0.admin, limit, format!("call simba_close(x'{session}')")).await?;
-        self.0.keyed.sweep(deadline).await;
+        self.0.keyed.sweep(&self.0.admin, deadline).await;
         self.parsed(replies::truth(&results))
     }
 

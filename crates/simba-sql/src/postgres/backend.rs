@@ -67,7 +67,7 @@ struct Inner {
     admin: ConnectionSlot,
     searches: Searches,
     records: Optional,
-    keyed: KeyedLocks<PostgresConnector>,
+    keyed: Arc<KeyedLocks<PostgresConnector>>,
     /// The channel on which queues notify this client.
     channel: NotifyChannel,
     awaited: Awaited,
@@ -311,7 +311,7 @@ impl Backend for PostgresBackend {
         let call = |limit| self.end(&self.0.sessions, session, limit);
         let deadline = Deadline::after(limit);
         again_if_cut(limit, call).await?;
-        self.0.keyed.sweep_if_used(deadline).await;
+        self.0.keyed.sweep(&self.0.sessions, deadline).await;
         Ok(())
     }
 
@@ -348,7 +348,7 @@ impl Backend for PostgresBackend {
         let deadline = Deadline::after(limit);
         let rows = blockers::force_release(&self.0.admin, self.0.names.key(name), limit, call).await?;
         if name.is_keyed() {
-            self.0.keyed.sweep(deadline).await;
+            self.0.keyed.sweep(&self.0.admin, deadline).await;
         }
         self.parsed(admin::forced(&rows))
     }
@@ -360,7 +360,7 @@ impl Backend for PostgresBackend {
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
         let deadline = Deadline::after(limit);
         let lived = self.end(&self.0.admin, session, limit).await?;
-        self.0.keyed.sweep(deadline).await;
+        self.0.keyed.sweep(&self.0.admin, deadline).await;
         Ok(lived)
     }
 
