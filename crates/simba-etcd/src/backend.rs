@@ -1,6 +1,14 @@
 //! The store: each call of the contract, on one of three connections.
 
-use std::{fmt, future::Future, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    future::Future,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+    time::Duration,
+};
 
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Exactly, Examination, Failure, FailureKind,
@@ -41,7 +49,11 @@ struct Inner {
     leases: Connection,
     /// For people, and for fenced writes.
     admin: Connection,
+    renewals: AtomicU32,
 }
+
+/// A client without keyed locks deletes those of crashed owners after so many keep-alives: five minutes by default.
+const RARELY: u32 = 60;
 
 impl fmt::Debug for EtcdBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -76,7 +88,7 @@ impl EtcdBackend {
             Arc::new(EtcdConnector { config: Arc::clone(&config), members: Arc::clone(&members) });
         let [sessions, leases, admin] = [(); 3].map(|()| Slot::new(&connector, Stays::Long));
         let context = Context::new(config, places);
-        Ok(Self(Arc::new(Inner { context, members, sessions, leases, admin })))
+        Ok(Self(Arc::new(Inner { context, members, sessions, leases, admin, renewals: AtomicU32::new(0) })))
     }
 
     /// The configuration.
@@ -122,8 +134,8 @@ impl EtcdBackend {
     }
 
     /// A record that stays after a failure blocks nobody, and the next sweep deletes it.
-    async fn sweep_keys(&self, limit: Duration) {
-        drop(self.call(limit, |client| keyed::sweep(&self.0.context, client)).await);
+    async fn sweep_keys(&self, connection: &Connection, limit: Duration) {
+        drop(call(connection, limit, |client| keyed::sweep(&self.0.context, client)).await);
     }
 
     /// Carries out a call of the fenced writer.
@@ -175,15 +187,17 @@ impl Backend for EtcdBackend {
     ) -> Result<KeepAlive, Failure> {
         let Some(lease) = lease_of(session) else { return Ok(KeepAlive::Expired) };
         let Inner { context, sessions, .. } = &*self.0;
-        let renewal = |client| keep_alive::keep_alive(context, client, lease, known);
+        let deadline = Deadline::after(limit);
+        let renewal = |client| keep_alive::keep_alive(context, client, lease, known, deadline);
         let kept =
             sessions.hedged(limit, |slot, limit| async move { call(&slot, limit, renewal).await }).await;
         if kept == Ok(KeepAlive::Expired) {
             context.places.forget(lease);
         }
-        if kept.is_ok() && context.uses_keyed_locks() {
+        let is_due = self.0.renewals.fetch_add(1, Ordering::Relaxed) % RARELY == RARELY - 1;
+        if kept.is_ok() && (is_due || context.uses_keyed_locks()) {
             let this = self.clone();
-            tokio::spawn(async move { this.sweep_keys(limit).await });
+            tokio::spawn(async move { this.sweep_keys(&this.0.admin, limit).await });
         }
         kept
     }
@@ -246,9 +260,7 @@ impl Backend for EtcdBackend {
         // A session that was over before is as it should be.
         let deadline = Deadline::after(limit);
         again_if_cut(limit, call).await?;
-        if context.uses_keyed_locks() {
-            self.sweep_keys(deadline.left()).await;
-        }
+        self.sweep_keys(sessions, deadline.left()).await;
         Ok(())
     }
 
@@ -272,7 +284,7 @@ impl Backend for EtcdBackend {
         let Inner { context, admin, .. } = &*self.0;
         let deadline = Deadline::after(limit);
         let lived = call(admin, limit, |client| session::end(context, client, lease)).await?;
-        self.sweep_keys(deadline.left()).await;
+        self.sweep_keys(admin, deadline.left()).await;
         Ok(lived)
     }
 

@@ -83,6 +83,8 @@ impl Context {
 pub(crate) struct SessionMemory {
     pub(crate) seen: Option<Seen>,
     pub(crate) holdings: Holdings,
+    /// Whether `holdings` has every lease that the session was told of.
+    pub(crate) is_complete: bool,
     /// Leases that may be gone without a release. Each stays here until a keep-alive has checked or restored it: a timeout
     /// or a hedged request can cancel the keep-alive that noticed it, and etcd has no list from which to learn it again.
     pub(crate) suspects: BTreeMap<LeaseName, FencingToken>,
@@ -102,9 +104,13 @@ impl SessionMemory {
 
     /// Adopts the list of leases at a revision. Those that were known, and are not in it, become suspects.
     ///
-    /// An acquire may be known already that came after the list. So it only adds to what was seen later.
+    /// An acquire or a release may be known already that came after the list. Then the list only fills an incomplete memory: each released
+    /// lease that it brings back becomes a suspect, and delays the next keep-alive.
     pub(crate) fn list<'a>(&mut self, seen: Seen, leases: impl Iterator<Item = (&'a Grant, i64)>) {
         let is_latest = self.seen.is_none_or(|before| before.revision <= seen.revision);
+        if std::mem::replace(&mut self.is_complete, true) && !is_latest {
+            return;
+        }
         let before = if is_latest { std::mem::take(&mut self.holdings) } else { Holdings::default() };
         for (grant, carrier) in leases {
             if !self.holdings.has(&grant.name) {
@@ -121,7 +127,7 @@ impl SessionMemory {
 
     /// Lets the next keep-alive list the leases, because these have changed.
     pub(crate) fn look_again(&mut self, changed: &[Grant]) {
-        self.seen = None;
+        (self.seen, self.is_complete) = (None, false);
         changed.iter().for_each(|grant| self.holdings.remove(grant));
     }
 
@@ -139,7 +145,7 @@ impl SessionMemory {
     }
 
     pub(crate) fn forget_leases(&mut self) {
-        (self.seen, self.holdings, self.suspects) = Default::default();
+        (self.seen, self.holdings, self.is_complete, self.suspects) = Default::default();
     }
 }
 
@@ -267,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_list_takes_nothing_away() {
+    fn a_late_list_undoes_no_acquire_and_no_release() {
         let grant =
             |text: &str| Grant { name: LeaseName::new(text).unwrap(), token: FencingToken::new(7).unwrap() };
         let seen = |revision| Seen::new(revision, &[]);
@@ -285,6 +291,16 @@ mod tests {
         assert_eq!(own.suspects, [(b.name.clone(), b.token)].into());
         own.remove(&b);
         assert!(own.suspects.is_empty(), "a release explains why it is gone");
+
+        own.remove(&c);
+        own.see(seen(11));
+        own.list(seen(10), [(&a, 1), (&c, 3)].into_iter());
+        own.list(seen(12), [(&a, 1)].into_iter());
+        assert!(own.suspects.is_empty(), "a late list brings no released lease back");
+        own.forget_leases();
+        own.see(seen(14));
+        own.list(seen(13), [(&a, 1)].into_iter());
+        assert!(own.holdings.has(&a.name), "it fills a memory that was lost");
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use simba_backend::{FencingToken, Grant, KeepAlive, LeaseName, Owned, Version, renewal::Proof};
-use simba_store::Era;
+use simba_store::{Deadline, Era};
 use tonic::Status;
 
 use crate::{
@@ -29,6 +29,7 @@ pub(crate) async fn keep_alive(
     mut client: Client,
     lease: i64,
     known: Option<Version>,
+    deadline: Deadline,
 ) -> Result<KeepAlive, Fault> {
     for _ in 0..TRIES {
         let renewed = renew(&mut client, lease).await?;
@@ -63,7 +64,9 @@ pub(crate) async fn keep_alive(
         }
         let remaining = time.min(SessionRecord::read(record)?.granted);
         let owned = owned(context, lease, &committed, sample)?;
-        if put_back(context, &mut client, lease).await? {
+        // The renewal is proven. These reads wait behind acquires in the member's queue, and the next keep-alive can finish them.
+        let restored = tokio::time::timeout(deadline.left() / 2, put_back(context, &mut client, lease)).await;
+        if restored.unwrap_or(Ok(false))? {
             continue;
         }
         renew_carriers(context, &client, lease, remaining / 2);

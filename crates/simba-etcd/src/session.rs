@@ -45,6 +45,7 @@ pub(crate) async fn open(
     let opened = client.call(TxnRequest { success, ..TxnRequest::default() }).await?;
     context.session(id, |known| {
         known.seen = opened.header.map(|header| Seen::new(header.revision, &[]));
+        known.is_complete = true;
         known.guard = Some(GuardLease { id, term: client.term() });
     });
     Ok(Opened { session: session_of(id), granted, remaining: granted })
