@@ -5,7 +5,8 @@
 //! limit, by which others find it, also behind a pooler:
 //!
 //! * A client that gives up a call cancels it over another connection.
-//! * A client that has ended cannot do that. So each new connection cancels the calls whose limits have passed.
+//! * A client that has ended cannot do that. So each new client cancels the calls whose limits have passed, as does each new
+//!   connection after a call was given up.
 //!
 //! The protocol has a request for this, but `PgBouncer` 1.18 crashes on it.
 

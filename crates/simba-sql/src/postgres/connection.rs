@@ -93,7 +93,7 @@ where
     if !open.has_tables {
         let client = open.client.within(deadline.left());
         // In a box, because every call would carry its size.
-        let found = timeout_at(deadline.0, Box::pin(tables::find(connector.config(), &client, create))).await;
+        let found = timeout_at(deadline.0, Box::pin(tables::find(&connector.logins, &client, create))).await;
         let has_queues = match found.map_err(|_| connector.timed_out(Effect::None))? {
             Ok(has_queues) => has_queues,
             Err(failure) => {

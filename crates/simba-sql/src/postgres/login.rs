@@ -8,7 +8,10 @@
 use std::{
     future::poll_fn,
     net::IpAddr,
-    sync::{Arc, Mutex, OnceLock, PoisonError, Weak},
+    sync::{
+        Arc, Mutex, OnceLock, PoisonError, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -46,6 +49,8 @@ pub(crate) struct Logins {
     manners: Vec<Mutex<Manner>>,
     /// Held while a call is cancelled: a server that answers late may have too many connections.
     cancelling: tokio::sync::Mutex<()>,
+    /// Whether this client has yet to look for overdue calls, or has given up a call since.
+    may_be_overdue: AtomicBool,
 }
 
 /// What an address accepts.
@@ -64,7 +69,15 @@ impl Logins {
     pub(crate) fn new(config: PostgresConfig) -> Result<Self, Failure> {
         config.tls.load()?;
         let manners = config.hosts.iter().map(|_| Mutex::default()).collect();
-        Ok(Self { config, link: Link::default(), manners, cancelling: tokio::sync::Mutex::default() })
+        let (link, cancelling) = Default::default();
+        Ok(Self { config, link, manners, cancelling, may_be_overdue: AtomicBool::new(true) })
+    }
+
+    /// For a new connection. The search reads the state of all server processes, so a crowd must not repeat it at each login.
+    pub(crate) async fn cancel_overdue(&self, client: &MarkedClient) {
+        if self.may_be_overdue.swap(false, Ordering::Relaxed) {
+            client.cancel_overdue().await;
+        }
     }
 
     /// A connection that belongs to no slot.
@@ -202,6 +215,7 @@ impl Drop for RunningCall {
         if !self.has_finished {
             let (logins, call, host) = (Arc::clone(&self.logins), self.call, self.host);
             // If it fails, the server is out of reach.
+            logins.may_be_overdue.store(true, Ordering::Relaxed);
             let cancel = async move {
                 let _turn = logins.cancelling.lock().await;
                 logins.to_host(host).await.ok()?.client.cancel(call).await.ok()

@@ -6,20 +6,18 @@ use simba_backend::{Effect, Failure, FailureKind, SchemaState};
 use simba_store::{Deadline, no_answer};
 use tokio_postgres::{Error, error::SqlState};
 
-use super::{calls::MarkedClient, config::PostgresConfig, failure::before, login::Logins, schema};
+use super::{calls::MarkedClient, failure::before, login::Logins, schema};
 use crate::server::not_made;
 
 /// Checks that the functions are those of this version. Returns whether there are queues that the user may use.
-pub(crate) async fn find(
-    config: &PostgresConfig,
-    client: &MarkedClient,
-    create: bool,
-) -> Result<bool, Failure> {
+pub(crate) async fn find(logins: &Logins, client: &MarkedClient, create: bool) -> Result<bool, Failure> {
+    let config = &logins.config;
     let unsuitable = |what: &str| {
         Err(Failure::new(FailureKind::Unsuitable, Effect::None, format!("{}: {what}", config.shown())))
     };
     // The server gets all three at once.
-    let (found, mut queues, ()) = tokio::join!(version(client), find_queues(client), client.cancel_overdue());
+    let (found, mut queues, ()) =
+        tokio::join!(version(client), find_queues(client), logins.cancel_overdue(client));
     let found: u32 = match found.map_err(|error| before(config, &error))? {
         Some(found) => found,
         None if create => apply(client).await.map_err(|error| not_made(before(config, &error)))?,
