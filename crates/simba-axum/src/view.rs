@@ -89,7 +89,7 @@ pub struct Lease {
     pub v: u8,
     /// Its name.
     pub name: String,
-    /// `held` or `free`.
+    /// `held` or `free`. For a name that only a [semaphore](Self::semaphore) has, `held` if any slot is.
     pub state: &'static str,
     /// The token of the current term, or of the last one. `None` if the lease was never held.
     pub token: Option<String>,
@@ -107,7 +107,7 @@ pub struct Lease {
     /// The address that the owner advertises. Only `simba who` and the endpoint of one lease read it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// The semaphore with the same name. Only `simba who` looks for it.
+    /// The semaphore with the same name. Only `simba who` and `simba wait` look for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub semaphore: Option<Semaphore>,
 }
@@ -150,6 +150,15 @@ impl Lease {
             address: None,
             semaphore: None,
         }
+    }
+
+    /// Adds the semaphore with the same name. It decides the state, unless a plain lease has ever had this name.
+    #[must_use]
+    pub fn with_semaphore(mut self, record: Option<&simba::semaphore::SemaphoreRecord>) -> Self {
+        if self.token.is_none() && record.is_some_and(|record| !record.holders.is_empty()) {
+            self.state = "held";
+        }
+        Self { semaphore: record.map(Into::into), ..self }
     }
 }
 

@@ -1,10 +1,14 @@
-//! `simba wait NAME --free` or `--held`: reads the lease until it is free, or held.
+//! `simba wait NAME --free` or `--held`: reads the lease or semaphore until it is free, or held.
 
 use std::{process::ExitCode, time::Duration};
 
+use simba::{Inspector, LeaseName, LeaseRecord, semaphore::SemaphoreRecord};
 use simba_axum::view::Lease;
 
-use super::leases::{describe, store_is_missing};
+use super::{
+    leases::{describe, store_is_missing},
+    slots,
+};
 use crate::{
     args::WaitArgs,
     duration::show,
@@ -41,8 +45,8 @@ pub(crate) fn wait(settings: &Settings, args: &WaitArgs, format: Format) -> Resu
                 _ = tick.tick() => {}
                 () = &mut timeout => return too_late(),
             }
-            let record = if inspector.is_none() && store_is_missing(settings) {
-                None
+            let (record, semaphore) = if inspector.is_none() && store_is_missing(settings) {
+                (None, None)
             } else {
                 let inspector = match &inspector {
                     Some(known) => known,
@@ -52,21 +56,34 @@ pub(crate) fn wait(settings: &Settings, args: &WaitArgs, format: Format) -> Resu
                     biased;
                     () = &mut stop => return Ok(ExitCode::from(143)),
                     () = &mut timeout => return too_late(),
-                    record = inspector.who(args.name.as_str()) => match retries.take(record)? {
-                        Some(record) => record,
+                    found = read(inspector, &args.name) => match retries.take(found)? {
+                        Some(found) => found,
                         None => continue,
                     },
                 }
             };
-            if record.as_ref().is_some_and(|record| record.held.is_some()) == args.held {
-                match format {
-                    Format::Text => log::info(describe(args.name.as_str(), record.as_ref())),
-                    Format::Json => {
-                        output::json(&Lease::new(&args.name, record.as_ref()));
+            let lease = Lease::new(&args.name, record.as_ref()).with_semaphore(semaphore.as_ref());
+            if lease.state == wanted {
+                match (format, &semaphore) {
+                    (Format::Text, None) => log::info(describe(args.name.as_str(), record.as_ref())),
+                    (Format::Text, Some(semaphore)) => log::info(slots::describe(semaphore)),
+                    (Format::Json, _) => {
+                        output::json(&lease);
                     }
                 }
                 return Ok(ExitCode::SUCCESS);
             }
         }
     })
+}
+
+/// Reads the lease, or the semaphore if no plain lease has ever had this name.
+async fn read(
+    inspector: &Inspector,
+    name: &LeaseName,
+) -> Result<(Option<LeaseRecord>, Option<SemaphoreRecord>), simba::Error> {
+    match inspector.who(name.as_str()).await? {
+        None if !name.is_keyed() => Ok((None, inspector.semaphore(name.as_str()).await?)),
+        record => Ok((record, None)),
+    }
 }

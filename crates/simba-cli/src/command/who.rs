@@ -59,10 +59,9 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
             output::line(text);
         }
     } else if format == Format::Json {
-        let mut lease = Lease::new(&args.name, record.as_ref());
+        let mut lease = Lease::new(&args.name, record.as_ref()).with_semaphore(semaphore.as_ref());
         lease.blockers = blockers.collect();
         lease.address = address.as_deref().map(str::to_owned);
-        lease.semaphore = semaphore.as_ref().map(Into::into);
         output::json(&lease);
     } else if let (None, Some(semaphore)) = (&record, &semaphore) {
         output::line(slots::describe(semaphore));

@@ -1,4 +1,4 @@
-//! Semaphores and killed waiters, with real processes on each store.
+//! Semaphores, and killed waiters and owners, with real processes on each store.
 
 use super::*;
 
@@ -40,6 +40,9 @@ fn a_semaphore_limits_commands(console: &mut Console) {
     console.expect(&["run", "api", "--slots=2", LONG_LEASE, "--", "true"], 75, "all 2 slots");
     console.expect(&["run", "api", "--slots=3", LONG_LEASE, "--", "true"], 78, "simba resize api --slots 3");
     console.expect(&["who", "api"], 0, "2 of 2 slots held");
+    assert_eq!(console.run(&["who", "api", "-o", "json"]).json()["state"], "held");
+    console.expect(&["wait", "api", "--held", "--timeout=30s"], 0, "2 of 2 slots held");
+    console.expect(&["wait", "api", "--free", "--timeout=300ms"], 124, "was not free");
     let status = console.run(&["status", "-o", "json"]).json();
     assert_eq!(
         (&status["semaphores"][0]["slots"], &status["semaphores"][0]["holders"]["1"]["name"]),
@@ -54,39 +57,57 @@ fn a_semaphore_limits_commands(console: &mut Console) {
     console.expect(&["run", "api", "--slots=1", LONG_LEASE, "--", "true"], 75, "are held");
     lead.end();
     console.expect(&["who", "api"], 1, "0 of 1 slots held");
+    console.expect(&["wait", "api", "--free", "--timeout=30s"], 0, "0 of 1 slots held");
     console.expect(&["run", "api", "--slots=1", LONG_LEASE, "-c", "echo slot $SIMBA_SLOT"], 0, "slot 0");
 }
 
-fn both_on<S: Server>() {
+/// Nobody uses a keyed lock after the crash.
+fn any_node_deletes_the_key_of_a_crashed_owner(console: &mut Console) {
+    let owner = console.spawn(&["run", "account", "--key=ada", "--lease=2s", "-c", "touch key; sleep 600"]);
+    console.stage.until_there("key");
+    drop(owner);
+    let inspector = simba::Inspector::from_url(&console.url).expect("a store");
+    until("only the family's record stays", || {
+        console.expect(&["run", "other", LONG_LEASE, "--", "true"], 0, "");
+        let records = simba::blocking::wait(inspector.leases("~")).expect("no runtime").expect("a reply");
+        std::thread::sleep(std::time::Duration::from_millis(200));
+        (records.len() == 1).then_some(())
+    });
+}
+
+fn all_on<S: Server>() {
     let server = S::start();
+    any_node_deletes_the_key_of_a_crashed_owner(&mut Console::new(&server, 3));
     killed_waiters_delay_nobody(&mut Console::new(&server, 1));
     a_semaphore_limits_commands(&mut Console::new(&server, 2));
 }
 
 #[test]
 fn redis() {
-    both_on::<Redis>();
+    all_on::<Redis>();
 }
 
 #[test]
 fn postgres() {
-    both_on::<Postgres>();
+    all_on::<Postgres>();
 }
 
 #[test]
 fn etcd() {
-    both_on::<Etcd>();
+    all_on::<Etcd>();
 }
 
 #[test]
 fn zookeeper() {
-    both_on::<ZooKeeper>();
+    all_on::<ZooKeeper>();
 }
 
 /// It has no queues.
 #[test]
 fn thorough_mariadb() {
-    a_semaphore_limits_commands(&mut Console::new(&<MariaDb as Server>::start(), 1));
+    let server = <MariaDb as Server>::start();
+    a_semaphore_limits_commands(&mut Console::new(&server, 1));
+    any_node_deletes_the_key_of_a_crashed_owner(&mut Console::new(&server, 2));
 }
 
 fn on_sqlite() -> Console {
