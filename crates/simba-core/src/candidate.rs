@@ -28,7 +28,7 @@
 
 use alloc::{sync::Arc, vec::Vec};
 use core::time::Duration;
-use simba_backend::{Acquired, Failure, FailureKind, FencingToken, Grant, LeaseName};
+use simba_backend::{Acquired, Failure, FencingToken, Grant, LeaseName};
 use simba_backend::{Outcome, SessionId, VersionStep};
 
 use crate::{
@@ -142,7 +142,7 @@ impl Engine {
                     } else {
                         self.refuse_win(session, current.is_some(), name, token, &mut releasing);
                         if current.is_some() {
-                            self.wait_after_failure(slot, false, &mut round);
+                            self.wait_after_failure(slot, &mut round);
                         }
                     }
                 }
@@ -288,7 +288,7 @@ impl Engine {
         let (mut round, mut is_awaited) = (Round::new(Duration::ZERO, slots.len()), false);
         for &slot in slots {
             if self.attempt_of(slot, id).is_some() {
-                self.wait_after_failure(slot, failure.kind == FailureKind::TimedOut, &mut round);
+                self.wait_after_failure(slot, &mut round);
                 is_awaited = true;
             }
         }

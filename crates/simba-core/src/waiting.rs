@@ -3,7 +3,7 @@
 //! | situation | the candidate tries |
 //! |---|---|
 //! | it was refused, or its attempt failed | after half a renew interval plus jitter |
-//! | twice in a row its attempt timed out, or a store that notifies it gave the lease to others | one and a half renew intervals later than that |
+//! | the store is slow, or has given the lease to others since the last refusal | near the end of that range |
 //! | the store returned how long the owner's session lives | at its end, if that is sooner |
 //! | the store sends no notifications | after a quarter of the time for which it has known the term, if that is sooner |
 //! | a release is announced to all | within the spread, and a spread after the node's last attempt |
@@ -98,10 +98,9 @@ impl Engine {
         names.iter().filter(|name| self.elections.by_name(name).is_none_or(is_once)).cloned().collect()
     }
 
-    /// The watch has ended. The next one begins with [`Hint::Missed`].
-    pub const fn handle_watch_ended(&mut self) {
-        self.waiting.is_watch_running = false;
-    }
+    /// Does nothing.
+    #[deprecated(note = "retries no longer depend on the watch; remove the call")]
+    pub const fn handle_watch_ended(&mut self) {}
 }
 
 /// The retry time.
@@ -114,8 +113,13 @@ impl Engine {
 
     /// The normal retry.
     pub(crate) fn retry_at(&mut self) -> Instant {
+        self.retry_after(Duration::ZERO)
+    }
+
+    /// The normal retry, with at least this part of the jitter.
+    fn retry_after(&mut self, least: Duration) -> Instant {
         let from = self.now.saturating_add((self.timing.renew() / 2).max(self.profile.min_poll_interval));
-        self.join_or_draw(from, self.timing.retry_jitter())
+        self.join_or_draw(from.saturating_add(least), self.timing.retry_jitter().saturating_sub(least))
     }
 
     /// The retry time of another candidate within `jitter` after `from`, or else a random one.
@@ -127,20 +131,16 @@ impl Engine {
         from.saturating_add(self.rng.below(jitter))
     }
 
-    fn backed_off(&mut self, setbacks: u8, round: &mut Round) -> Instant {
-        let normal = *round.retry.get_or_insert_with(|| self.retry_at());
-        if setbacks < 2 { normal } else { normal.saturating_add(self.timing.renew() * 3 / 2) }
+    /// The normal retry, for all candidates of a reply. If it `backs_off`, it uses nearly all of the jitter: the retries of many waiters
+    /// are most of a store's load.
+    fn shared_retry(&mut self, backs_off: bool, round: &mut Round) -> Instant {
+        let least = if backs_off { self.timing.retry_jitter() / 32 * 31 } else { Duration::ZERO };
+        *round.retry.get_or_insert_with(|| self.retry_after(least))
     }
 
     /// Plans the retry after an attempt that failed, or won a token that cannot be adopted.
-    pub(crate) fn wait_after_failure(&mut self, slot: u32, has_timed_out: bool, round: &mut Round) {
-        let mut setbacks = 0;
-        if has_timed_out {
-            let waiter = self.waiting.waiters.entry(slot).or_default();
-            waiter.setbacks = waiter.setbacks.saturating_add(1);
-            setbacks = waiter.setbacks;
-        }
-        let at = self.backed_off(setbacks, round);
+    pub(crate) fn wait_after_failure(&mut self, slot: u32, round: &mut Round) {
+        let at = self.shared_retry(false, round);
         self.elections.set_phase(slot, Phase::Waiting { at });
     }
 
@@ -175,13 +175,11 @@ impl Engine {
         let waiter = waiting.waiters.entry(slot).or_default();
         let has_moved = waiter.term.take_if(|term| term.token != held.token).is_some();
         let since = waiter.term.get_or_insert(ForeignTerm { token: held.token, since: now }).since;
-        let is_passed = has_moved && waiting.is_watch_running;
-        waiter.setbacks = if is_passed { waiter.setbacks.saturating_add(1) } else { 0 };
-        let (setbacks, is_admitted) = (waiter.setbacks, waiter.visits.is_admitted(now));
+        let is_admitted = waiter.visits.is_admitted(now);
 
         let visit_ends = if has_moved { self.on_overtaken(slot) } else { None };
         let own = visit_ends.unwrap_or_else(|| {
-            let normal = self.backed_off(setbacks, round);
+            let normal = self.shared_retry(notifies && (has_moved || !self.excess(round).is_zero()), round);
             let poll =
                 if is_admitted { ADMITTED_POLL } else { FIRST_POLL.max(now.saturating_since(since) / 4) };
             let poll = if polls { self.poll_at(poll, round) } else { None };
@@ -196,10 +194,14 @@ impl Engine {
         self.elections.set_phase(slot, Phase::Waiting { at });
     }
 
+    /// How much longer an attempt took than on a store without load.
+    fn excess(&self, round: &Round) -> Duration {
+        round.took.saturating_sub(self.flow.round_trip().saturating_mul(4).saturating_add(SLOW))
+    }
+
     /// The next poll, after at least `interval`; `None` if only the normal retry is left.
     fn poll_at(&mut self, interval: Duration, round: &Round) -> Option<Instant> {
-        let usual = self.flow.round_trip().saturating_mul(4).saturating_add(SLOW);
-        let relief = round.took.saturating_sub(usual).saturating_mul(RELIEF).max(round.took);
+        let relief = self.excess(round).saturating_mul(RELIEF).max(round.took);
         let leases = u32::try_from(self.waiting.waiters.len().max(round.leases)).unwrap_or(u32::MAX);
         let spread = self.timing.spread();
         let least = [relief, POLL_PER_LEASE.saturating_mul(leases), self.profile.min_poll_interval, spread];
@@ -236,7 +238,7 @@ impl Engine {
     /// The election has won, so the store has taken it out of the queue. It stays in the turnstile until after its release.
     pub(crate) fn wait_succeeded(&mut self, slot: u32) {
         let Some(waiter) = self.waiting.waiters.get_mut(&slot) else { return };
-        (waiter.term, waiter.setbacks) = (None, 0);
+        waiter.term = None;
         if waiter.wait == Wait::Standby {
             self.waiting.waiters.remove(&slot);
         }
@@ -269,7 +271,6 @@ impl Engine {
                 }
             }
             Hint::Missed => {
-                self.waiting.is_watch_running = self.waiting.has_watch;
                 for slot in self.elections.in_any_order() {
                     self.hint_election(slot);
                 }

@@ -66,7 +66,6 @@ pub(crate) struct Waiting {
     /// Whether the driver has described its store. Otherwise the engine does not poll, and has no actions.
     pub(crate) knows_store: bool,
     pub(crate) has_watch: bool,
-    pub(crate) is_watch_running: bool,
     /// When the last acquire call went out, and when candidates try that have heard of a release.
     pub(crate) last_attempt: Option<Instant>,
     pub(crate) hinted_at: Option<Instant>,
@@ -76,8 +75,6 @@ pub(crate) struct Waiting {
 pub(crate) struct Waiter {
     pub(crate) wait: Wait,
     pub(crate) term: Option<ForeignTerm>,
-    /// How many attempts in a row have timed out, or have found another term while notifications arrive.
-    pub(crate) setbacks: u8,
     /// How often a single attempt has been repeated for a reserved lease.
     pub(crate) rechecks: u8,
     pub(crate) visits: Visits,

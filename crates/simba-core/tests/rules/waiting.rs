@@ -1,4 +1,4 @@
-//! The waiting policy: polls, backoff, queues and the turnstile.
+//! The waiting policy: polls, queues and the turnstile.
 
 use crate::rig::*;
 use simba_backend::{Acquired, Held, Hint, Outcome, Profile, VersionStep};
@@ -122,37 +122,22 @@ fn only_a_notification_is_faster_than_the_stores_poll_interval() {
 }
 
 #[test]
-fn the_second_timeout_in_a_row_backs_off() {
+fn timeouts_and_a_moving_queue_do_not_delay_the_normal_retry() {
     let mut rig = notifying();
     rig.start("job");
-    for expected in [2_500..5_000, 10_000..12_500] {
+    for _ in 0..3 {
         rig.advance_renewing(5_000);
-        assert!(expected.contains(&(pause(&rig) + 1)), "{}", pause(&rig));
+        assert!((2_500..=5_000).contains(&(pause(&rig) + 1)), "{}", pause(&rig));
         rig.calls.clear();
         retry(&mut rig);
     }
     refuse(&mut rig, 1);
-    assert!(pause(&rig) < 5_000);
-}
-
-#[test]
-fn a_waiter_in_a_moving_queue_retries_less_often_while_its_watch_runs() {
-    let mut rig = notifying();
-    rig.start("job");
-    refuse(&mut rig, 1);
-    assert_eq!(rig.actions, [WaitAction::Watch]);
     rig.engine.handle_hint(rig.now(), &Hint::Missed);
-    let backs_off = |rig: &mut Rig, term: u64| {
-        retry(rig);
-        refuse(rig, term);
-        pause(rig) >= 10_000
-    };
-    assert_eq!(
-        [2, 3, 4, 4, 5, 6].map(|term| backs_off(&mut rig, term)),
-        [false, true, true, false, false, true]
-    );
-    rig.engine.handle_watch_ended();
-    assert!(!backs_off(&mut rig, 7));
+    for term in 2..6 {
+        retry(&mut rig);
+        refuse(&mut rig, term);
+        assert!((2_500..5_000).contains(&pause(&rig)), "{}", pause(&rig));
+    }
     assert_eq!(rig.actions, [WaitAction::Watch]);
 }
 

@@ -11,10 +11,7 @@ use std::{
 use tokio::task::AbortHandle;
 
 use super::{events::Event, input::Input, shared::Shared};
-use crate::{
-    user_code::{caught, of_store},
-    wait::lock,
-};
+use crate::user_code::{caught, of_store};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 
@@ -40,7 +37,6 @@ pub(super) fn watch(shared: &Arc<Shared>, backend: &Arc<dyn DynBackend>, seed: u
             let started = shared.clock.now();
             let was_in_reach: bool = !shared.renewals.are_failing();
             let failure = one_watch(&shared, &*backend, &sink, &begun).await;
-            lock(&shared.engine).handle_watch_ended();
             // The store was in reach before and meanwhile, and had no time to begin the watch.
             let is_overloaded: bool = failure.kind == FailureKind::TimedOut
                 && !begun.load(Ordering::Relaxed)
