@@ -131,7 +131,7 @@ pub(crate) fn note(event: &Event) -> Option<Note> {
         Event::RunFinished { name, token, planned, error } => {
             let (level, end) = match error {
                 None => (Info, "succeeded".to_owned()),
-                Some(error) => (Warning, format!("failed: {error}")),
+                Some(error) => (Warning, format!("did not succeed: {error}")),
             };
             let text = format!("the run scheduled for {} {end}", instant(*planned));
             Some(Note::new(event.name(), level, text).of(name).with(token))
@@ -153,9 +153,7 @@ pub(crate) fn note(event: &Event) -> Option<Note> {
         Event::HistoryNotSaved { name, why } => {
             Some(Note::new(event.name(), Warning, format!("cannot write the run history: {why}")).of(name))
         }
-        Event::ScheduleHeldUp { name, why } => {
-            Some(Note::new(event.name(), Warning, format!("cannot run: {why}")).of(name))
-        }
+        Event::ScheduleHeldUp { name, why } => Some(Note::new(event.name(), Warning, &**why).of(name)),
         Event::PatternsDiffer { name, theirs, ours, .. } => {
             let text = format!("the leader uses a different schedule: {theirs} is in effect, not {ours}");
             Some(Note::new(event.name(), Warning, text).of(name))

@@ -135,7 +135,7 @@ fn report_incident(held_up: &mut String, event: &Event) {
     match event {
         Event::ScheduleHeldUp { name, why } if *held_up != **why => {
             (**why).clone_into(held_up);
-            log::warn(format!("schedule {:?} cannot run: {why}", name.as_str()));
+            log::warn(format!("schedule {:?}: {why}", name.as_str()));
         }
         Event::PatternsDiffer { name, leader, theirs, ours } => {
             let leader = leader.as_ref().map_or_else(|| "another process".to_owned(), ToString::to_string);

@@ -225,7 +225,7 @@ impl Log {
                 debug!(node, lease = %name, %token, ?planned, "run finished");
             }
             Event::RunFinished { name, token, planned, error: Some(error) } => {
-                warn!(node, lease = %name, %token, ?planned, %error, "run failed; the schedule continues");
+                warn!(node, lease = %name, %token, ?planned, %error, "run did not succeed; the schedule continues");
             }
             Event::RunCutOff { name, planned } => {
                 warn!(node, lease = %name, ?planned, "an earlier run did not finish, or could not record its result; it will not run again");

@@ -554,7 +554,7 @@ impl<R: Runs> Lead<'_, R> {
         let failures =
             if is_over { lock(&self.plan.failure_streak).ran(token, outcome.is_err()) } else { None };
         let end = tick.end(outcome.is_err());
-        let error = outcome.err().map(Into::into);
+        let error = outcome.err().map(|why| if is_over { why } else { format!("interrupted: {why}") }.into());
         self.publish(Event::RunFinished { name, token, planned, error });
         EndedRun { is_over, end, failures }
     }
@@ -565,7 +565,9 @@ impl<R: Runs> Lead<'_, R> {
             lock(&self.plan.failure_streak).fit();
             return Ok(());
         };
-        self.held_up(format!("{why}; stepping down so that another node can run it, then retrying"));
+        self.held_up(format!(
+            "cannot run: {why}; stepping down so that another node can run it, then retrying"
+        ));
         Err(Over(Flow::StepDown(lock(&self.plan.failure_streak).unfit(self.shared.timing.renew()))))
     }
 
