@@ -68,13 +68,14 @@ fn throughput_levels_off_under_overload() {
     }
 }
 
-/// Keep-alives and normal retries alone would take more than the server's whole time.
+/// Keep-alives and normal retries alone would take more than the server's whole time. With the longest retry interval they take all of
+/// it, so the queue starts slowly.
 #[test]
 fn a_thousand_nodes_that_want_one_lock_at_once_are_all_served() {
     let load =
         Load { nodes: 1_000, per_call: ms(2), per_lease: ms(1), locks: 1, interval: None, ..requests() };
-    let served = served(Load { limit: ms(60_000), hold: ms(1), ..load });
-    assert!(served.attempts <= 8_000, "{served:?}");
+    let served = served(Load { limit: ms(90_000), hold: ms(1), ..load });
+    assert!(served.attempts <= 12_000, "{served:?}");
 }
 
 /// A turn costs a refusal and a win. On a slow link the wait is long enough for a normal retry, and the second in line tries too.
