@@ -125,6 +125,8 @@ impl Postgres {
         let sockets = format!("unix_socket_directories={}", self.folder.text(""));
         let mut command = words(&[&program("postgres"), "-D", &self.folder.text("data"), "-p", &port]);
         command.extend(words(&["-c", "listen_addresses=127.0.0.1", "-c", &sockets]));
+        // A killed server would leave its segments in /dev/shm.
+        command.extend(words(&["-c", "dynamic_shared_memory_type=mmap"]));
         for setting in &self.settings {
             command.extend(["-c".to_owned(), setting.clone()]);
         }

@@ -330,7 +330,7 @@ fn completions_and_manual_pages() {
     let page = stage.run(&["man"]).out;
     assert!(page.contains(".TH simba 1") && page.contains("fencing token"), "{page}");
     let page = stage.run(&["man", "run"]).out;
-    assert!(page.contains("hold\\-at\\-least") && page.contains("clocks differ"), "{page}");
+    assert!(page.contains("hold\\-at\\-least") && page.contains("clock skew"), "{page}");
     let page = stage.run(&["man", "schema", "apply"]).out;
     assert!(page.contains(".TH simba-schema-apply 1") && page.contains("Do not ask"), "{page}");
     let wrong = stage.run(&["man", "run", "fly"]);
