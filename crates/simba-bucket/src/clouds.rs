@@ -55,7 +55,7 @@ fn first<'a>(settings: &'a Settings, names: &[&str]) -> Option<&'a String> {
 }
 
 fn server(config: &BucketConfig, otherwise: Option<&String>) -> Result<Option<Url>, String> {
-    let fault = "the endpoint in the environment or the profile must be like https://HOST:PORT";
+    let fault = "the endpoint in the environment or the profile must be like https://HOST:9000";
     let parse = |text: &String| endpoint(text).ok_or(fault.to_owned());
     config.endpoint.clone().map(Ok).or_else(|| otherwise.map(parse)).transpose()
 }
@@ -209,7 +209,7 @@ mod tests {
             assert_eq!(found(url, variables).as_deref(), Ok(expected), "{url} {variables}");
         }
         assert!(found("s3://b", "AWS_PROFILE=typo").unwrap_err().contains("\"typo\""));
-        assert!(found("s3://b", "AWS_ENDPOINT_URL=host:9000").unwrap_err().contains("https://HOST:PORT"));
+        assert!(found("s3://b", "AWS_ENDPOINT_URL=host:9000").unwrap_err().contains("https://HOST:9000"));
     }
 
     #[test]

@@ -65,7 +65,7 @@ impl BucketConfig {
             KIND.refuse("the prefix has an empty part, a dot as a part, or a control character")
         })?;
         let server = |text: String| {
-            endpoint(&text).ok_or_else(|| KIND.refuse("endpoint must be like https://HOST:PORT"))
+            endpoint(&text).ok_or_else(|| KIND.refuse("endpoint must be like https://HOST:9000"))
         };
         let config = Self {
             cloud,

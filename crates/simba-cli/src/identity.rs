@@ -61,7 +61,7 @@ pub(crate) fn finding(found: &Identity, wanted: Option<StoreId>) -> Option<Findi
         (Ok(()), None) => Finding::new(
             Level::Note,
             format!("the store at {place} has no ID, so simba cannot detect if it is replaced"),
-            "run `simba schema apply` as the owner of the store",
+            "the first run creates one; if its user may not, run `simba schema apply` as the owner of the store",
         ),
     })
 }

@@ -73,6 +73,16 @@ pub(crate) fn force_release(
             log::info(format!("{name} is free; the transaction that blocked it is gone"));
             Ok(ExitCode::SUCCESS)
         }
-        Forced::Free => Err(Exit::new(NO, format!("{name} is already free; nothing was changed"))),
+        Forced::Free => {
+            let semaphore =
+                block_on(async { Ok(inspector.semaphore(name.as_str()).await.unwrap_or_default()) })?;
+            let text = match semaphore {
+                Some(_) => format!(
+                    "{name} is a semaphore; nothing was changed; name one of its slots, such as {name}.s:0"
+                ),
+                None => format!("{name} is already free; nothing was changed"),
+            };
+            Err(Exit::new(NO, text))
+        }
     }
 }

@@ -117,16 +117,18 @@ enum Holding {
 }
 
 async fn acquire(keeper: &Keeper, args: &RunArgs) -> Result<(Term, Holding), Exit> {
+    let events = keeper.client.events();
     if let Some(slots) = args.slots {
-        let permit =
-            take_slot(args, keeper.connected_in, &keeper.client.semaphore(args.name.as_str(), slots)?)
-                .await?;
+        let semaphore = keeper.client.semaphore(args.name.as_str(), slots)?;
+        let permit = tokio::select! {
+            permit = take_slot(args, keeper.connected_in, &semaphore) => permit?,
+            never = report_observation(keeper, events) => match never {},
+        };
         if let Some(timeout) = args.command.progress_timeout {
             permit.set_progress_timeout(timeout);
         }
         return Ok((permit.term().clone(), Holding::Slot(permit)));
     }
-    let events = keeper.client.events();
     let mut election = args.key.election(&keeper.client, &args.name)?.ends_by_itself();
     if let Some(timeout) = args.command.progress_timeout {
         election = election.progress_timeout(timeout);
@@ -299,6 +301,20 @@ async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Eve
             }
         }
     }
+}
+
+/// Says once that the run waits for a slot whose owner looks dead.
+async fn report_observation(keeper: &Keeper, mut events: Events) -> Infallible {
+    while let Some(event) = events.next().await {
+        if let Event::Refused { name, held, .. } = event
+            && let Some(left) = keeper.client.expiry().awaits(&held)
+        {
+            log::info(unconfirmed(&name, &held, left));
+            break;
+        }
+    }
+    drop(events);
+    std::future::pending().await
 }
 
 /// Why a run waits although nobody seems to hold the lease.

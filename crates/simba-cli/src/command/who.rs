@@ -24,6 +24,7 @@ const PUBLISHED_WITHIN: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(50);
 
 pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result<ExitCode, Exit> {
+    let mut keys: usize = 0;
     let (record, address, blockers, semaphore) = if store_is_missing(settings) {
         (None, None, Vec::new(), None)
     } else {
@@ -40,6 +41,9 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
             };
             let semaphore =
                 if args.name.is_keyed() { None } else { inspector.semaphore(args.name.as_str()).await? };
+            if record.is_none() && semaphore.is_none() && format == Format::Text {
+                keys = inspector.keyed_locks(args.name.as_str()).await.map_or(0, |held| held.len());
+            }
             Ok((record, address, blockers, semaphore))
         })?
     };
@@ -79,6 +83,9 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         }
         if let Some(semaphore) = &semaphore {
             output::line(slots::describe(semaphore));
+        }
+        if keys > 0 {
+            output::line(format!("  held keys in the family of this name: {keys}; add --key KEY"));
         }
     }
     Ok(if holders.is_empty() { ExitCode::from(NO) } else { ExitCode::SUCCESS })

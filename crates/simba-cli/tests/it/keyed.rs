@@ -24,6 +24,8 @@ fn a_key_is_a_lock_of_its_own_that_leaves_only_its_family() {
     }
     let long = run(&[b'x'; 4_097]);
     assert!(long.code == Some(64) && long.err.contains("at most 4096"), "{long:?}");
+    let plain = stage.run(&["who", "account"]);
+    assert!(plain.code == Some(1) && plain.out.contains("this name: 1; add --key"), "{plain:?}");
     assert_eq!(stage.run(&["run", "account", "--", "true"]).code, Some(0), "the plain lease is another one");
 
     let status = stage.run(&["status", "--json"]).json();

@@ -28,6 +28,8 @@ fn single_tries_are_refused_by_a_live_owner_and_take_over_from_a_crashed_one(url
 
     // A wait that is shorter than the lease duration must not do worse than none.
     let tries = [("once", "--wait=0s"), ("briefly", "--wait=1s")];
+    let slot = spawn(&["run", "api", "--slots=1", "--lease=6s", "--wait=60s", "-c", WORK]);
+    slot.until("the slot", || stage.path("api.s:0").exists()).signal(Signal::KILL);
     for (name, _) in tries {
         hold(name, "--lease=6s").signal(Signal::KILL);
     }
@@ -36,12 +38,15 @@ fn single_tries_are_refused_by_a_live_owner_and_take_over_from_a_crashed_one(url
             until("the owner looks dead", || Some(run(&["who", name])).filter(|who| who.code == Some(1)));
         assert!(who.out.contains("unconfirmed"), "{who:?}");
     }
+    let slot: Running = spawn(&["run", "api", "--slots=1", "--", "true"]);
     let next = tries.map(|(name, wait)| (name, spawn(&["run", name, wait, "-c", "echo $SIMBA_TOKEN"])));
     for (name, running) in next {
         let (ran, token) = (running.wait(), |text: &str| text.trim().parse::<u64>().expect("a token"));
         assert!(ran.code == Some(0) && ran.err.contains("has stopped renewing"), "{ran:?}");
         assert!(token(&ran.out) > token(&stage.read(name)), "{ran:?}");
     }
+    let slot: Ran = slot.wait();
+    assert!(slot.code == Some(0) && slot.err.contains("has stopped renewing"), "{slot:?}");
 }
 
 /// Each run has the dummy keys from one source, and a loopback endpoint.

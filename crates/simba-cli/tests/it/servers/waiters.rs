@@ -49,6 +49,8 @@ fn a_semaphore_limits_commands(console: &mut Console) {
         (&2.into(), &"api.s:1".into())
     );
 
+    console.expect(&["force-release", "api", "--token=1", "--yes"], 1, "such as api.s:0");
+
     // MySQL notifies nobody.
     let waiter = console.waiter(&["api", "--slots=2", "--renew=10s", "-c", "echo $SIMBA_LEASE"]);
     run.end();
