@@ -351,7 +351,7 @@ mod tests {
     fn every_fault_is_found_with_its_place() {
         for (said, at, part) in [
             (&[][..], None, "one of every, cron and delay"),
-            (&[("every", "5m"), ("delay", "1s")], Some(1), "every and delay say"),
+            (&[("every", "5m"), ("delay", "1s")], Some(1), "every and delay each define"),
             (&[("every", "0s")], Some(0), "at least 1ms"),
             (&[("every", "-5s")], Some(0), "it is negative"),
             (&[("every", "5m"), ("tz", "UTC")], Some(1), "without \"cron\""),

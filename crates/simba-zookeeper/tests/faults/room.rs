@@ -6,7 +6,7 @@ use std::time::Duration;
 use simba_backend::{Acquired, Effect, Failure, FailureKind, Held, LeaseName, Outcome};
 use simba_services::ZooKeeper;
 
-use crate::rig::{Node, PLENTY, name, open, wait};
+use crate::rig::{Node, PLENTY, again, name, open, wait};
 
 /// How many of the longest names fit into a session below `/simba`.
 const ROOM: usize = 6_944;
@@ -21,7 +21,12 @@ fn long(n: usize) -> LeaseName {
 
 fn take(node: &Node, numbers: std::ops::Range<usize>) -> Result<Vec<Outcome>, Failure> {
     let names: Vec<_> = numbers.map(long).collect();
-    match wait(node.store.acquire(node.session, &names, LIMIT))? {
+    // The client gives up a connection that is silent for four seconds, and a busy server takes longer for so many names.
+    let acquire = |_| match wait(node.store.acquire(node.session, &names, LIMIT)) {
+        Err(failure) if failure.kind == FailureKind::Unreachable => Err(failure),
+        answer => Ok(answer),
+    };
+    match again("the acquire", acquire)? {
         Acquired::Judged { outcomes, .. } => Ok(outcomes),
         Acquired::Expired => panic!("the session lives"),
     }
