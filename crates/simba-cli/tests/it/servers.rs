@@ -13,7 +13,7 @@ use simba_services::{
 };
 
 use crate::guard::{STAMPS, VALIDITY_NS, assert_stopped_at, last_stamp, until_it_writes};
-use crate::stage::{LONG_LEASE, Ran, Running, Stage, now_ns, until};
+use crate::stage::{LONG_LEASE, Ran, Running, SHORT_LEASE, Stage, now_ns, until};
 
 /// The password of the tests. No output may hold it.
 const CANARY: &str = "canary-7d02b1";

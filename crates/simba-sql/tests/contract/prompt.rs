@@ -74,9 +74,10 @@ fn the_doctor_warns_of_what_weakens_the_promises() {
 
 #[test]
 fn the_doctor_says_what_is_wrong() {
-    for (break_it, word) in
-        [("update simba_meta set value = '9'", "version 9"), ("drop table simba_meta", "tables are missing")]
-    {
+    for (break_it, word) in [
+        ("update simba_meta set value = '9'", "version 9"),
+        ("drop table simba_meta", "does not contain Simba's tables"),
+    ] {
         let rig = Rig::new();
         rig.node(LEASE).close();
         rig.prompt().execute_batch(break_it).unwrap();

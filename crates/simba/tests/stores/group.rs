@@ -1,6 +1,6 @@
 //! Partition groups on a real store: shared evenly, handed over, taken over from the dead, and never owned twice.
 
-use crate::machine::{brisk, expiring, until, wait};
+use crate::machine::{expiring_slowly, surviving, until, wait};
 use crate::suite::Place;
 use crate::support::{Process, millis};
 use simba::group::{GroupTask, Partition};
@@ -56,7 +56,7 @@ impl Board {
 }
 
 fn join(place: &Place, board: &Board, label: &str) -> (Process, GroupTask) {
-    let timing = if label == DOOMED { expiring() } else { brisk() };
+    let timing = if label == DOOMED { expiring_slowly() } else { surviving(expiring_slowly().renew()) };
     let node = Process::begin(place.builder(label).timing(timing));
     let task = node.inside(|simba| {
         let group = simba.group("billing", PARTITIONS).unwrap().interrupt(Interrupt::Graceful);

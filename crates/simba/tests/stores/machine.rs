@@ -28,13 +28,19 @@ pub(crate) fn dormant() -> Timing {
     surviving(ENDLESS / 3)
 }
 
-fn surviving(renew: Duration) -> Timing {
+/// The session survives any stall.
+pub(crate) fn surviving(renew: Duration) -> Timing {
     Timing::builder().lease(ENDLESS).renew(renew).build().unwrap()
 }
 
 /// For a session that must expire. A stall can expire it at any time, so a test must not rely on its survival.
 pub(crate) fn expiring() -> Timing {
     Timing::builder().lease(secs(2)).build().unwrap()
+}
+
+/// The same for a session that must also get work done. On Kubernetes and buckets one call makes up to eight requests.
+pub(crate) fn expiring_slowly() -> Timing {
+    Timing::builder().lease(secs(6)).renew(secs(3)).build().unwrap()
 }
 
 pub(crate) fn now() -> Instant {

@@ -1,9 +1,8 @@
 //! Schedules on a real store: leaders die, and each planned instant runs as often as was said.
 
-use crate::machine::{found, steady, until, wait};
+use crate::machine::{expiring_slowly, found, steady, until, wait};
 use crate::suite::Place;
-use crate::support::{Process, millis, secs};
-use simba::Timing;
+use crate::support::{Process, millis};
 use simba::schedule::{PauseOptions, RunOutcome, Tick, When, up_to};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -39,9 +38,7 @@ impl Log {
 }
 
 fn begin(place: &Place, label: &str, logs: &[Log; 2]) -> Process {
-    // The sessions of killed nodes must expire. But on Kubernetes and buckets, eight requests must fit into one renew interval.
-    let timing = Timing::builder().lease(secs(6)).renew(secs(3)).build().unwrap();
-    let node = Process::begin(place.builder(label).timing(timing));
+    let node = Process::begin(place.builder(label).timing(expiring_slowly()));
     for (name, log) in ["once", "again"].into_iter().zip(logs) {
         node.inside(|simba| {
             let schedule = simba.schedule(name, When::every(PERIOD).unwrap()).unwrap().missed(up_to(1_000));

@@ -1,7 +1,7 @@
 //! What users of a client meet on every store.
 
 use crate::crowd::leads;
-use crate::machine::{brisk, dormant, expiring, found, now, steady, until, wait};
+use crate::machine::{brisk, dormant, expiring_slowly, found, now, steady, until, wait};
 use crate::stage::Stage;
 use crate::support::{LONG, led, millis, secs, soon};
 use simba::{
@@ -332,7 +332,7 @@ pub(crate) fn a_crash_frees_everything_after_the_lease(place: &Place) {
     wait(b.ready(LONG)).unwrap();
     let doomed = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let inside = doomed.enter();
-    let simba = place.builder("doomed").timing(expiring()).ambient_runtime().build().unwrap();
+    let simba = place.builder("doomed").timing(expiring_slowly()).ambient_runtime().build().unwrap();
     let election = simba.election("job").unwrap().start().unwrap();
     drop(inside);
     // The engine runs only within `block_on`, so this deadline is the last one.

@@ -24,8 +24,6 @@ pub(crate) struct Election {
     early: [Option<u64>; 2],
     /// When it tries again, if the attempt under way is refused: it was called since.
     called: Option<u64>,
-    /// How many attempts have timed out since the last refusal, term or step-down.
-    timeouts: u32,
     pub(crate) progress_timeout: Option<u64>,
     /// The start of the present term, or its last progress.
     progressed: u64,
@@ -109,7 +107,6 @@ impl Ledger {
             cool_until: 0,
             early: [None; 2],
             called: None,
-            timeouts: 0,
             progress_timeout: None,
             progressed: 0,
         });
@@ -142,7 +139,6 @@ impl Ledger {
         };
         let Some(election) = &mut self.elections[name] else { return };
         election.cool_until = election.cool_until.max(until);
-        election.timeouts = 0;
         match &mut election.state {
             State::Held(_) => return self.give_up_term(name, RevokeReason::SteppedDown, Some(until), ticket),
             State::Handover(handover) => {
@@ -318,7 +314,6 @@ impl Ledger {
     fn refused_before_call(&mut self, name: usize) {
         let Some(election) = &mut self.elections[name] else { return };
         let called = election.called.take();
-        election.timeouts = 0;
         self.back_to_waiting(name);
         if let Some(at) = called
             && let Some(Election { state: State::Idle { try_by: Some(by) }, .. }) = &mut self.elections[name]
@@ -327,19 +322,10 @@ impl Ledger {
         }
     }
 
-    pub(super) fn attempt_failed(&mut self, id: CallId, has_timed_out: bool) {
+    pub(super) fn attempt_failed(&mut self, id: CallId) {
         for name in 0..self.names.len() {
             if self.is_attempt(name, id) {
                 self.back_to_waiting(name);
-                let Some(election) = self.elections[name].as_mut().filter(|_| has_timed_out) else {
-                    continue;
-                };
-                election.timeouts += 1;
-                if let State::Idle { try_by: Some(by) } = &mut election.state
-                    && election.timeouts >= 2
-                {
-                    *by = by.saturating_add(nanos(self.timing.renew() * 3 / 2));
-                }
             }
         }
     }
@@ -425,7 +411,6 @@ impl Ledger {
         election.running = election.work;
         election.progressed = self.now;
         election.silent = false;
-        election.timeouts = 0;
         Ok(())
     }
 }

@@ -182,7 +182,7 @@ impl Ledger {
         match kind {
             CallKind::Open if self.open == Some(id) => self.open_failed(),
             CallKind::KeepAlive(session) => self.keep_alive_failed(id, session),
-            CallKind::Acquire(..) => self.attempt_failed(id, true),
+            CallKind::Acquire(..) => self.attempt_failed(id),
             CallKind::Release(..) => self.release_answered(id),
             CallKind::Close => self.close_answered(id),
             CallKind::Open => {}

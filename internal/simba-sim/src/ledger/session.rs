@@ -54,8 +54,7 @@ impl Ledger {
                     self.judged(id, session, &names, outcomes);
                 }
                 Ok(Reply::Acquired(Acquired::Expired)) => self.told_expired(session),
-                Ok(_) => self.attempt_failed(id, false),
-                Err(failure) => self.attempt_failed(id, failure.kind == simba_backend::FailureKind::TimedOut),
+                _ => self.attempt_failed(id),
             },
             CallKind::Release(session, _) => {
                 if matches!(result, Ok(Reply::Released(released)) if released.step.is_none()) {

@@ -67,7 +67,16 @@ fn a_semaphore_limits_commands(console: &mut Console) {
 fn any_node_deletes_the_key_of_a_crashed_owner(console: &mut Console) {
     // The first keyed lock adds functions to the schema, which may outlast the calls of a short lease.
     console.expect(&["run", "account", "--key=first", LONG_LEASE, "--", "true"], 0, "");
-    let owner = ["run", "account", "--key=ada", SHORT_LEASE, "--wait=80s", "-c", "touch key; sleep 600"];
+    let owner = [
+        "run",
+        "account",
+        "--key=ada",
+        SHORT_LEASE,
+        "--renew=3s",
+        "--wait=80s",
+        "-c",
+        "touch key; sleep 600",
+    ];
     drop(console.spawn(&owner).until("the key", || console.stage.path("key").exists()));
     let inspector = simba::Inspector::from_url(&console.url).expect("a store");
     until("only the family's record stays", || {
