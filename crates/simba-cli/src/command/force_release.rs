@@ -25,8 +25,8 @@ pub(crate) fn force_release(
     let confirm = Confirm { yes: args.yes, no_input };
     confirm.allow_a_question()?;
     let inspector = store::inspector(settings)?;
-    let mut blocker = None;
-    let forced = block_on(async {
+    let (mut blocker, mut is_semaphore) = (None, false);
+    let release = async {
         blocker = inspector.blockers(Some(name.as_str())).await.unwrap_or_default().pop();
         blocker.take_if(|found| found.level == simba::backend::Level::Ok);
         if !confirm.yes {
@@ -43,7 +43,13 @@ pub(crate) fn force_release(
                 },
             }
         }
-        Ok(inspector.force_release(name.as_str(), token).await?)
+        Ok::<_, Exit>(inspector.force_release(name.as_str(), token).await?)
+    };
+    let forced = block_on(async {
+        let forced: Forced = release.await?;
+        is_semaphore =
+            matches!(forced, Forced::Free) && matches!(inspector.semaphore(name.as_str()).await, Ok(Some(_)));
+        Ok(forced)
     })?;
     if format == Format::Json {
         let (state, shown) = match forced {
@@ -73,16 +79,10 @@ pub(crate) fn force_release(
             log::info(format!("{name} is free; the transaction that blocked it is gone"));
             Ok(ExitCode::SUCCESS)
         }
-        Forced::Free => {
-            let semaphore =
-                block_on(async { Ok(inspector.semaphore(name.as_str()).await.unwrap_or_default()) })?;
-            let text = match semaphore {
-                Some(_) => format!(
-                    "{name} is a semaphore; nothing was changed; name one of its slots, such as {name}.s:0"
-                ),
-                None => format!("{name} is already free; nothing was changed"),
-            };
-            Err(Exit::new(NO, text))
+        Forced::Free if is_semaphore => {
+            let advice = format!("name one of its slots, such as {name}.s:0");
+            Err(Exit::new(NO, format!("{name} is a semaphore; nothing was changed; {advice}")))
         }
+        Forced::Free => Err(Exit::new(NO, format!("{name} is already free; nothing was changed"))),
     }
 }

@@ -506,7 +506,9 @@ fn a_call_on_a_long_way_costs_few_round_trips() {
     let take = || {
         assert!(node.take(&format!("free-{}", free.fetch_add(1, Ordering::Relaxed)), PLENTY).unwrap() > 0);
     };
-    costs(2, "a look and a transaction", &take);
+    // After the refusal above, the first one reads before it writes.
+    take();
+    costs(1, "a new name", &take);
     let again = || {
         let token = node.take("again", PLENTY).unwrap();
         node.release("again", token, PLENTY).unwrap();
