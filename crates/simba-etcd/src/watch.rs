@@ -42,7 +42,12 @@ pub(crate) async fn watch(context: &Context, sink: HintSink) -> Failure {
     let attempt = |index: usize| async move {
         let mut client = reach(config, &config.addresses[index], true).await?;
         // A proxy passes no progress requests on. The connection's own pings must do.
-        let is_relayed = is_relayed(&mut client).await.map_err(|error| before(config, &error))?;
+        let is_relayed = match is_relayed(&mut client).await {
+            Ok(is_relayed) => is_relayed,
+            // A member answers no keep-alive while it is a second behind with its writes. Without watches its queues would never move.
+            Err(error) if error.message().contains("waiting for the applied index") => true,
+            Err(error) => return Err(before(config, &error)),
+        };
         Ok((index, client, is_relayed))
     };
     for _ in 0..count {
