@@ -291,9 +291,12 @@ mod tests {
             seen += &text(&frame("memory:", &overview, &mut view, 80, 24));
         }
         assert!((0..40).all(|number| seen.contains(&format!("payroll-{number} "))), "{seen}");
-        let last = text(&frame("memory:", &overview, &mut view, 80, 24));
+        // The times on a screen count down, so two frames are compared by the range in their heading.
+        let heading = |view: &mut View| text(&frame("memory:", &overview, view, 80, 24)[1..2]);
+        let last = heading(&mut view);
+        assert!(last.contains(" to 40 of 40"), "{last}");
         view.go(Move::Last, &overview);
-        assert_eq!(text(&frame("memory:", &overview, &mut view, 80, 24)), last);
+        assert_eq!(heading(&mut view), last);
         view.go(Move::NextPart, &overview);
         assert!(text(&frame("memory:", &overview, &mut view, 80, 24)).contains("> Nodes"));
         (0..3).for_each(|_| view.go(Move::NextPart, &overview));
