@@ -14,7 +14,7 @@ use crate::{
 /// One server with the bucket `leases`.
 #[derive(Debug)]
 pub struct Minio {
-    // It must stop before its folder is removed.
+    // It must stop before its directory is removed.
     process: Option<Process>,
     folder: Folder,
     port: u16,

@@ -73,7 +73,7 @@ impl Logins {
         Ok(Self { config, link, manners, cancelling, may_be_overdue: AtomicBool::new(true) })
     }
 
-    /// For a new connection. The search reads the state of all server processes, so a crowd must not repeat it at each login.
+    /// For a new connection. The search reads the state of all server processes, so a client must not repeat it at each login.
     pub(crate) async fn cancel_overdue(&self, client: &MarkedClient) {
         if self.may_be_overdue.swap(false, Ordering::Relaxed) {
             client.cancel_overdue().await;

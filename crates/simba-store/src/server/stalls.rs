@@ -38,8 +38,8 @@ pub async fn end_stalls<V: Copy, E, F: Future<Output = Result<V, E>>, P: Future<
     if ahead == 0 {
         return pending().await;
     }
-    // A look may read the whole queue, and on an overloaded store every handover looks like a stall. So the looks of a crowd must not grow
-    // with its size.
+    // A check may read the whole queue, and on an overloaded store every handover looks like a stall. So the rate of checks must not grow
+    // with the number of waiters.
     let longest_ms: u64 = (25 * ahead.max(12)).max(ahead.saturating_mul(ahead) / 8) as u64;
     loop {
         sleep(Duration::from_millis(RandomState::new().hash_one(ahead) % longest_ms)).await;
