@@ -6,9 +6,13 @@
 //! and a client that has crashed releases nothing.
 //!
 //! # The idea
-//! Those who wait find out by themselves. Each watches only the two places before its own. The first two of a queue watch
+//! Those who wait find out by themselves. Each watches only two places before its own. The first two of a queue watch
 //! the lease too. So a release reaches two clients, however many wait: the first one tries at once, and the second one a
 //! little later, in case the first one is paused.
+//!
+//! Finding the two nearest places means reading the whole queue. If a thousand sessions did that as they join, etcd would answer nothing else
+//! for seconds. But any two earlier places show that a session is not at the front. So it takes them from a sample of the queue, and from a
+//! larger one when they leave.
 //!
 //! A watch begins a moment after it was asked for. So every step first opens its watches, and then reads what they may
 //! have missed.
@@ -23,7 +27,10 @@ use crate::{
     layout::{Layout, session_of},
     places::{Neighbour, Place, QueueKeys},
     queue::places,
-    rpc::{Client, KeyValue, RangeRequest, TxnRequest, get, range_request::SortOrder, read_at},
+    rpc::{
+        Client, KeyValue, RangeRequest, TxnRequest, TxnResponse, count_at, get, get_range, none_made_before,
+        range_request::SortOrder, read_at,
+    },
     watches::Watches,
 };
 
@@ -92,19 +99,36 @@ impl Follower {
         }
     }
 
-    /// The last two places before this one, the nearest first, and about how many there are in all.
+    /// Two places before this one, the nearer first, and about how many there are in all. If there are fewer, all of them.
     async fn before(&mut self) -> Result<(Vec<Neighbour>, usize), Status> {
-        let all = places(&self.layout, &self.place.name, SortOrder::Descend, 2);
-        let request = RangeRequest { max_create_revision: self.place.joined - 1, ..all };
-        let read = |place: KeyValue| {
-            Some(Neighbour { key: String::from_utf8(place.key).ok()?, joined: place.create_revision })
+        let Place { session, ref name, joined } = self.place;
+        let samples: [String; 3] = self.layout.queue_samples(session, name);
+        let (all, mut tried): (&str, usize) = (&samples[2], 0);
+        let last_two = |sample: &str| {
+            get_range(RangeRequest {
+                max_create_revision: joined - 1,
+                ..places(sample, SortOrder::Descend, 2)
+            })
         };
-        let queue = self.client.call(request).await?;
-        let found: Vec<Neighbour> = queue.kvs.into_iter().filter_map(read).collect();
-        self.places.stands_behind(&self.place, found.first().cloned());
-        // The count ignores the filter.
-        let ahead: usize = if found.len() < 2 { found.len() } else { queue.count.try_into().unwrap_or(2) };
-        Ok((found, ahead))
+        let count = get_range(RangeRequest { count_only: true, ..places(all, SortOrder::None, 0) });
+        let neighbour = |place: &KeyValue| {
+            Some(Neighbour { key: String::from_utf8(place.key.clone()).ok()?, joined: place.create_revision })
+        };
+        loop {
+            // A session that is the first of its samples reads the whole queue at once.
+            let compare = samples[tried..2].iter().map(|sample| none_made_before(sample, joined)).collect();
+            let [success, failure] =
+                [all, &samples[tried]].map(|sample| vec![last_two(sample), count.clone()]);
+            let read: TxnResponse = self.client.call(TxnRequest { compare, success, failure }).await?;
+            let found: Vec<Neighbour> = read_at(&read.responses, 0).iter().filter_map(neighbour).collect();
+            if read.succeeded || found.len() == 2 {
+                self.places.stands_behind(&self.place, found.first().cloned());
+                let ahead: usize =
+                    if found.len() < 2 { found.len() } else { count_at(&read.responses, 1).max(2) };
+                return Ok((found, ahead));
+            }
+            tried += 1;
+        }
     }
 
     async fn look(&mut self, before: &[Neighbour], own: &str, holder: &str) -> Result<Sight, Status> {

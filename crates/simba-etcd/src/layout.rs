@@ -53,6 +53,9 @@
 //!   by its own clock, from the receipt of the answer or of the event with that revision. The same transaction deletes the
 //!   key of the session that let its turn pass.
 //!
+//! etcd reads every key of a range that it compares or sorts, and refuses keep-alives while such work delays its writes. So comparisons and
+//! reads begin with a sample of the queue ([`Layout::queue_samples`]), which in a long queue already contains an earlier place.
+//!
 //! `follower.rs` tells how a session learns that it is its turn. Versions without queues compare nothing of this, and get
 //! a free lease whenever they ask.
 //!
@@ -181,6 +184,13 @@ impl Layout {
     /// All places in the queue of a lease.
     pub(crate) fn queue(&self, name: &LeaseName) -> String {
         format!("{}q/{name}/", self.0)
+    }
+
+    /// The places of the sessions that share two leading digits with this one, of those that share one, and all. Ids are random, so these
+    /// are a 128th of the queue, an eighth, and the whole.
+    pub(crate) fn queue_samples(&self, lease: i64, name: &LeaseName) -> [String; 3] {
+        let id: String = format!("{lease:016x}");
+        [2, 1, 0].map(|digits| self.queue(name) + &id[..digits])
     }
 
     pub(crate) fn claim(&self, name: &LeaseName) -> String {

@@ -356,7 +356,7 @@ fn take(
         TxnRequest { compare: known, success, failure: vec![nested(new)] }
     };
     TxnRequest {
-        compare: is_open(layout, name, &asking.right),
+        compare: is_open(layout, lease, name, &asking.right),
         success: vec![nested(if_open)],
         failure: reads(refusal(layout, lease, name, asking)),
     }

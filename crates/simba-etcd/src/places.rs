@@ -38,7 +38,7 @@ struct Memory {
     kept_at: Option<i64>,
 }
 
-/// The place before a session's own. While it exists, that session is not the first.
+/// A place before a session's own. While it exists, that session is not the first.
 #[derive(Clone, Debug)]
 pub(crate) struct Neighbour {
     pub(crate) key: String,

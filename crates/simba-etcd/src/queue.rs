@@ -62,11 +62,10 @@ impl Kept {
     }
 }
 
-/// The first or the last places of a queue: only their keys and revisions, and on etcd 3.7 not their leases.
-pub(crate) fn places(layout: &Layout, name: &LeaseName, order: SortOrder, limit: i64) -> RangeRequest {
-    let queue = layout.queue(name);
+/// The first or the last places of a queue, or of a sample of it: only their keys and revisions, and on etcd 3.7 not their leases.
+pub(crate) fn places(queue: &str, order: SortOrder, limit: i64) -> RangeRequest {
     RangeRequest {
-        range_end: behind(&queue),
+        range_end: behind(queue),
         key: queue.into(),
         limit,
         sort_order: order.into(),
@@ -78,23 +77,20 @@ pub(crate) fn places(layout: &Layout, name: &LeaseName, order: SortOrder, limit:
 
 /// Compares that a name is free, and not kept from the session. etcd stops at the first comparison that fails. So the one that reads the
 /// whole queue comes last.
-pub(crate) fn is_open(layout: &Layout, name: &LeaseName, right: &Right) -> Vec<Compare> {
+pub(crate) fn is_open(layout: &Layout, lease: i64, name: &LeaseName, right: &Right) -> Vec<Compare> {
     let mut compare: Vec<Compare> = vec![made_at(&layout.holder(name), 0)];
-    if let Right::IfFirst(_, Some(Neighbour { key, joined })) = right {
-        compare.push(not_made_at(key, *joined));
-    }
-    compare.extend(may_take(layout, name, right));
-    compare
-}
-
-fn may_take(layout: &Layout, name: &LeaseName, right: &Right) -> Option<Compare> {
     match right {
-        Right::Always => None,
-        Right::IfNobodyWaits => Some(none(&layout.queue(name))),
-        Right::IfFirst(joined, _) => Some(none_made_before(&layout.queue(name), *joined)),
+        Right::Always => {}
+        Right::IfNobodyWaits => compare.extend(layout.queue_samples(lease, name).map(|sample| none(&sample))),
+        Right::IfFirst(joined, neighbour) => {
+            compare.extend(neighbour.iter().map(|Neighbour { key, joined }| not_made_at(key, *joined)));
+            compare
+                .extend(layout.queue_samples(lease, name).map(|sample| none_made_before(&sample, *joined)));
+        }
         // Each term writes the record.
-        Right::Since(free_at, _) => Some(not_written_after(&layout.record(name), *free_at)),
+        Right::Since(free_at, _) => compare.push(not_written_after(&layout.record(name), *free_at)),
     }
+    compare
 }
 
 /// What follows if a name is not open. A session that waits joins the queue, unless it is the owner itself. Any other reads the first
@@ -110,7 +106,7 @@ pub(crate) fn refusal(layout: &Layout, lease: i64, name: &LeaseName, asking: &As
         };
         vec![nested(is_free), nested(join)]
     } else {
-        let first = vec![get_range(places(layout, name, SortOrder::Ascend, 1))];
+        let first = vec![get_range(places(&layout.queue(name), SortOrder::Ascend, 1))];
         vec![nested(TxnRequest { success: first, ..is_free })]
     };
     TxnRequest { success, ..TxnRequest::default() }

@@ -53,7 +53,7 @@ pub(crate) async fn pass_first(
 ) -> Result<bool, Status> {
     let record: String = layout.record(name);
     let mut compare: Vec<Compare> = vec![not_written_after(&record, free_at)];
-    let success = vec![get_range(places(layout, name, SortOrder::Ascend, 1)), get(&record)];
+    let success = vec![get_range(places(&layout.queue(name), SortOrder::Ascend, 1)), get(&record)];
     let found: TxnResponse =
         client.call(TxnRequest { compare: compare.clone(), success, failure: Vec::new() }).await?;
     let first: Option<&KeyValue> = read_at(&found.responses, 0).first();
