@@ -5,12 +5,16 @@
 //! longer than a call may take. If each client then gives up and starts another one, the server serves only logins that were given up.
 //!
 //! # The idea
-//! The oldest login goes on. Later calls still start their own, because its way to the server may be cut, and take the first result.
+//! The oldest login goes on. While the server answers renewals and no other login is quicker, later calls wait for that one. Otherwise its
+//! way to the server may be cut, so they start their own, and take the first result.
 //!
 //! # Limits
+//! A single login that hangs while the server answers renewals delays the calls of its connection for 30 s.
+//!
 //! The server may fail while a late connection waits for a call. Then that call fails, and the next one logs in again.
 
 use std::{
+    future::pending,
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     time::Duration,
 };
@@ -23,8 +27,16 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+use super::{
+    call::Deadline,
+    line::{Line, LoginStart},
+};
+
 /// How long a login goes on without its call.
 const GOES_ON: Duration = Duration::from_secs(60);
+
+/// How long calls rely on it. A load balancer may have sent it to a dead server.
+const TRUSTED: Duration = Duration::from_secs(30);
 
 /// How long its connection waits for a call. By default a candidate that has backed off returns within this time.
 const WAITS: Duration = Duration::from_secs(15);
@@ -34,19 +46,39 @@ type Login<C> = BoxFuture<'static, Result<C, Failure>>;
 /// At most one login without a call. It ends when this is dropped.
 pub(crate) struct LateLogin<C> {
     task: Mutex<JoinSet<()>>,
+    /// How that login began, and until when calls rely on it.
+    start: Mutex<Option<(LoginStart, Deadline)>>,
     arrival: Arc<Arrival<C>>,
 }
 
 impl<C: Send + 'static> LateLogin<C> {
     pub(crate) fn new() -> Self {
         let arrival: Arrival<C> = Arrival { offered: Mutex::default(), came: Notify::new() };
-        Self { task: Mutex::default(), arrival: Arc::new(arrival) }
+        Self { task: Mutex::default(), start: Mutex::default(), arrival: Arc::new(arrival) }
+    }
+
+    /// Whether the late login seems to wait in the server's queue, where another one would only wait behind it.
+    fn is_queued(&self, line: &Line) -> bool {
+        let mut task: MutexGuard<'_, JoinSet<()>> = lock(&self.task);
+        let is_running: bool = task.try_join_next().is_none() && !task.is_empty();
+        is_running
+            && lock(&self.start)
+                .is_some_and(|(start, trusted)| line.is_queued(start) && !trusted.left().is_zero())
     }
 
     /// Returns the late connection or the result of `login`, whichever comes first. If this future is dropped, `login` may go on.
-    pub(crate) async fn or(&self, login: Login<C>) -> Result<C, Failure> {
+    pub(crate) async fn or(&self, login: Login<C>, line: &Line, deadline: Deadline) -> Result<C, Failure> {
+        if self.is_queued(line) {
+            // With less time the call would probably time out, which closes the connection. The next call gets it instead.
+            let Ok(connection) = timeout(deadline.left() / 2, self.arrival.next()).await else {
+                return pending().await;
+            };
+            *lock(&self.task) = JoinSet::new();
+            return Ok(connection);
+        }
+        let start = (line.login_starts(), Deadline::after(TRUSTED));
         let mut running: RunningLogin<'_, C> =
-            RunningLogin { late: self, login: None, runtime: Handle::current() };
+            RunningLogin { late: self, login: None, start, runtime: Handle::current() };
         let first: Result<C, Failure> = tokio::select! {
             biased;
             connection = self.arrival.next() => Ok(connection),
@@ -59,10 +91,11 @@ impl<C: Send + 'static> LateLogin<C> {
         first
     }
 
-    fn adopt(&self, login: Login<C>, runtime: &Handle) {
+    fn adopt(&self, login: Login<C>, start: (LoginStart, Deadline), runtime: &Handle) {
         let mut task: MutexGuard<'_, JoinSet<()>> = lock(&self.task);
         if task.is_empty() || task.try_join_next().is_some() {
             task.spawn_on(Arc::clone(&self.arrival).offer(login), runtime);
+            *lock(&self.start) = Some(start);
         }
     }
 }
@@ -71,13 +104,14 @@ impl<C: Send + 'static> LateLogin<C> {
 struct RunningLogin<'a, C: Send + 'static> {
     late: &'a LateLogin<C>,
     login: Option<Login<C>>,
+    start: (LoginStart, Deadline),
     runtime: Handle,
 }
 
 impl<C: Send + 'static> Drop for RunningLogin<'_, C> {
     fn drop(&mut self) {
         if let Some(login) = self.login.take() {
-            self.late.adopt(login, &self.runtime);
+            self.late.adopt(login, self.start, &self.runtime);
         }
     }
 }
@@ -125,13 +159,45 @@ mod tests {
     use super::*;
     use simba_backend::{Effect, FailureKind};
 
+    const LIMIT: Duration = Duration::from_secs(5);
+
     /// A call of 5 s whose own login takes so many seconds. That number also stands for the connection.
     async fn call(late: &LateLogin<u64>, seconds: u64) -> Option<u64> {
+        call_on(&Line::default(), late, seconds).await
+    }
+
+    async fn call_on(line: &Line, late: &LateLogin<u64>, seconds: u64) -> Option<u64> {
         let login: Login<u64> = Box::pin(async move {
             sleep(Duration::from_secs(seconds)).await;
             Ok(seconds)
         });
-        timeout(Duration::from_secs(5), late.or(login)).await.ok().map(Result::unwrap)
+        timeout(LIMIT, late.or(login, line, Deadline::after(LIMIT))).await.ok().map(Result::unwrap)
+    }
+
+    /// A login that takes so many seconds has outlived its call, and the server has answered a renewal since.
+    async fn queued(seconds: u64) -> (Line, LateLogin<u64>) {
+        let (line, late) = (Line::default(), LateLogin::new());
+        assert_eq!(call_on(&line, &late, seconds).await, None);
+        line.renew(LIMIT, async |_| Ok(()), async |_| Ok(())).await.unwrap();
+        (line, late)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn calls_wait_for_a_queued_login_and_keep_half_of_their_time() {
+        let (line, late) = queued(12).await;
+        assert_eq!([call_on(&line, &late, 1).await, call_on(&line, &late, 1).await], [None, Some(12)]);
+        let (line, late) = queued(9).await;
+        assert_eq!([call_on(&line, &late, 1).await, call_on(&line, &late, 1).await], [None, Some(9)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn calls_do_not_wait_for_a_login_that_was_overtaken_or_hangs() {
+        let (line, late) = queued(3_600).await;
+        line.log_in(async { Ok(()) }).await.unwrap();
+        assert_eq!(call_on(&line, &late, 1).await, Some(1));
+        let (line, late) = queued(3_600).await;
+        sleep(TRUSTED.saturating_sub(LIMIT)).await;
+        assert_eq!(call_on(&line, &late, 1).await, Some(1));
     }
 
     #[tokio::test(start_paused = true)]
@@ -159,7 +225,9 @@ mod tests {
         let late: LateLogin<u64> = LateLogin::new();
         assert_eq!(call(&late, 6).await, None);
         let full: Failure = Failure::new(FailureKind::Busy, Effect::None, "too many clients");
-        assert!(late.or(Box::pin(async { Err(full) })).await.is_err());
+        assert!(
+            late.or(Box::pin(async { Err(full) }), &Line::default(), Deadline::after(LIMIT)).await.is_err()
+        );
         sleep(WAITS / 2).await;
         assert_eq!(call(&late, 7).await, Some(6));
     }

@@ -44,6 +44,17 @@ pub struct Line {
     pace: Pace,
     /// Each running login has a clone.
     logins: Arc<()>,
+    /// How many logins have succeeded.
+    logged_in: AtomicU64,
+    /// How many renewals were answered.
+    renewed: AtomicU64,
+}
+
+/// The counts of a [`Line`] when a login began.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LoginStart {
+    logged_in: u64,
+    renewed: u64,
 }
 
 /// When a connection was used last.
@@ -131,7 +142,23 @@ impl Line {
         login: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
         let (_running, start) = (Arc::clone(&self.logins), Instant::now());
-        login.await.inspect(|_| self.pace.took(start.elapsed() / 4))
+        let connection: T = login.await?;
+        self.pace.took(start.elapsed() / 4);
+        self.logged_in.fetch_add(1, Ordering::Relaxed);
+        Ok(connection)
+    }
+
+    pub(crate) fn login_starts(&self) -> LoginStart {
+        LoginStart {
+            logged_in: self.logged_in.load(Ordering::Relaxed),
+            renewed: self.renewed.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Whether an unfinished login seems to wait in the server's queue: the server has answered since, and no other login has overtaken it.
+    pub(crate) fn is_queued(&self, start: LoginStart) -> bool {
+        let now: LoginStart = self.login_starts();
+        now.renewed != start.renewed && now.logged_in == start.logged_in
     }
 
     /// Makes a call, and remembers how long it took.
@@ -140,6 +167,7 @@ impl Line {
         let answered = call.await;
         if answered.is_ok() {
             self.pace.took(start.elapsed());
+            self.renewed.fetch_add(1, Ordering::Relaxed);
         }
         answered
     }

@@ -140,7 +140,7 @@ impl<C: Connector> Slot<C> {
 
     async fn connect(&self, deadline: Deadline) -> Result<Open<C::Connection>, Failure> {
         let (connector, own) = (&*self.0.connector, Arc::clone(&self.0.connector));
-        let Link { hosts, primary, .. } = connector.link();
+        let Link { hosts, primary, line } = connector.link();
         let epoch = primary.epoch();
         let login =
             Box::pin(
@@ -149,7 +149,7 @@ impl<C: Connector> Slot<C> {
         let late = |_| hosts.take_refusal().unwrap_or_else(|| connector.timed_out(Effect::None));
         let mut open = tokio::select! {
             biased;
-            open = timeout_at(deadline.0, self.0.late_login.or(login)) => open.map_err(late)??,
+            open = timeout_at(deadline.0, self.0.late_login.or(login, line, deadline)) => open.map_err(late)??,
             // A silent host must not hide a wrong password. If it is only slow, the next call gets its login.
             refusal = hosts.final_refusal() => return Err(refusal),
         };
