@@ -4,15 +4,16 @@
 //! Only a mark of a term that is over justifies a termination. Other blockers are reported. Decision 37 goes through the races.
 
 use std::{
+    collections::HashSet,
     future::Future,
     sync::{
-        Mutex, PoisonError,
+        Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
-use simba_backend::{Acquired, Effect, Failure, FailureKind, Finding, LeaseName, Level, Outcome};
+use simba_backend::{Acquired, Effect, Failure, FailureKind, Finding, Grant, LeaseName, Level, Outcome};
 use simba_store::{Connector, Deadline, Slot};
 use tokio::time::sleep;
 
@@ -22,6 +23,8 @@ use crate::names::StoredNames;
 const SETTLE: Duration = Duration::from_millis(100);
 /// The least time between two searches for a lease. A contended lock is refused thousands of times a second.
 const INTERVAL: Duration = Duration::from_millis(250);
+/// A client that has had this many grants at once always counts as an owner.
+const REMEMBERED: usize = 64;
 
 /// The statements of one kind of server.
 pub(crate) trait Dialect: Connector + Sized {
@@ -208,7 +211,9 @@ pub(crate) async fn force_release<D: Dialect, T, F: Future<Output = Result<T, Fa
 /// Decides when a node looks for blockers.
 #[derive(Default)]
 pub(crate) struct Searches {
-    has_owned: AtomicBool,
+    /// The grants that were not released, and whether there were ever too many to remember.
+    grants: Mutex<HashSet<Grant>>,
+    has_overflowed: AtomicBool,
     next: Mutex<Option<Deadline>>,
 }
 
@@ -240,13 +245,39 @@ impl Searches {
                 Err(blocked) => return Err(blocked),
             }
         }
-        self.has_owned.fetch_or(has_won(&acquired), Ordering::Relaxed);
+        self.remember(names, &acquired);
         Ok(acquired)
     }
 
-    /// Whether a renewal should also ask if a fenced write may be waiting. Only an owner has a token to write with.
-    pub(crate) fn has_owned(&self) -> bool {
-        self.has_owned.load(Ordering::Relaxed)
+    fn grants(&self) -> MutexGuard<'_, HashSet<Grant>> {
+        self.grants.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn remember(&self, names: &[LeaseName], acquired: &Acquired) {
+        let Acquired::Judged { outcomes, .. } = acquired else { return };
+        let won = names.iter().zip(outcomes).filter_map(|(name, outcome)| match outcome {
+            Outcome::Won { token } => Some(Grant { name: name.clone(), token: *token }),
+            Outcome::Held(_) => None,
+        });
+        let mut grants: MutexGuard<'_, HashSet<Grant>> = self.grants();
+        let room: usize = REMEMBERED.saturating_sub(grants.len());
+        grants.extend(won.take(room));
+        self.has_overflowed.fetch_or(grants.len() == REMEMBERED, Ordering::Relaxed);
+    }
+
+    /// Forgets grants that their owner gives up. Only PostgreSQL does: on MySQL the renewals of former owners also delete old marks.
+    #[cfg(feature = "postgres")]
+    pub(crate) fn forget(&self, released: &[Grant]) {
+        let mut grants: MutexGuard<'_, HashSet<Grant>> = self.grants();
+        for grant in released {
+            grants.remove(grant);
+        }
+    }
+
+    /// Whether a renewal should also ask if a fenced write may be waiting. Only an owner has a token to write with, and on PostgreSQL the
+    /// question reads the locks of all connections.
+    pub(crate) fn may_own(&self) -> bool {
+        self.has_overflowed.load(Ordering::Relaxed) || !self.grants().is_empty()
     }
 
     fn is_due(&self) -> bool {
@@ -273,4 +304,34 @@ pub(crate) fn unblock_rows<D: Dialect>(slot: &Slot<D>, limit: Duration) {
 fn has_won(acquired: &Acquired) -> bool {
     let is_won = |outcome: &Outcome| matches!(outcome, Outcome::Won { .. });
     matches!(acquired, Acquired::Judged { outcomes, .. } if outcomes.iter().any(is_won))
+}
+
+#[cfg(all(test, feature = "postgres"))]
+mod tests {
+    use simba_backend::FencingToken;
+
+    use super::*;
+
+    fn win(searches: &Searches, name: &str, token: u64) -> [Grant; 1] {
+        let (name, token) = (LeaseName::new(name).unwrap(), FencingToken::new(token).unwrap());
+        let acquired = Acquired::Judged { step: Default::default(), outcomes: vec![Outcome::Won { token }] };
+        searches.remember(std::slice::from_ref(&name), &acquired);
+        [Grant { name, token }]
+    }
+
+    #[test]
+    fn a_client_counts_as_an_owner_until_it_has_released_every_grant() {
+        let searches = Searches::default();
+        assert!(!searches.may_own());
+        let [earlier, later] = [1, 2].map(|token| win(&searches, "a", token));
+        searches.forget(&earlier);
+        searches.forget(&earlier);
+        assert!(searches.may_own());
+        searches.forget(&later);
+        assert!(!searches.may_own());
+
+        let many: Vec<_> = (0..=REMEMBERED).map(|n| win(&searches, &format!("a.{n}"), 1)).collect();
+        many[..REMEMBERED].iter().for_each(|grant| searches.forget(grant));
+        assert!(searches.may_own(), "the last one was not remembered");
+    }
 }

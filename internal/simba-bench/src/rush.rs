@@ -16,7 +16,7 @@ use crate::{
 
 const CLIENTS: [usize; 3] = [40, 200, 1_000];
 /// How long a crowd may take.
-const LONGEST: Duration = Duration::from_secs(60);
+const LONGEST: Duration = Duration::from_secs(180);
 
 pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     for store in STORES.into_iter().filter(|&store| store != "memory" && wanted.has_on("rush", store)) {

@@ -150,7 +150,7 @@ impl Backend for MysqlBackend {
         // No session has a version that the server cannot store, so it counts as unknown.
         let known = known.filter(|version| i64::try_from(version.0).is_ok());
         let known = known.map_or_else(|| "null".to_owned(), |version| version.0.to_string());
-        let has_owned = self.0.searches.has_owned();
+        let has_owned = self.0.searches.may_own();
         let marks = if has_owned { locks::notable_marks() } else { String::new() };
         let text = format!("call simba_keep_alive(x'{session}', {known}){marks}");
         let text = &text;

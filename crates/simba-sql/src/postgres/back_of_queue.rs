@@ -9,10 +9,15 @@
 use std::{collections::HashSet, time::Duration};
 
 use simba_backend::{Acquired, Failure, LeaseName, Outcome};
-use tokio::sync::watch;
+use simba_store::Deadline;
+use tokio::{sync::watch, time::timeout};
 use tokio_postgres::{Error, types::Type};
 
-use super::{calls::MarkedClient, config::PostgresConfig, connection::step};
+use super::{
+    calls::MarkedClient,
+    config::PostgresConfig,
+    connection::{STEP, step},
+};
 use crate::names::StoredNames;
 
 /// The notification that a long queue moves; see `simba_call`.
@@ -21,9 +26,15 @@ pub(crate) const LONG_QUEUE: &str = "!";
 const FRONT: u32 = 12;
 /// A client that waits for more leases always listens.
 const MOST_NAMES: usize = 8;
-/// The time of a handover, as a client first assumes it, and at most.
-const FIRST_PACE: Duration = Duration::from_millis(1);
-const SLOWEST_PACE: Duration = Duration::from_millis(4);
+/// The time of a handover, as a client first assumes it, and at most while the server answers quickly.
+const FIRST_PACE: Duration = Duration::from_millis(2);
+const SLOWEST_PACE: Duration = Duration::from_millis(20);
+
+/// A queue that stands still may resume at full speed, so it raises the assumed time no further than this.
+const STILL_PACE: Duration = Duration::from_millis(4);
+/// Limits the turns that are missed when an overloaded server recovers.
+const LONGEST_NAP: Duration = Duration::from_secs(8);
+
 /// If handovers are further apart, listening costs less than reading.
 const SLOW: Duration = Duration::from_millis(50);
 
@@ -98,18 +109,103 @@ impl Position {
         let first: Option<u32> = step(config, self.ahead(client, names)).await?;
         let Some(first) = first.filter(|ahead| *ahead >= 2 * FRONT) else { return Ok(false) };
         step(config, client.run_short("unlisten *")).await?;
-        let (mut ahead, mut pace, mut slept) = (first, FIRST_PACE, Duration::ZERO);
-        while slept <= SLOW * (first.saturating_sub(ahead) + 2) {
-            let nap: Duration = pace * ahead / 2;
-            if tokio::time::timeout(nap, self.awaited.changed()).await.is_ok() {
+        let mut estimate = Estimate::new(first);
+        while let Some(nap) = estimate.nap() {
+            if timeout(nap, self.awaited.changed()).await.is_ok() {
                 break;
             }
-            let Some(now) = step(config, self.ahead(client, names)).await? else { break };
-            pace = (nap / ahead.saturating_sub(now).max(1)).min(SLOWEST_PACE);
-            (ahead, slept) = (now, slept + nap);
+            let limit = Deadline::after(STEP);
+            let Some(ahead) = step(config, self.ahead(client, names)).await? else { break };
+            estimate.update(nap, ahead, STEP.saturating_sub(limit.left()));
         }
         step(config, client.run_short(&format!("listen simba_freed; listen simba_turn_{}", self.listener)))
             .await?;
         Ok(true)
+    }
+}
+
+/// Decides when a client reads its position next.
+struct Estimate {
+    first: u32,
+    ahead: u32,
+    /// The assumed time of a handover.
+    pace: Duration,
+    /// Its time during the last nap.
+    measured: Duration,
+    slept: Duration,
+    slowest_read: Duration,
+}
+
+impl Estimate {
+    const fn new(ahead: u32) -> Self {
+        Self {
+            first: ahead,
+            ahead,
+            pace: FIRST_PACE,
+            measured: STILL_PACE,
+            slept: Duration::ZERO,
+            slowest_read: Duration::ZERO,
+        }
+    }
+
+    /// The time until the next read; `None` if the queue is so slow that the client should listen. More listeners would only add to an
+    /// overload, so slow reads make it more patient, and so does a position far back.
+    fn nap(&self) -> Option<Duration> {
+        let patience: Duration =
+            SLOW.max(self.slowest_read * 4) * (self.first.saturating_sub(self.ahead) + self.ahead / 4);
+        (self.slept <= patience).then(|| LONGEST_NAP.min(self.pace * self.ahead / 2))
+    }
+
+    /// Takes the position after a nap, and how long the read took. No handover is quicker than a read.
+    fn update(&mut self, nap: Duration, ahead: u32, read: Duration) {
+        let served: u32 = self.ahead.saturating_sub(ahead);
+        let measured: Duration =
+            (nap + read).checked_div(served).unwrap_or(STILL_PACE.max(self.pace).max(read));
+        // A single slow measurement may contain a standstill.
+        let before: Duration = std::mem::replace(&mut self.measured, measured);
+        self.pace = measured.min(before).min(self.pace * 2).min(SLOWEST_PACE.max(read));
+        (self.ahead, self.slept, self.slowest_read) = (ahead, self.slept + nap, self.slowest_read.max(read));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    /// A client behind `first` others, in a queue that stands still for a while and then moves. Returns its reads, and how many are before
+    /// it when it listens again.
+    fn approach(first: u32, still: Duration, handover: Duration, read: Duration) -> (u32, u32) {
+        let (mut estimate, mut now, mut reads) = (Estimate::new(first), Duration::ZERO, 0);
+        while let Some(nap) = estimate.nap().filter(|_| estimate.ahead >= FRONT) {
+            (now, reads) = (now + nap + read, reads + 1);
+            let served = u32::try_from(now.saturating_sub(still).as_micros() / handover.as_micros()).unwrap();
+            estimate.update(nap, first.saturating_sub(served), read);
+        }
+        (reads, estimate.ahead)
+    }
+
+    #[test]
+    fn a_client_listens_shortly_before_its_turn_also_after_a_standstill() {
+        for first in [24, 200, 1_000] {
+            for handover in [3, 10, 20].map(|ms| MS * ms) {
+                for still in [Duration::ZERO, MS * 5 * first] {
+                    let (reads, ahead) = approach(first, still, handover, MS);
+                    assert!(
+                        (1..FRONT).contains(&ahead) && reads <= 20,
+                        "{first} {handover:?} {still:?}: {reads}, {ahead}"
+                    );
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_client_listens_in_a_slow_queue_but_not_on_an_overloaded_server() {
+        let (reads, ahead) = approach(1_000, Duration::ZERO, MS * 250, MS);
+        assert!(ahead > 900 && reads <= 10, "{reads}, {ahead}");
+        let (reads, ahead) = approach(1_000, Duration::ZERO, MS * 250, MS * 100);
+        assert!((1..FRONT).contains(&ahead) && reads <= 50, "{reads}, {ahead}");
     }
 }

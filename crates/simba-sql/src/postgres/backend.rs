@@ -211,7 +211,7 @@ impl Backend for PostgresBackend {
             (&known, Type::INT8),
             (&self.config().broadcast, Type::BOOL),
             (&lock_wait(limit), Type::INT4),
-            (&self.0.searches.has_owned(), Type::BOOL),
+            (&self.0.searches.may_own(), Type::BOOL),
         ];
         const RENEW: Either = Either(
             concat!(
@@ -303,6 +303,7 @@ impl Backend for PostgresBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<Released, Failure> {
+        self.0.searches.forget(grants);
         let call = |part, limit| self.release_part(session, part, limit);
         parts::release(&self.config().shown(), grants, limit, call).await
     }
