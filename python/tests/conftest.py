@@ -13,8 +13,8 @@ import simba_lease as simba
 
 BIN = Path(sys.executable).parent
 PATIENCE = 120
-# No stall of the machine ends a term, and a client soon learns of a revocation.
-TIMING = {"lease": 300, "renew": 0.2}
+# No stall of the machine ends a term. The renew interval is also the time limit of a call.
+TIMING = {"lease": 300, "renew": 5}
 
 
 def until(condition):

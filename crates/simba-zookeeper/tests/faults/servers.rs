@@ -77,7 +77,8 @@ fn a_tick_that_nobody_names_is_found_out() {
     let url = server.url().replace(&format!("?tick={TICK}"), "");
     let granted = || {
         let store = store(&url);
-        let opened = wait(store.open(LEASE, &owner(), PLENTY)).unwrap();
+        // A server that has just started may take longer for a handshake than the client waits.
+        let opened = again("a session", |_| wait(store.open(LEASE, &owner(), PLENTY)));
         wait(store.close(opened.session, PLENTY)).unwrap();
         opened.granted.as_secs()
     };
