@@ -159,7 +159,7 @@ fn azure(config: &BucketConfig, env: &Settings) -> Result<(MicrosoftAzureBuilder
 #[cfg(test)]
 mod tests {
     use object_store::gcp::GoogleConfigKey;
-    use simba_services::Folder;
+    use simba_services::Directory;
 
     use super::*;
 
@@ -183,7 +183,7 @@ mod tests {
     fn on_amazon_the_url_overrides_the_environment_and_that_overrides_the_profile() {
         use AmazonS3ConfigKey::{AccessKeyId, Region, S3Endpoint, SecretAccessKey, Token};
 
-        let home = Folder::new(None);
+        let home = Directory::new(None);
         let directory = PathBuf::from(home.make(".aws"));
         std::fs::write(directory.join("config"), CONFIG).unwrap();
         std::fs::write(directory.join("credentials"), CREDENTIALS).unwrap();

@@ -70,7 +70,7 @@ pub(crate) async fn connect_as(
         builder = builder.advertise(address);
     }
     builder = builder.drainable(drainable == Drainable::Yes);
-    // A short run on a host without a folder for sockets is no reason for a mail by cron.
+    // A short run on a host without a directory for sockets is no reason for a mail by cron.
     let is_service = patience == Patience::Endless || log::style().verbose;
     // One function, since each has a thread of its own.
     let (mut outage, mut held_up) = (Outage::default(), String::new());

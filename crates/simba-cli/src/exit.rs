@@ -19,7 +19,7 @@ pub(crate) const INTERNAL: u8 = 70;
 pub(crate) const OUTPUT: u8 = 74;
 /// The lease is busy, or a wait timed out.
 pub(crate) const BUSY: u8 = 75;
-/// Missing rights.
+/// Missing privileges.
 pub(crate) const DENIED: u8 = 77;
 /// The settings contradict each other.
 pub(crate) const CONFIG: u8 = 78;

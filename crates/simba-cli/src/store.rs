@@ -67,10 +67,11 @@ fn options(settings: &Settings, how: Open) -> Result<StoreOptions, Exit> {
     }
     if how == Open::Create
         && settings.url_is_default
-        && let Some(folder) = file_at(&settings.url).as_deref().and_then(Path::parent)
+        && let Some(directory) = file_at(&settings.url).as_deref().and_then(Path::parent)
     {
-        fs::create_dir_all(folder).map_err(|error| {
-            let text = format!("cannot create {}: {error}; use --url sqlite:/path/to.db", folder.display());
+        fs::create_dir_all(directory).map_err(|error| {
+            let text =
+                format!("cannot create {}: {error}; use --url sqlite:/path/to.db", directory.display());
             Exit::new(DENIED, text)
         })?;
     }

@@ -6,10 +6,10 @@
 //! Under a progress timeout, `SIMBA_PROGRESS_SOCK` names another socket. It answers the same, and each connection counts as progress.
 //!
 //! # Two addresses
-//! One address of each socket is a file, which any program can connect to. It is missing if no folder for temporary files is writable, or the disk is full, and
-//! somebody may sweep it away. So another one has the same name in the kernel's own name space, which needs no folder. Each user of the
-//! host can connect there, and could take the name after the keeper's end. So a client asks only a process of its own user, or of root,
-//! which may have started the command with fewer rights.
+//! One address of each socket is a file, which any program can connect to. It is missing if no temporary directory is writable or the disk
+//! is full, and a cleanup job may delete it. So another one has the same name in the abstract namespace, which needs no directory. Each user of
+//! the host can connect there, and could take the name after the keeper exits. So a client asks only a process of its own user, or of root,
+//! which may have started the command with fewer privileges.
 
 use std::{
     fs,
@@ -44,25 +44,25 @@ pub(crate) const PROGRESS_VARIABLE: &str = "SIMBA_PROGRESS_SOCK";
 /// How long to wait for the keeper, which answers at once.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// The sockets. Dropping them removes the file and its folder.
+/// The sockets. Dropping them removes the file and its directory.
 #[derive(Debug)]
 pub(crate) struct TermSocket {
     path: PathBuf,
     /// Each with whether a connection counts as progress.
     listeners: Vec<(UnixListener, bool)>,
     /// Only this user may enter it.
-    _folder: Option<TempDir>,
+    _directory: Option<TempDir>,
 }
 
 impl TermSocket {
     /// Must be called within a runtime.
     pub(crate) fn open(with_progress: bool) -> io::Result<Self> {
         let only_this_user = fs::Permissions::from_mode(0o700);
-        let folder = tempfile::Builder::new().prefix("simba-").permissions(only_this_user).tempdir().ok();
-        let path = match &folder {
+        let directory = tempfile::Builder::new().prefix("simba-").permissions(only_this_user).tempdir().ok();
+        let path = match &directory {
             // A longer path fits into no address.
-            Some(folder) if kernel_address(&progress_path(&folder.path().join("term"))).is_ok() => {
-                folder.path().join("term")
+            Some(directory) if kernel_address(&progress_path(&directory.path().join("term"))).is_ok() => {
+                directory.path().join("term")
             }
             // The instant keeps apart what containers with the same process ids run.
             _ => format!("simba-{}-{}", std::process::id(), boot_nanos()).into(),
@@ -71,7 +71,7 @@ impl TermSocket {
         if with_progress {
             listeners.extend(listen(&progress_path(&path))?.map(|listener| (listener, true)));
         }
-        Ok(Self { path, listeners, _folder: folder })
+        Ok(Self { path, listeners, _directory: directory })
     }
 
     /// The variables for the command. Without a timeout of its own, it inherits the progress socket of an outer `simba`.

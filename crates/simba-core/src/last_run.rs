@@ -2,12 +2,12 @@
 //!
 //! # The problem
 //! The record has one instant, one token and one flag, and processes of older versions read and write it too. People
-//! want to know how the last run ended, and may start a run by hand at any time.
+//! want to know how the last run ended, and may start a manual run at any time.
 //!
 //! # The idea
 //! Planned instants are whole seconds, as a rule. After a run its leader claims an instant some milliseconds later, and
 //! the distance says how the run ended. Nothing is planned within that second, so the next planned instant stays the
-//! same. A run by hand claims an instant in the middle of a second. All versions take an instant between planned ones
+//! same. A manual run claims an instant in the middle of a second. All versions take an instant between planned ones
 //! for the mark of a beginning, and run nothing for it.
 //!
 //! # Limits
@@ -17,7 +17,7 @@ use simba_backend::{Claim, PlannedInstant};
 
 use crate::calendar::Calendar;
 
-/// The milliseconds of the instant that a run by hand claims.
+/// The milliseconds of the instant that a manual run claims.
 pub(crate) const BY_HAND: u64 = 400;
 
 /// How a run ended.

@@ -116,7 +116,7 @@ impl EtcdConfig {
         format!("{}{namespace}/", self.prefix)
     }
 
-    /// Whether etcd may check the rights of each call. It checks none of root's.
+    /// Whether etcd may check the privileges of each call. It checks none of root's.
     pub(crate) fn has_checked_user(&self) -> bool {
         match &self.user {
             Some((name, _)) => name != "root",

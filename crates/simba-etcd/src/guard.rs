@@ -29,7 +29,7 @@
 //! # Its limits
 //! * A session that was ended too early stays over. Its node learns that at its next renewal.
 //! * Its names are free when the guard expires: at most a lease time after its last renewal, or after the last change
-//!   of the leader, which begins every lease anew.
+//!   of the leader, which begins every lease again.
 //! * A full database grants no lease, while names can still be acquired. After a change of the leader no renewal counts
 //!   there, and sessions end.
 

@@ -186,12 +186,12 @@ impl Connection {
 
 #[cfg(test)]
 mod tests {
-    use simba_services::Folder;
+    use simba_services::Directory;
 
     use super::*;
 
     /// A login sends no request, so these servers need not exist.
-    fn write_kubeconfig(directory: &Folder, context: &str, user: &Value) -> Connector {
+    fn write_kubeconfig(directory: &Directory, context: &str, user: &Value) -> Connector {
         let cluster = |name, port| {
             let server: String = format!("https://127.0.0.1:{port}");
             serde_json::json!({ "name": name, "cluster": { "server": server, "insecure-skip-tls-verify": true } })
@@ -209,7 +209,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_running_node_does_not_follow_the_current_context() {
-        let directory = Folder::new(None);
+        let directory = Directory::new(None);
         let running: Connector = write_kubeconfig(&directory, "prod", &serde_json::json!({}));
         running.connection().await.unwrap();
         let new: Connector = write_kubeconfig(&directory, "test", &serde_json::json!({}));
@@ -231,7 +231,7 @@ mod tests {
             (plugin("echo $KEY"), "no ExecCredential"),
             (serde_json::json!("hunter2"), "cannot parse"),
         ] {
-            let directory = Folder::new(None);
+            let directory = Directory::new(None);
             let text = write_kubeconfig(&directory, "prod", &user).connection().await.err().unwrap().message;
             assert!(text.contains(part) && !text.contains("hunter2"), "{text}");
         }

@@ -8,14 +8,14 @@ use std::{
     process::Command,
 };
 
-/// Other commands build the library without macros into the same folder. A library names the crates that it uses.
+/// Other commands build the library without macros into the same directory. A library names the crates that it uses.
 fn has_macros(library: &Path) -> bool {
     fs::read(library).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains("simba_macros"))
 }
 
 /// The newest library of this name beside the test program that has the macros.
-fn library(folder: &Path, name: &str) -> PathBuf {
-    let entries = fs::read_dir(folder).expect("the folder of the test program").flatten();
+fn library(directory: &Path, name: &str) -> PathBuf {
+    let entries = fs::read_dir(directory).expect("the directory of the test program").flatten();
     let libraries = entries.filter(|entry| {
         let file = entry.file_name().into_string().unwrap_or_default();
         file.strip_prefix(name).is_some_and(|rest| rest.starts_with('-')) && file.ends_with(".rlib")
@@ -28,12 +28,12 @@ fn library(folder: &Path, name: &str) -> PathBuf {
 /// What the compiler says of a program, without the count at the end.
 fn compile(program: &Path) -> String {
     let test = env::current_exe().expect("the test program");
-    let folder = test.parent().expect("its folder");
+    let directory = test.parent().expect("its directory");
     let output = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
         .args(["--edition=2024", "--crate-type=bin", "--emit=metadata", "--diagnostic-width=140", "-L"])
-        .arg(format!("dependency={}", folder.display()))
+        .arg(format!("dependency={}", directory.display()))
         .arg("--extern")
-        .arg(format!("simba={}", library(folder, "libsimba").display()))
+        .arg(format!("simba={}", library(directory, "libsimba").display()))
         .arg("--out-dir")
         .arg(env!("CARGO_TARGET_TMPDIR"))
         .arg(program)

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     let make = || -> Box<dyn simba_tck::backend::Store> { Box::new(stage::Memory::default()) };
-    // What a store in memory cannot do: be started anew, be held up, and be mistaken for another one.
+    // What a store in memory cannot do: be started again, be held up, and be mistaken for another one.
     let left_out = simba_tck::backend::left_out(make);
     assert_eq!(
         left_out,

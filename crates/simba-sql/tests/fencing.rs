@@ -13,13 +13,13 @@ use simba_tck::{
 /// A row of a table, and a connection for each call, as several processes have.
 struct Ledger {
     path: PathBuf,
-    _folder: Arc<tempfile::TempDir>,
+    _directory: Arc<tempfile::TempDir>,
 }
 
 impl Ledger {
     fn new() -> Self {
-        let folder = Arc::new(tempfile::tempdir().expect("a temporary folder"));
-        let ledger = Self { path: folder.path().join("ledger.db"), _folder: folder };
+        let directory = Arc::new(tempfile::tempdir().expect("a temporary directory"));
+        let ledger = Self { path: directory.path().join("ledger.db"), _directory: directory };
         let db = Connection::open(&ledger.path).expect("a file");
         db.execute_batch(
             "pragma journal_mode = wal;

@@ -1,4 +1,4 @@
-//! The conformance suite against SQLite: a file of its own for each case, and a clock that is moved by hand.
+//! The conformance suite against SQLite: a file of its own for each case, and a clock that is moved manually.
 
 #[cfg(feature = "sqlite")]
 mod sqlite {
@@ -15,7 +15,7 @@ mod sqlite {
     use simba_sql::sqlite::{SqliteBackend, SqliteConfig, StoreClock, rusqlite::Connection};
 
     struct Sqlite {
-        folder: tempfile::TempDir,
+        directory: tempfile::TempDir,
         clock: Arc<AtomicU64>,
         boots: AtomicU64,
         namespace: Option<&'static str>,
@@ -23,9 +23,9 @@ mod sqlite {
 
     impl Sqlite {
         fn new(namespace: Option<&'static str>) -> Self {
-            let folder = tempfile::tempdir().expect("a temporary folder");
+            let directory = tempfile::tempdir().expect("a temporary directory");
             let clock = Arc::new(AtomicU64::new(1_000_000_000_000));
-            Self { folder, clock, boots: AtomicU64::new(0), namespace }
+            Self { directory, clock, boots: AtomicU64::new(0), namespace }
         }
     }
 
@@ -37,7 +37,7 @@ mod sqlite {
         fn handle(&self) -> Arc<dyn DynBackend> {
             let clock = Arc::clone(&self.clock);
             let boot = format!("boot-{}", self.boots.load(Ordering::SeqCst));
-            let mut config = SqliteConfig::new(self.folder.path().join("simba.db"))
+            let mut config = SqliteConfig::new(self.directory.path().join("simba.db"))
                 .clock(StoreClock::new(&boot, move || clock.load(Ordering::SeqCst)));
             if let Some(namespace) = self.namespace {
                 config = config.namespace(namespace.parse().expect("a namespace"));
@@ -65,7 +65,7 @@ mod sqlite {
         }
 
         fn hold(&self) -> Option<Box<dyn Send>> {
-            let db = Connection::open(self.folder.path().join("simba.db")).expect("the file");
+            let db = Connection::open(self.directory.path().join("simba.db")).expect("the file");
             db.busy_timeout(Duration::from_secs(30)).expect("a timeout");
             db.execute_batch("begin immediate").expect("the write lock");
             Some(Box::new(db))
@@ -73,7 +73,7 @@ mod sqlite {
 
         fn tamper_free(&self, name: &LeaseName) -> bool {
             let key = self.namespace.map_or_else(|| name.to_string(), |space| format!("{space}/{name}"));
-            let db = Connection::open(self.folder.path().join("simba.db")).expect("the file");
+            let db = Connection::open(self.directory.path().join("simba.db")).expect("the file");
             db.execute("update simba_lease set session = null where name = ?1", [key])
                 .expect("a plain update")
                 == 1

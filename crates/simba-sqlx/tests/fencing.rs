@@ -165,7 +165,7 @@ impl OnMariaDb {
 
 impl OnSqlite {
     fn new() -> Self {
-        Self::of(tempfile::tempdir().expect("a folder"))
+        Self::of(tempfile::tempdir().expect("a directory"))
     }
 
     fn new_database(&self) -> String {

@@ -132,7 +132,7 @@ pub(crate) async fn inspect(
     let all = match cache.continued(query) {
         Some(all) => all,
         None if is_keyed => {
-            let [families, keys] = shared.layout.keyed_folders();
+            let [families, keys] = shared.layout.keyed_directories();
             let mut names = shared.children(&connection, &families, deadline).await?;
             // The others are queues.
             names.retain(|name| name.key().is_none());
@@ -231,7 +231,7 @@ pub(crate) async fn raise_token(
     let era = Era::above(above)?;
     let connection = shared.tested(deadline).await?;
     if name.is_keyed() {
-        connection.keyed_folders(deadline).await.map_err(|fault| shared.failed(&connection, fault))?;
+        connection.keyed_directories(deadline).await.map_err(|fault| shared.failed(&connection, fault))?;
     }
     for _ in 0..ROUNDS {
         let nodes = shared.leases(&connection, std::slice::from_ref(name), deadline).await?;
@@ -301,7 +301,7 @@ async fn free_keys(
     id: i64,
     deadline: Deadline,
 ) -> Result<(), Failure> {
-    let [_, keys] = shared.layout.keyed_folders();
+    let [_, keys] = shared.layout.keyed_directories();
     let names = shared.children(connection, &keys, deadline).await?;
     let nodes = names.iter().zip(shared.leases(connection, &names, deadline).await?);
     let terms: Vec<_> = nodes

@@ -47,7 +47,7 @@ type LastProbe = Arc<Mutex<Option<(Vec<Address>, Deadline)>>>;
 const PORT: u16 = 2181;
 /// The servers have no port for TLS by default. This is the one in their guide.
 const PORT_WITH_TLS: u16 = 2281;
-/// The longest path. Folders and names come after it.
+/// The longest path. Directories and names come after it.
 const MAX_PATH: usize = 256;
 
 impl ZooKeeperConfig {

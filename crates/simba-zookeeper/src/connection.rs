@@ -402,16 +402,16 @@ impl Connection {
     }
 
     /// Creates the nodes that hold the others, and those above them.
-    pub(crate) async fn folders(&self, deadline: Deadline) -> Result<(), Fault> {
+    pub(crate) async fn directories(&self, deadline: Deadline) -> Result<(), Fault> {
         if permissions::are_inherited(&self.config) {
             for path in [self.config.chroot.clone(), self.config.base()] {
-                match self.folder(&path, deadline).await {
+                match self.directory(&path, deadline).await {
                     // The servers may not ask for certificates, and so know no owner.
                     Err(Fault::Failed(failure))
                         if failure.kind == FailureKind::Denied && failure.effect == Effect::None =>
                     {
                         self.set_permissions(permissions::everybody());
-                        self.folder(&path, deadline).await?;
+                        self.directory(&path, deadline).await?;
                     }
                     made => made?,
                 }
@@ -419,20 +419,20 @@ impl Connection {
                 self.learn_permissions(deadline).await?;
             }
         }
-        for path in self.config.layout().folders() {
-            self.folder(&path, deadline).await?;
+        for path in self.config.layout().directories() {
+            self.directory(&path, deadline).await?;
         }
         Ok(())
     }
 
-    pub(crate) async fn keyed_folders(&self, deadline: Deadline) -> Result<(), Fault> {
-        for path in self.config.layout().keyed_folders() {
-            self.folder(&path, deadline).await?;
+    pub(crate) async fn keyed_directories(&self, deadline: Deadline) -> Result<(), Fault> {
+        for path in self.config.layout().keyed_directories() {
+            self.directory(&path, deadline).await?;
         }
         Ok(())
     }
 
-    async fn folder(&self, path: &str, deadline: Deadline) -> Result<(), Fault> {
+    async fn directory(&self, path: &str, deadline: Deadline) -> Result<(), Fault> {
         let permissions = self.permissions();
         let options = CreateMode::Persistent.with_acls(Acls::new(&permissions));
         self.make(path, &options, deadline).await
@@ -584,7 +584,7 @@ impl SharedConnection {
         self.get(deadline).await
     }
 
-    /// The failure of a call. The next call connects anew: this connection may belong to a runtime that has ended, and
+    /// The failure of a call. The next call connects again: this connection may belong to a runtime that has ended, and
     /// then it would stay silent.
     pub(crate) fn failed(&self, connection: &Connection, fault: Fault) -> Failure {
         if !matches!(fault, Fault::Node { .. }) {

@@ -117,7 +117,7 @@ fn version(address: &Address, srvr: &str) -> Option<Finding> {
     })
 }
 
-/// What to compare by hand if a server does not report its `tickTime`.
+/// What to compare manually if a server does not report its `tickTime`.
 fn unknown_tick(config: &ZooKeeperConfig, tick: Tick) -> Finding {
     let assumed = tick.assumed();
     let (text, advice) = if config.tick.is_some() {

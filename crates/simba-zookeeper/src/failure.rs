@@ -131,7 +131,7 @@ pub(crate) fn tls_failed(config: &ZooKeeperConfig, why: &str) -> Failure {
     Failure::new(FailureKind::Unreachable, Effect::None, format!("{}: {why}", config.shown()))
 }
 
-/// The folders of the nodes do not exist.
+/// The directories of the nodes do not exist.
 pub(crate) fn missing(config: &ZooKeeperConfig) -> Failure {
     let text = format!(
         "{}: the znodes below {} are missing; let Simba create them, or check the path in the URL",

@@ -1,4 +1,4 @@
-//! The identity of the store: the node `store`, which older versions ignore. It has the same rights as the nodes beside it.
+//! The identity of the store: the node `store`, which older versions ignore. It has the same ACL as the nodes beside it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -50,8 +50,8 @@ async fn find(
     let reads = [Read::Data(layout.identity()), Read::Stat(layout.leases())];
     for _ in 0..ROUNDS {
         let found = connection.read(&reads, Effect::None, deadline).await?;
-        let folder = found[1].stat;
-        let is_empty = folder.is_none_or(|stat| stat.num_children == 0);
+        let directory = found[1].stat;
+        let is_empty = directory.is_none_or(|stat| stat.num_children == 0);
         if found[0].stat.is_some() {
             let id = parse(&found[0].data);
             let id = id.ok_or_else(|| {
@@ -60,13 +60,13 @@ async fn find(
             return Ok(IdentityState::of(Some(id), new, is_empty));
         }
         let Some(id) = new else {
-            return Ok(if folder.is_none() { IdentityState::Absent } else { IdentityState::Unnamed });
+            return Ok(if directory.is_none() { IdentityState::Absent } else { IdentityState::Unnamed });
         };
-        if folder.is_none() {
+        if directory.is_none() {
             if !config.create {
                 return Err(Fault::Failed(missing(config)));
             }
-            connection.folders(deadline).await?;
+            connection.directories(deadline).await?;
         }
         let create = [Op::Create(layout.identity(), id.to_string().into_bytes())];
         match connection.commit(&create, deadline).await {

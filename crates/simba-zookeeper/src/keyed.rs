@@ -64,7 +64,7 @@ impl Session {
                 lock(&self.families).insert(record.clone(), state);
                 return Ok(state);
             }
-            connection.keyed_folders(deadline).await?;
+            connection.keyed_directories(deadline).await?;
             match connection.commit(&[Op::Create(path.clone(), Vec::new())], deadline).await {
                 Ok(_) | Err(Fault::Node { .. }) => {}
                 Err(fault) => return Err(fault),

@@ -11,7 +11,7 @@
 //! | `set/<id>` | ephemeral | none | its `version` is the version of the session's leases |
 //! | `beat/<id>` | ephemeral | none | its `mtime` is the last keep-alive |
 //! | `fire/<name>` | persistent, never deleted | instant, token, whether finished | the last claim of a schedule |
-//! | `fire/<kind>@<name>` | persistent, never deleted | the writer's token, and the text | a record; it needs no new folder or permission |
+//! | `fire/<kind>@<name>` | persistent, never deleted | the writer's token, and the text | a record; it needs no new directory or permission |
 //! | `store` | persistent, never deleted | 32 hexadecimal digits | the identity of the store |
 //!
 //! A token is the number (zxid) of the transaction that began the term. That number rises over all writes of the
@@ -25,7 +25,7 @@
 //!
 //! # Queue
 //! The nodes below `lease/<name>` are the queue of the lease, in the order of their numbers. The node above them is never
-//! deleted, so no folder stays behind. Its state tells how many wait, and an acquire reads it anyway. A new place changes
+//! deleted, so no directory stays behind. Its state tells how many wait, and an acquire reads it anyway. A new place changes
 //! neither its `version` nor its `mzxid`, from which versions without queues read the terms.
 //!
 //! If a lease is free and others wait for it, a session takes it only in these cases:
@@ -80,7 +80,7 @@ pub(crate) struct Layout {
 }
 
 /// The nodes that hold the others.
-const FOLDERS: [&str; 6] = ["lease", "held", "session", "set", "beat", "fire"];
+const DIRECTORIES: [&str; 6] = ["lease", "held", "session", "set", "beat", "fire"];
 
 /// The directories of keyed locks; see `keyed.rs`. The servers list a session's nodes by a prefix, so one request finds both kinds of `held`.
 const KEYED: &str = "keyed";
@@ -91,8 +91,8 @@ impl Layout {
         Self { base }
     }
 
-    pub(crate) fn folders(&self) -> impl Iterator<Item = String> {
-        FOLDERS.iter().map(|folder| format!("{}/{folder}", self.base))
+    pub(crate) fn directories(&self) -> impl Iterator<Item = String> {
+        DIRECTORIES.iter().map(|directory| format!("{}/{directory}", self.base))
     }
 
     pub(crate) fn leases(&self) -> String {
@@ -117,8 +117,8 @@ impl Layout {
     }
 
     /// The directories of families and queues, and of held keys.
-    pub(crate) fn keyed_folders(&self) -> [String; 2] {
-        [KEYED, HELD_KEYED].map(|folder| format!("{}/{folder}", self.base))
+    pub(crate) fn keyed_directories(&self) -> [String; 2] {
+        [KEYED, HELD_KEYED].map(|directory| format!("{}/{directory}", self.base))
     }
 
     pub(crate) fn session(&self, id: i64) -> String {

@@ -141,7 +141,7 @@ impl Session {
             if !config.create {
                 return Err(missing(config));
             }
-            connection.folders(deadline).await.map_err(|fault| fault.failed(config))?;
+            connection.directories(deadline).await.map_err(|fault| fault.failed(config))?;
             created = connection.commit(&create, deadline).await;
         }
         let set = created.map_err(|fault| fault.failed(config))?;

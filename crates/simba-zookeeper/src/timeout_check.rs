@@ -1,7 +1,7 @@
 //! Checks that the servers still grant a session the timeout that they granted at its beginning.
 //!
 //! # The problem
-//! At each connection the server decides anew how long the session may live. A server with a smaller
+//! At each connection the server decides again how long the session may live. A server with a smaller
 //! `maxSessionTimeout` or `tickTime` makes an older session shorter. The client library learns that, and does not
 //! report it. So the last promise could end seconds after somebody else has the leases.
 //!

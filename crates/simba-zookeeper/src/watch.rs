@@ -53,7 +53,7 @@ async fn listen(
     let mut states = connection.states();
     let layout = config.layout();
     if config.create {
-        connection.folders(deadline).await?;
+        connection.directories(deadline).await?;
     }
     let (mut all, mut keys, mut has_begun) = (None, None, false);
     let (mut changes, mut followers) = (places.changes(), Followers::default());
@@ -77,7 +77,7 @@ async fn listen(
             has_begun = false;
         }
         if keys.is_none() && places.overflows() {
-            let [_, held] = layout.keyed_folders();
+            let [_, held] = layout.keyed_directories();
             keys = Some(connection.watch(&held, Deadline::after(BEGIN)).await?);
             has_begun = false;
         }

@@ -1,4 +1,4 @@
-//! The loads of the benchmarks with rslock: `with-rslock URL pairs TASKS` or `with-rslock URL crowd CLIENTS`.
+//! The loads of the benchmarks with rslock: `with-rslock URL pairs TASKS` or `with-rslock URL contention CLIENTS`.
 
 #[expect(dead_code, reason = "this program uses a part")]
 #[path = "../src/clock.rs"]
@@ -18,7 +18,7 @@ impl load::Rival for LockManager {
     type Held = Lock;
 
     async fn acquire(&self) -> Lock {
-        let name: String = format!("plain-crowd-{}", std::process::id());
+        let name: String = format!("plain-contention-{}", std::process::id());
         self.acquire_no_guard(name.as_str(), LEASE).await.expect("the lock")
     }
 
@@ -39,9 +39,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         runtime.block_on(pair(manager.clone(), 0));
         manager
     };
-    if kind == "crowd" {
+    if kind == "contention" {
         let rivals: Vec<LockManager> = (0..count).map(|_| connect()).collect();
-        println!("{}", runtime.block_on(load::crowd(rivals, || None)));
+        println!("{}", runtime.block_on(load::contention(rivals, || None)));
     } else {
         let manager: LockManager = connect();
         println!("{}", runtime.block_on(load::pairs(count, move |task| pair(manager.clone(), task))));

@@ -63,7 +63,7 @@ impl Chart {
                 .ok_or(format!("{:?} has no number for {:?} under {heading:?}", self.table, cells[1]))?)
         };
         let is_baseline =
-            |name: &str| ["Memory", "floor", "baseline", "dropped"].iter().any(|word| name.contains(word));
+            |name: &str| ["Memory", "baseline", "dropped"].iter().any(|word| name.contains(word));
         let rows = lines[2..].iter().filter(|cells| !is_baseline(cells[1]));
         rows.map(|cells| Ok((cells[1].to_owned(), [value(cells, 0)?, value(cells, 1)?]))).collect()
     }

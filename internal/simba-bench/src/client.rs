@@ -16,8 +16,8 @@ pub(crate) fn term_reads(rows: &mut Vec<Row>) -> Result<(), Box<dyn Error>> {
     let term = runtime.block_on(first_term(&election))?;
     let raw = || (0..1_000u32).map(|_| boot_nanos()).fold(0, u64::wrapping_add);
     let valid = || (0..1_000u32).filter(|_| black_box(&term).is_valid()).count();
-    let (ratio, floor) = paired(61, raw, valid);
-    let note = format!("{:.1} ns the clock read", floor / 1_000.0);
+    let (ratio, baseline) = paired(61, raw, valid);
+    let note = format!("{:.1} ns the clock read", baseline / 1_000.0);
     rows.push(Row::ratio("Term::is_valid / one raw clock read", "<= 1.05", ratio, &note));
     let remaining = || (0..1_000u32).map(|_| black_box(&term).remaining()).sum::<Duration>();
     let (ratio, _) = paired(61, raw, remaining);

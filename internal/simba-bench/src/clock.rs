@@ -15,34 +15,34 @@ pub(crate) fn wall() -> Instant {
     Instant::now()
 }
 
-/// Runs the floor and the thing in turn, the order swapped each pair; answers the median ratio, and the floor's
+/// Runs the baseline and the thing in turn, the order swapped each pair; answers the median ratio, and the baseline's
 /// median in nanoseconds.
 pub(crate) fn paired<A, B>(
     pairs: u32,
-    mut floor: impl FnMut() -> A,
+    mut baseline: impl FnMut() -> A,
     mut thing: impl FnMut() -> B,
 ) -> (f64, f64) {
     let mut ratios = Vec::new();
-    let mut floors = Vec::new();
+    let mut baselines = Vec::new();
     for n in 0..pairs {
-        let time_floor = |floor: &mut dyn FnMut()| {
+        let time_baseline = |baseline: &mut dyn FnMut()| {
             let start = wall();
-            floor();
+            baseline();
             start.elapsed().as_secs_f64()
         };
-        let mut run_floor = || drop(std::hint::black_box(floor()));
+        let mut run_baseline = || drop(std::hint::black_box(baseline()));
         let mut run_thing = || drop(std::hint::black_box(thing()));
         let (a, b) = if n % 2 == 0 {
-            let a = time_floor(&mut run_floor);
-            (a, time_floor(&mut run_thing))
+            let a = time_baseline(&mut run_baseline);
+            (a, time_baseline(&mut run_thing))
         } else {
-            let b = time_floor(&mut run_thing);
-            (time_floor(&mut run_floor), b)
+            let b = time_baseline(&mut run_thing);
+            (time_baseline(&mut run_baseline), b)
         };
         ratios.push(b / a);
-        floors.push(a * 1e9);
+        baselines.push(a * 1e9);
     }
-    (median(&mut ratios), median(&mut floors))
+    (median(&mut ratios), median(&mut baselines))
 }
 
 pub(crate) fn median(values: &mut [f64]) -> f64 {

@@ -60,7 +60,8 @@ fn measure(rows: &mut Vec<Row>, store: &str, port: u16, url: impl Fn(u16) -> Str
     let (before, from) = (proxy.counts(), wall());
     thread::sleep(SPAN);
     let (passed, span) = (proxy.counts().since(&before), from.elapsed().as_secs_f64());
-    let what = format!("{store}: {NAMES} names held by another node, lease time {LEASE:?}: calls a second");
+    let what =
+        format!("{store}: {NAMES} names held by another node, lease duration {LEASE:?}: calls a second");
     let calls = format!("{:.1}", passed.calls as f64 / span);
     let bytes = (passed.to_server + passed.to_client) as f64 / span / 1024.0;
     rows.push(

@@ -95,12 +95,12 @@ pub(crate) fn validity(rows: &mut Vec<Row>) {
     let raw = || (0..1_000u32).map(|_| boot_nanos()).fold(0, u64::wrapping_add);
     let clock = || Instant::from_nanos(boot_nanos());
     let read = || (0..1_000u32).filter(|_| black_box(&cell).valid_until(clock).is_some()).count();
-    let (ratio, floor) = paired(61, raw, read);
+    let (ratio, baseline) = paired(61, raw, read);
     rows.push(Row::ratio(
         "deadline cell read / one raw clock read",
         "<= 1.05",
         ratio,
-        &format!("{:.1} ns the clock read", floor / 1_000.0),
+        &format!("{:.1} ns the clock read", baseline / 1_000.0),
     ));
 
     let other = writer.cell();

@@ -1,19 +1,19 @@
-//! Measures what the design promises, as ratios to floors in interleaved runs, and writes the table to
+//! Measures what the design promises, as ratios to baselines in interleaved runs, and writes the table to
 //! `docs/contributing/benchmarks.md`. Absolute times of this or any machine mean little; ratios and counts are what is kept.
 //!
 //! With names of parts or of stores, it measures only these, and puts their rows in the place of the former ones. Then it draws
 //! the charts from that page. With `charts` alone, it measures nothing.
 
 mod alloc;
+mod baselines;
 mod burst;
 mod chart;
 mod client;
 mod clock;
 mod contended;
-mod crowd;
+mod contention;
 mod distance;
 mod engine;
-mod floors;
 mod load;
 mod outside;
 mod peers;
@@ -71,9 +71,9 @@ pub const STORE_SECTIONS: &[Section] = &[
     Section("Short locks", short::all),
     Section("Locks over a slow link", distance::all),
     Section("Many locks at once", burst::all),
-    Section("Many clients on one name", crowd::all),
-    Section("A crowd at the same instant", rush::all),
-    Section("Closing in a crowd", crowd::close_all),
+    Section("Many clients on one name", contention::all),
+    Section("Thundering herd", rush::all),
+    Section("Closing under contention", contention::close_all),
     Section("Calls to the stores", stores),
     Section("Waiting for many leases", contended::all),
     Section("Handover between processes", processes::all),
@@ -99,7 +99,7 @@ fn stores(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 
 const FILE: &str = "docs/contributing/benchmarks.md";
 const STORES: [&str; 7] = ["memory", "sqlite", "redis", "postgres", "mariadb", "zookeeper", "etcd"];
-const PARTS: [&str; 8] = ["engine", "calls", "locks", "distance", "burst", "crowd", "rush", "charts"];
+const PARTS: [&str; 8] = ["engine", "calls", "locks", "distance", "burst", "contention", "rush", "charts"];
 
 /// What is to be measured: all, or what was named.
 struct Wanted(Vec<String>);

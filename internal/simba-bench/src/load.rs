@@ -1,4 +1,4 @@
-//! The two loads, the same for Simba and its peers: tasks with a name each, and a crowd on one name.
+//! The two loads, the same for Simba and its peers: tasks with a name each, and many clients on one name.
 
 use std::{
     collections::HashSet,
@@ -12,11 +12,11 @@ use crate::clock::{median, wall};
 
 /// One round of short locks.
 const SPAN: Duration = Duration::from_millis(300);
-/// How long a client of a crowd keeps the lock.
+/// How long a contending client keeps the lock.
 pub(crate) const HOLD: Duration = Duration::from_millis(1);
-/// How long a crowd may take to settle, and again to take its turns.
+/// How long the clients may take to settle, and again to take their turns.
 const LONGEST: Duration = Duration::from_secs(45);
-/// The longest time between two clients that join a crowd.
+/// The longest time between two clients that join.
 const APART: Duration = Duration::from_millis(100);
 
 pub(crate) fn runtime() -> std::io::Result<Runtime> {
@@ -45,7 +45,7 @@ where
     f64::from(pairs) / begun.elapsed().as_secs_f64()
 }
 
-/// A client of a crowd.
+/// A contending client.
 pub(crate) trait Rival: Send + Sync + 'static {
     type Held: Send;
 
@@ -54,7 +54,7 @@ pub(crate) trait Rival: Send + Sync + 'static {
     fn release(held: Self::Held) -> impl Future<Output = ()> + Send;
 }
 
-/// The turns of a crowd so far.
+/// The clients' turns so far.
 #[derive(Default)]
 struct Turns {
     released: Option<Instant>,
@@ -64,7 +64,7 @@ struct Turns {
 
 /// Lets the clients take turns. Returns the median time from a release to the next owner, Jain's index of fairness, and the attempts for
 /// each turn if `attempts` counts them.
-pub(crate) async fn crowd<R: Rival>(rivals: Vec<R>, attempts: impl Fn() -> Option<f64>) -> String {
+pub(crate) async fn contention<R: Rival>(rivals: Vec<R>, attempts: impl Fn() -> Option<f64>) -> String {
     let clients: usize = rivals.len();
     let shared: Arc<Mutex<Turns>> = Arc::default();
     let turns = || shared.lock().expect("no panic");

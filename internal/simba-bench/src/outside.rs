@@ -1,10 +1,10 @@
-//! The peers that are programs of their own, in the folder `peers`.
+//! The peers that are programs of their own, in the directory `peers`.
 
 use std::process::{Command, Stdio};
 
 use crate::{peers::Peer, table::Result};
 
-const FOLDER: &str = "internal/simba-bench/peers";
+const DIRECTORY: &str = "internal/simba-bench/peers";
 const BUILT: &str = "target/peers";
 
 /// A peer's program and its first arguments, the last of which names the server.
@@ -12,7 +12,7 @@ pub(crate) struct Program(Vec<String>);
 
 impl Program {
     pub(crate) fn rslock(url: &str) -> Result<Self> {
-        let manifest: String = format!("--manifest-path={FOLDER}/Cargo.toml");
+        let manifest: String = format!("--manifest-path={DIRECTORY}/Cargo.toml");
         output(Command::new("cargo").args([
             "build",
             "--quiet",
@@ -34,10 +34,10 @@ impl Program {
             "--disable-pip-version-check",
             "kazoo==2.10.0",
         ]))?;
-        Ok(Self(vec![python, format!("{FOLDER}/with_kazoo.py"), address.to_owned()]))
+        Ok(Self(vec![python, format!("{DIRECTORY}/with_kazoo.py"), address.to_owned()]))
     }
 
-    /// Runs one of the loads, `pairs` or `crowd`, and returns its result.
+    /// Runs one of the loads, `pairs` or `contention`, and returns its result.
     pub(crate) fn run(&self, load: &str, count: usize) -> Result<String> {
         output(Command::new(&self.0[0]).args(&self.0[1..]).args([load, &count.to_string()]))
     }

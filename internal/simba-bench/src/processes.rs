@@ -92,8 +92,8 @@ impl Drop for Node {
 
 pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     if wanted.has("sqlite") {
-        let folder = tempfile::tempdir()?;
-        measure(rows, "SQLite", &format!("sqlite:{}", folder.path().join("bench.db").display()))?;
+        let directory = tempfile::tempdir()?;
+        measure(rows, "SQLite", &format!("sqlite:{}", directory.path().join("bench.db").display()))?;
     }
     if wanted.has("redis") {
         let redis = Redis::start();
@@ -153,7 +153,7 @@ fn measure_until(rows: &mut Vec<Row>, name: &str, url: &str, failover: &str) -> 
     rows.push(Row::value(&format!("{name}: clean handover between two processes"), "reported", handover));
     let worst = gaps[1].iter().copied().fold(0.0, f64::max);
     let row = Row::value(
-        &format!("{name}: failover after kill -9, lease time {LEASE:?}"),
+        &format!("{name}: failover after kill -9, lease duration {LEASE:?}"),
         failover,
         format!("{:.0} ms", median(&mut gaps[1])),
     );

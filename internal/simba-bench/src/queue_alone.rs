@@ -1,4 +1,4 @@
-//! What limits a handover: the calls of a crowd to the store's queue, without engines or terms.
+//! What limits a handover: the contending clients' calls to the store's queue, without engines or terms.
 //!
 //! Each session renews and retries as often as a client does. A thousand of them give the store more work that way than their turns do.
 
@@ -16,7 +16,7 @@ use tokio::{
 };
 
 use crate::{
-    load::{Rival, crowd},
+    load::{Rival, contention},
     store::{self, LIMIT},
     table::Result,
 };
@@ -37,7 +37,7 @@ pub(crate) fn take_turns(runtime: &Runtime, url: &str, count: usize) -> Result<S
     let threads: Vec<Runtime> = (0..count).map(thread).collect::<Result<_>>()?;
     let waiters: Vec<Waiter> =
         threads.iter().map(|thread| Waiter::open(thread, url, &name)).collect::<Result<_>>()?;
-    Ok(runtime.block_on(crowd(waiters, || None)))
+    Ok(runtime.block_on(contention(waiters, || None)))
 }
 
 impl Waiter {

@@ -6,7 +6,7 @@ use tokio::runtime::Runtime;
 
 use crate::{
     Wanted,
-    floors::{Done, Put},
+    baselines::{Done, Put},
     peers::{call, connect},
     store::Bench,
     table::{Result, Row},

@@ -1,4 +1,4 @@
-//! A crowd whose clients ask for one lock at the same instant.
+//! Many clients that ask for one lock at the same instant.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,14 +8,14 @@ use tokio::{runtime::Runtime, sync::Semaphore, task::JoinSet};
 use crate::{
     STORES, Wanted,
     clock::wall,
-    crowd::{clients, closed},
+    contention::{clients, closed},
     load::{HOLD, Rival, runtime},
     stage::Stage,
     table::{Result, Row},
 };
 
 const CLIENTS: [usize; 3] = [40, 200, 1_000];
-/// How long a crowd may take.
+/// How long a trial may take.
 const LONGEST: Duration = Duration::from_secs(180);
 
 pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
@@ -48,7 +48,7 @@ async fn rush(locks: Vec<Lock>) -> String {
     for lock in locks {
         running.spawn(take_turns(lock, Arc::clone(&served)));
     }
-    let all = served.acquire_many(u32::try_from(count).expect("a small crowd"));
+    let all = served.acquire_many(u32::try_from(count).expect("few clients"));
     let is_in_time: bool = tokio::time::timeout(LONGEST, all).await.is_ok();
     let took: Duration = begun.elapsed();
     running.shutdown().await;

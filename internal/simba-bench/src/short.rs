@@ -12,9 +12,8 @@ use simba::{Acquire, Lock, Simba};
 use tokio::runtime::Runtime;
 
 use crate::{
-    STORES, Wanted,
+    STORES, Wanted, baselines,
     clock::median,
-    floors,
     load::{pairs, runtime},
     outside::Program,
     peers::{self, Peer},
@@ -63,7 +62,7 @@ fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// The peers and the floors on a store.
+/// The peers and the baselines on a store.
 fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'static str, Peer)>> {
     let url: String = stage.url();
     let limited = |is_keyed: bool| -> Result<Peer> {
@@ -80,23 +79,23 @@ fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'sta
             ("Simba, with a time limit, guard dropped", dropped(locks(client, false)?)),
             ("Simba, keyed, with a time limit, guard dropped", dropped(locks(client, true)?)),
             ("rslock", Program::rslock(&url)?.pairs()),
-            ("floor, plain locks through a thread of their own", floors::redis_locks(&url)?),
+            ("baseline, plain locks through a thread of their own", baselines::redis_locks(&url)?),
         ],
         Stage::Postgres(_) => vec![("advisory locks, pool of 16", peers::advisory_locks(runtime, &url)?)],
         Stage::MariaDb(server) => vec![
             ("`GET_LOCK`, pool of 16", peers::named_locks(runtime, &url)?),
-            ("floor, plain writes", floors::mariadb_writes(runtime, server)?),
+            ("baseline, plain writes", baselines::mariadb_writes(runtime, server)?),
         ],
         Stage::ZooKeeper(server) => vec![("kazoo", Program::kazoo(&server.addr().to_string())?.pairs())],
         Stage::Etcd(server) => vec![
             ("its Lock API", peers::lock_api(runtime, server)?),
-            ("floor, plain writes", floors::etcd_writes(runtime, server)?),
+            ("baseline, plain writes", baselines::etcd_writes(runtime, server)?),
         ],
     };
-    let whole: Rc<Peer> = Rc::new(floors::store_alone(&url)?);
+    let whole: Rc<Peer> = Rc::new(baselines::store_alone(&url)?);
     let half: Rc<Peer> = Rc::clone(&whole);
-    others.push(("floor, the store alone", Box::new(move |runtime, tasks| whole(runtime, tasks))));
-    others.push(("floor, two groups", Box::new(move |runtime, tasks| half(runtime, tasks.div_ceil(2)))));
+    others.push(("baseline, the store alone", Box::new(move |runtime, tasks| whole(runtime, tasks))));
+    others.push(("baseline, two groups", Box::new(move |runtime, tasks| half(runtime, tasks.div_ceil(2)))));
     Ok(others)
 }
 

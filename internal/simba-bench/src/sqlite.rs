@@ -13,9 +13,9 @@ use crate::{
 
 pub(crate) fn all(rows: &mut Vec<Row>) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-    let folder = tempfile::tempdir()?;
-    let url = |name| format!("sqlite:{}", folder.path().join(name).display());
-    pair(rows, &Bench::open("SQLite", &runtime, &url("pair.db"))?, folder.path())?;
+    let directory = tempfile::tempdir()?;
+    let url = |name| format!("sqlite:{}", directory.path().join(name).display());
+    pair(rows, &Bench::open("SQLite", &runtime, &url("pair.db"))?, directory.path())?;
     Bench::open("SQLite", &runtime, &url("rest.db"))?.rest(rows, MOST)
 }
 
@@ -34,17 +34,17 @@ fn transaction(db: &Connection) {
         .expect("a bare write");
 }
 
-/// An acquire is synced to the disk and a release is not, so the floor is one bare transaction of each kind.
-fn pair(rows: &mut Vec<Row>, bench: &Bench<'_>, folder: &Path) -> Result<()> {
-    let full = bare(&folder.join("full.db"), "full")?;
-    let normal = bare(&folder.join("normal.db"), "normal")?;
+/// An acquire is synced to the disk and a release is not, so the baseline is one bare transaction of each kind.
+fn pair(rows: &mut Vec<Row>, bench: &Bench<'_>, directory: &Path) -> Result<()> {
+    let full = bare(&directory.join("full.db"), "full")?;
+    let normal = bare(&directory.join("normal.db"), "normal")?;
     let once = bench.once()?;
     let both_synced = || {
         transaction(&full);
         transaction(&full);
     };
-    let (ratio, floor) = paired(201, both_synced, &once);
-    let note = format!("floor {:.0} us: two bare synced transactions", floor / 1e3);
+    let (ratio, baseline) = paired(201, both_synced, &once);
+    let note = format!("baseline {:.0} us: two bare synced transactions", baseline / 1e3);
     rows.push(Row::ratio(
         "SQLite acquire + release / two bare transactions",
         "<= 1.1 (2.2 singles)",
@@ -55,8 +55,8 @@ fn pair(rows: &mut Vec<Row>, bench: &Bench<'_>, folder: &Path) -> Result<()> {
         transaction(&full);
         transaction(&normal);
     };
-    let (ratio, floor) = paired(201, as_ours, &once);
-    let note = format!("floor {:.0} us: one synced and one unsynced", floor / 1e3);
+    let (ratio, baseline) = paired(201, as_ours, &once);
+    let note = format!("baseline {:.0} us: one synced and one unsynced", baseline / 1e3);
     rows.push(Row::ratio("the same / bare transactions of the same durability", "reported", ratio, &note));
     Ok(())
 }

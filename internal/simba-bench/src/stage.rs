@@ -1,4 +1,4 @@
-//! A private store of each kind, with room for the connections of a crowd.
+//! A private store of each kind, with room for the connections of many clients.
 
 use simba_services::{Etcd, MariaDb, Postgres, Redis, ZooKeeper};
 use tempfile::TempDir;
@@ -52,7 +52,7 @@ impl Stage {
     pub(crate) fn url(&self) -> String {
         match self {
             Self::Memory => "memory:".to_owned(),
-            Self::Sqlite(folder) => format!("sqlite:{}", folder.path().join("bench.db").display()),
+            Self::Sqlite(directory) => format!("sqlite:{}", directory.path().join("bench.db").display()),
             Self::Redis(server) => server.url(),
             Self::Postgres(server) => server.url("postgres"),
             Self::MariaDb(server) => server.url("bench"),

@@ -36,21 +36,21 @@ impl<'a> Bench<'a> {
         Ok(Self { name, runtime, store, session })
     }
 
-    /// Acquire and release beside a floor that is raw calls to the same server.
+    /// Acquire and release beside a baseline that is raw calls to the same server.
     pub(crate) fn pair<F: Future<Output = ()>>(
         &self,
         rows: &mut Vec<Row>,
         what: &str,
         raw: impl Fn() -> F,
     ) -> Result<()> {
-        let floor = || {
+        let baseline = || {
             self.runtime.block_on(async {
                 raw().await;
                 raw().await;
             });
         };
-        let (ratio, floor) = paired(PAIRS, floor, self.once()?);
-        let note = format!("floor {:.0} us", floor / 1e3);
+        let (ratio, baseline) = paired(PAIRS, baseline, self.once()?);
+        let note = format!("baseline {:.0} us", baseline / 1e3);
         rows.push(Row::ratio(&format!("{} acquire + release / {what}", self.name), "<= 1.15", ratio, &note));
         Ok(())
     }
@@ -94,9 +94,9 @@ impl<'a> Bench<'a> {
         };
         for count in [1u32, 10, 100, 1_000, 10_000, 100_000].into_iter().filter(|count| *count <= most) {
             let many = self.holding(count)?;
-            let (ratio, floor) = paired(PAIRS, || keep_alive(one), || keep_alive(many));
+            let (ratio, baseline) = paired(PAIRS, || keep_alive(one), || keep_alive(many));
             let what = format!("{} keep-alive with {count} leases / with 1", self.name);
-            let note = format!("floor {:.0} us; the answer carries no list", floor / 1e3);
+            let note = format!("baseline {:.0} us; the answer carries no list", baseline / 1e3);
             rows.push(Row::ratio(&what, "<= 1.1", ratio, &note));
         }
         Ok(())

@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_that_were_measured_anew_take_the_place_of_the_former_ones() {
+    fn rows_that_were_measured_again_take_the_place_of_the_former_ones() {
         let text = |rows: &str| format!("## Letters\n\nHow.\n\n| what | n |\n|---|---|\n{rows}\nWhy.\n");
         let row = |what: &str, measured: &str| Row::new(what, [measured.into()]);
         let mut page = Page::read(&text("| a | 1 |\n| b | 2 |\n"));

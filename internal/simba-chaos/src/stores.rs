@@ -3,8 +3,8 @@
 use std::{fs, thread};
 
 use simba_services::{
-    Azurite, Brand, Cluster, Ensemble, Etcd, EtcdCluster, Folder, Kubernetes, MariaDb, Minio, MySql, Mysqld,
-    Postgres, Process, Redis, Sentinels, ZooKeeper, wait_until,
+    Azurite, Brand, Cluster, Directory, Ensemble, Etcd, EtcdCluster, Kubernetes, MariaDb, Minio, MySql,
+    Mysqld, Postgres, Process, Redis, Sentinels, ZooKeeper, wait_until,
 };
 
 use crate::{
@@ -109,14 +109,14 @@ fn eventually<T>(what: &str, mut find: impl FnMut() -> Option<T>) -> T {
 
 /// SQLite files, over which the nodes are spread.
 struct Sqlite {
-    directory: Folder,
+    directory: Directory,
     files: usize,
     losses: u32,
 }
 
 impl Sqlite {
     fn create(files: usize) -> Self {
-        let directory = Folder::new(None);
+        let directory = Directory::new(None);
         drop(directory.make("data"));
         Self { directory, files, losses: 0 }
     }

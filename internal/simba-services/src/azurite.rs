@@ -6,7 +6,7 @@ use std::{
 };
 
 use crate::{
-    Folder, Process, free_port,
+    Directory, Process, free_port,
     kept::made_once,
     process::{runs_as_a_process, try_run, words},
     programs::find,
@@ -36,7 +36,7 @@ fetch(`http://127.0.0.1:${port}/${account}/leases?restype=container`, { method: 
 pub struct Azurite {
     // It must stop before its directory is removed.
     process: Option<Process>,
-    _directory: Folder,
+    _directory: Directory,
     port: u16,
 }
 
@@ -59,7 +59,7 @@ impl Azurite {
             .map(drop)
         });
         let main: String = installed.join("node_modules/azurite/dist/src/blob/main.js").display().to_string();
-        let (directory, port) = (Folder::new(None), free_port());
+        let (directory, port) = (Directory::new(None), free_port());
         let (accounts, port_text) = (format!("AZURITE_ACCOUNTS={LOGIN}"), port.to_string());
         let program = ["env", "-i", "-C", &directory.text(""), &accounts, &node, &main];
         // By default it sends telemetry to Microsoft.

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 
 use crate::{
-    Certificates, Folder, Process, free_port,
+    Certificates, Directory, Process, free_port,
     process::{listens, runs_as_a_process, try_run, wait_until, words},
     programs::program,
 };
@@ -12,7 +12,7 @@ use crate::{
 #[derive(Debug)]
 pub struct Etcd {
     name: String,
-    folder: Folder,
+    directory: Directory,
     port: u16,
     peer: u16,
     /// What its command line has beside the addresses.
@@ -20,7 +20,7 @@ pub struct Etcd {
     /// The members that a new cluster begins with: `name=url,..`.
     members: String,
     process: Option<Process>,
-    /// Whether the port speaks TLS: the authority that clients are to trust, a certificate, and its key.
+    /// Whether the port speaks TLS: the CA that clients are to trust, a certificate, and its key.
     tls: Option<[String; 3]>,
 }
 
@@ -82,7 +82,7 @@ impl Etcd {
     fn new(name: &str, settings: &[&str], tls: Option<[String; 3]>) -> Self {
         Self {
             name: name.to_owned(),
-            folder: Folder::new(None),
+            directory: Directory::new(None),
             port: free_port(),
             peer: free_port(),
             settings: words(settings),
@@ -111,7 +111,7 @@ impl Etcd {
     /// As [`start`](Self::start).
     pub fn start_empty(&mut self) {
         self.process = None;
-        let data = self.folder.join("data");
+        let data = self.directory.join("data");
         std::fs::remove_dir_all(&data).unwrap_or_else(|error| panic!("{}: {error}", data.display()));
         self.start_again();
     }
@@ -121,7 +121,7 @@ impl Etcd {
     /// # Panics
     /// If it cannot.
     pub fn back_up(&self) {
-        self.ctl_all(&[&["snapshot", "save", &self.folder.text("backup")]]);
+        self.ctl_all(&[&["snapshot", "save", &self.directory.text("backup")]]);
     }
 
     /// Starts it again with what was in the backup. Only for one that is alone.
@@ -130,10 +130,10 @@ impl Etcd {
     /// As [`start`](Self::start), and if there is no backup.
     pub fn start_from_backup(&mut self) {
         self.process = None;
-        let data = self.folder.join("data");
+        let data = self.directory.join("data");
         std::fs::remove_dir_all(&data).unwrap_or_else(|error| panic!("{}: {error}", data.display()));
         let mut command = words(&["env", "ETCDCTL_API=3", &program("etcdctl"), "snapshot", "restore"]);
-        command.extend(words(&[&self.folder.text("backup"), "--data-dir", &self.folder.text("data")]));
+        command.extend(words(&[&self.directory.text("backup"), "--data-dir", &self.directory.text("data")]));
         command.extend(words(&["--name", &self.name, "--initial-cluster", &self.members]));
         command.push(format!("--initial-advertise-peer-urls=http://127.0.0.1:{}", self.peer));
         try_run(&command, None).unwrap_or_else(|error| panic!("{command:?}: {error}"));
@@ -149,12 +149,12 @@ impl Etcd {
         let client = format!("{scheme}://127.0.0.1:{}", self.port);
         let peer = format!("http://127.0.0.1:{}", self.peer);
         let mut command = words(&[&program("etcd"), "--name", &self.name]);
-        command.extend(words(&["--data-dir", &self.folder.text("data"), "--unsafe-no-fsync"]));
+        command.extend(words(&["--data-dir", &self.directory.text("data"), "--unsafe-no-fsync"]));
         command.extend(words(&["--listen-client-urls", &client, "--advertise-client-urls", &client]));
         command.extend(words(&["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]));
         command.extend(words(&["--initial-cluster", &self.members]));
         command.extend(self.settings.iter().cloned());
-        self.process = Some(Process::start(&command, None, &self.folder.join("log")));
+        self.process = Some(Process::start(&command, None, &self.directory.join("log")));
     }
 
     fn wait_until_ready(&self) {
@@ -207,7 +207,7 @@ impl Etcd {
         try_run(&whole, None)
     }
 
-    /// From now on it asks for a password. There is `root`, and a user with all rights.
+    /// From now on it asks for a password. There is `root`, and a user with all privileges.
     ///
     /// # Panics
     /// If it does so already.
@@ -241,7 +241,7 @@ impl Etcd {
 pub struct GrpcProxy {
     port: u16,
     process: Process,
-    _folder: Folder,
+    _directory: Directory,
 }
 
 impl GrpcProxy {
@@ -251,22 +251,22 @@ impl GrpcProxy {
     /// If it does not come up.
     #[must_use]
     pub fn start(members: &[SocketAddr]) -> Self {
-        let (folder, port) = (Folder::new(None), free_port());
+        let (directory, port) = (Directory::new(None), free_port());
         let members: Vec<_> = members.iter().map(ToString::to_string).collect();
         let settings = [
             format!("--endpoints={}", members.join(",")),
             format!("--listen-addr=127.0.0.1:{port}"),
             // Later versions end if they do not reach themselves there.
             format!("--advertise-client-url=127.0.0.1:{port}"),
-            format!("--data-dir={}", folder.text("data")),
+            format!("--data-dir={}", directory.text("data")),
         ];
         let command = [words(&[&program("etcd"), "grpc-proxy", "start"]), settings.to_vec()].concat();
-        let process = Process::start(&command, None, &folder.join("log"));
+        let process = Process::start(&command, None, &directory.join("log"));
         wait_until("the proxy is ready", || {
             assert!(process.is_running(), "the proxy did not start:\n{}", process.log());
             TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok()
         });
-        Self { port, process, _folder: folder }
+        Self { port, process, _directory: directory }
     }
 
     /// The URL by way of it.

@@ -15,7 +15,7 @@ pub(crate) fn kept(name: &str) -> PathBuf {
     cache.join("simba-services").join(name)
 }
 
-/// A kept file or folder, made now if it is not there. The name should change with whatever it depends on.
+/// A kept file or directory, made now if it is not there. The name should change with whatever it depends on.
 ///
 /// # Panics
 /// If it cannot be made.
@@ -27,10 +27,10 @@ pub(crate) fn made_once(name: &str, make: impl FnOnce(&Path) -> Result<(), Strin
     path
 }
 
-/// Makes a file or folder whole or not at all, whatever ends this program meanwhile: it has its name only when it is made.
+/// Makes a file or directory whole or not at all, whatever ends this program meanwhile: it has its name only when it is made.
 pub(crate) fn whole(path: &Path, make: impl FnOnce(&Path) -> Result<(), String>) -> Result<(), String> {
     let failed = |error: std::io::Error| format!("{}: {error}", path.display());
-    let parent = path.parent().ok_or("a folder in no folder")?;
+    let parent = path.parent().ok_or("a directory in no directory")?;
     fs::create_dir_all(parent).map_err(failed)?;
     let draft = tempfile::Builder::new().prefix("new.").tempdir_in(parent).map_err(failed)?;
     let made = draft.path().join("made");
@@ -47,20 +47,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_that_was_not_made_whole_is_not_there() {
-        let cache = tempfile::tempdir().expect("a temporary folder");
-        let folder = cache.path().join("deep/server");
+    fn a_directory_that_was_not_made_whole_is_not_there() {
+        let cache = tempfile::tempdir().expect("a temporary directory");
+        let directory = cache.path().join("deep/server");
         let half = |to: &Path| {
-            fs::create_dir(to).expect("a folder of ours");
-            assert!(!folder.exists(), "it has its name before it is whole");
+            fs::create_dir(to).expect("a directory of ours");
+            assert!(!directory.exists(), "it has its name before it is whole");
             Err("no more room".to_owned())
         };
-        assert_eq!(whole(&folder, half), Err("no more room".to_owned()));
-        assert!(!folder.exists());
+        assert_eq!(whole(&directory, half), Err("no more room".to_owned()));
+        assert!(!directory.exists());
         let done = |to: &Path| fs::create_dir_all(to.join("bin")).map_err(|error| error.to_string());
-        assert_eq!(whole(&folder, done), Ok(()));
-        assert_eq!(whole(&folder, done), Ok(()), "somebody else was faster");
-        assert!(folder.join("bin").is_dir());
-        assert_eq!(fs::read_dir(cache.path().join("deep")).expect("a folder of ours").count(), 1);
+        assert_eq!(whole(&directory, done), Ok(()));
+        assert_eq!(whole(&directory, done), Ok(()), "somebody else was faster");
+        assert!(directory.join("bin").is_dir());
+        assert_eq!(fs::read_dir(cache.path().join("deep")).expect("a directory of ours").count(), 1);
     }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::{
-    Certificates, Etcd, Folder, Process, conda, free_port,
+    Certificates, Directory, Etcd, Process, conda, free_port,
     process::{listens, runs_as_a_process, try_run, words},
     wait_until,
 };
@@ -16,7 +16,7 @@ pub struct Kubernetes {
     process: Option<Process>,
     etcd: Etcd,
     certificates: Certificates,
-    folder: Folder,
+    directory: Directory,
     port: u16,
     flags: Vec<String>,
 }
@@ -39,11 +39,11 @@ impl Kubernetes {
     /// As [`start`](Self::start).
     #[must_use]
     pub fn start_with(flags: &[&str]) -> Self {
-        let (etcd, certificates, folder) = (Etcd::start(), Certificates::new(), Folder::new(None));
-        fs::write(folder.join("tokens"), format!("{ADMIN},admin,1,system:masters\n"))
-            .expect("our own folder");
+        let (etcd, certificates, directory) = (Etcd::start(), Certificates::new(), Directory::new(None));
+        fs::write(directory.join("tokens"), format!("{ADMIN},admin,1,system:masters\n"))
+            .expect("our own directory");
         let mut server =
-            Self { process: None, etcd, certificates, folder, port: free_port(), flags: words(flags) };
+            Self { process: None, etcd, certificates, directory, port: free_port(), flags: words(flags) };
         server.add_user("admin", ADMIN);
         server.start_again();
         server
@@ -65,7 +65,7 @@ impl Kubernetes {
             format!("--tls-private-key-file={}", key.display()),
             format!("--service-account-key-file={}", cert.display()),
             format!("--service-account-signing-key-file={}", key.display()),
-            format!("--token-auth-file={}", self.folder.text("tokens")),
+            format!("--token-auth-file={}", self.directory.text("tokens")),
         ]);
         // By default it listens on all addresses.
         command.extend(words(&[
@@ -79,7 +79,7 @@ impl Kubernetes {
         ]));
         command.extend(words(&["--authorization-mode=RBAC"]));
         command.extend(self.flags.iter().cloned());
-        self.process = Some(Process::start(&command, None, &self.folder.join("log")));
+        self.process = Some(Process::start(&command, None, &self.directory.join("log")));
         for step in ["listens", "is ready"] {
             wait_until(&format!("kube-apiserver {step}"), || {
                 assert!(
@@ -131,13 +131,13 @@ impl Kubernetes {
             "users": [{ "name": "test", "user": { "token": token } }],
             "contexts": [{ "name": "test", "context": { "cluster": "test", "user": "test" } }],
         });
-        fs::write(self.kubeconfig(user), config.to_string()).expect("our own folder");
+        fs::write(self.kubeconfig(user), config.to_string()).expect("our own directory");
     }
 
     /// The path of a user's kubeconfig. The user `admin` may do everything.
     #[must_use]
     pub fn kubeconfig(&self, user: &str) -> String {
-        self.folder.text(&format!("{user}.kubeconfig"))
+        self.directory.text(&format!("{user}.kubeconfig"))
     }
 
     /// The URL of the store in a namespace, for a user. It names the server, so that a test can put a proxy in its place.
@@ -156,7 +156,7 @@ impl Kubernetes {
 
     fn kubectl_command(&self, user: &str, arguments: &[&str]) -> Vec<String> {
         let mut command: Vec<String> =
-            conda::command("kubectl", &[&format!("HOME={}", self.folder.text(""))]);
+            conda::command("kubectl", &[&format!("HOME={}", self.directory.text(""))]);
         command.extend(words(&[&["--kubeconfig", &self.kubeconfig(user)], arguments].concat()));
         command
     }
@@ -165,9 +165,9 @@ impl Kubernetes {
     #[must_use]
     pub fn start_upload(&self, user: &str, path: &str) -> Process {
         let script = r#"[ -p "$0" ] || mkfifo "$0"; exec "$@" <>"$0""#;
-        let mut command: Vec<String> = words(&["sh", "-c", script, &self.folder.text("body")]);
+        let mut command: Vec<String> = words(&["sh", "-c", script, &self.directory.text("body")]);
         command.extend(self.kubectl_command(user, &["create", "--raw", path, "-f", "-"]));
-        Process::start(&command, None, &self.folder.join("upload"))
+        Process::start(&command, None, &self.directory.join("upload"))
     }
 
     /// As [`try_kubectl`](Self::try_kubectl).
@@ -183,9 +183,9 @@ impl Kubernetes {
     /// # Panics
     /// If the server refuses them.
     pub fn apply(&self, manifests: &str) {
-        let folder = Folder::new(None);
-        fs::write(folder.join("all.yaml"), manifests).expect("our own folder");
-        self.kubectl(&["apply", "--server-side", "-f", &folder.text("all.yaml")]);
+        let directory = Directory::new(None);
+        fs::write(directory.join("all.yaml"), manifests).expect("our own directory");
+        self.kubectl(&["apply", "--server-side", "-f", &directory.text("all.yaml")]);
     }
 
     /// Starts a `kube-scheduler`, which competes for the Lease `default/scheduler` with client-go's leader election. It opens no port.
@@ -197,6 +197,6 @@ impl Kubernetes {
             "--leader-elect-resource-namespace=default",
             "--leader-elect-resource-name=scheduler",
         ]));
-        Process::start(&command, None, &self.folder.join(log))
+        Process::start(&command, None, &self.directory.join(log))
     }
 }

@@ -1,4 +1,4 @@
-//! Private servers of every store, for tests: on free loopback ports, in temporary folders, ended with their handle
+//! Private servers of every store, for tests: on free loopback ports, in temporary directories, ended with their handle
 //! or with the process that started them, however that ends.
 //!
 //! ```no_run
@@ -38,7 +38,7 @@ pub use mysql::install_mysql;
 pub use mysqld::{Brand, MariaDb, MySql, Mysqld, brand};
 pub use ports::free_port;
 pub use postgres::{PgBouncer, Postgres, Standby};
-pub use process::{Folder, Process, wait_until};
+pub use process::{Directory, Process, wait_until};
 pub use programs::{install, missing};
 pub use redis::{Cluster, Redis, Sentinels};
 pub use tls::{CertificateKind, Certificates};

@@ -6,7 +6,7 @@ use std::{
 };
 
 use crate::{
-    Folder, Process, conda, free_port,
+    Directory, Process, conda, free_port,
     process::{runs_as_a_process, words},
     wait_until,
 };
@@ -16,7 +16,7 @@ use crate::{
 pub struct Minio {
     // It must stop before its directory is removed.
     process: Option<Process>,
-    folder: Folder,
+    directory: Directory,
     port: u16,
 }
 
@@ -32,7 +32,7 @@ impl Minio {
     /// If it does not come up; with what it printed.
     #[must_use]
     pub fn start() -> Self {
-        let mut server = Self { process: None, folder: Folder::new(None), port: free_port() };
+        let mut server = Self { process: None, directory: Directory::new(None), port: free_port() };
         server.start_empty();
         server
     }
@@ -43,8 +43,8 @@ impl Minio {
     /// As [`start`](Self::start).
     pub fn start_empty(&mut self) {
         self.process = None;
-        self.folder.remove("data");
-        drop(["data", "data/leases"].map(|name| self.folder.make(name)));
+        self.directory.remove("data");
+        drop(["data", "data/leases"].map(|name| self.directory.make(name)));
         self.start_again();
     }
 
@@ -58,7 +58,7 @@ impl Minio {
         let own = [
             format!("MINIO_ROOT_USER={user}"),
             format!("MINIO_ROOT_PASSWORD={password}"),
-            format!("HOME={}", self.folder.text("")),
+            format!("HOME={}", self.directory.text("")),
         ];
         // By default it looks for updates on the internet, and its console listens on all addresses.
         let quiet = ["MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off"];
@@ -66,12 +66,12 @@ impl Minio {
             conda::command("minio", &[own.each_ref().map(String::as_str), quiet].concat());
         command.extend(words(&[
             "server",
-            &self.folder.text("data"),
+            &self.directory.text("data"),
             "--quiet",
             "--address",
             &format!("127.0.0.1:{}", self.port),
         ]));
-        self.process = Some(Process::start(&command, None, &self.folder.join("log")));
+        self.process = Some(Process::start(&command, None, &self.directory.join("log")));
         wait_until("MinIO is ready", || {
             assert!(self.process().is_running(), "MinIO did not start:\n{}", self.process().log());
             self.is_ready().unwrap_or(false)

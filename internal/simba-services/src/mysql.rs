@@ -2,7 +2,7 @@
 //!
 //! Debian's stable releases have MariaDB alone, under both names. Its unstable suite has MySQL, whose libraries no stable
 //! system could run beside its own. So the packages are fetched by an apt that has a configuration, lists and a state of its
-//! own, and are unpacked into a folder, where the server runs by the loader that came with it. Nothing of the system is
+//! own, and are unpacked into a directory, where the server runs by the loader that came with it. Nothing of the system is
 //! changed.
 //!
 //! The suite changes daily, and so it may be that the server cannot be had. Its tests, each of which has `on_mysql` in its
@@ -14,7 +14,7 @@ use std::{
 };
 
 use crate::{
-    Folder,
+    Directory,
     kept::{kept, whole},
     process::{copy, try_run},
     programs::find,
@@ -28,7 +28,7 @@ pub(crate) const SMALL: [&str; 5] = [
     "--innodb-buffer-pool-size=64M",
     "--innodb-redo-log-capacity=32M",
     "--mysqlx=OFF",
-    // The folder that it would look for comes with a package's installation.
+    // The directory that it would look for comes with a package's installation.
     "--secure-file-priv=NULL",
 ];
 
@@ -47,7 +47,7 @@ fn version(command: &[String]) -> Option<String> {
     text.split_once(" Ver ")?.1.split_whitespace().next().map(str::to_owned)
 }
 
-/// The server below a folder into which packages were unpacked.
+/// The server below a directory into which packages were unpacked.
 fn unpacked(root: &Path) -> Option<Vec<String>> {
     let usr = root.join("usr");
     let libraries = usr.join(format!("lib/{}-linux-gnu", env::consts::ARCH));
@@ -85,18 +85,18 @@ pub(crate) fn first_data() -> Result<PathBuf, String> {
     let data = kept(&format!("mysql-data-{}", version(&command).unwrap_or_default()));
     if !data.exists() {
         whole(&data, |to| {
-            let folder = Folder::new(USER);
+            let directory = Directory::new(USER);
             // Whoever comes from 127.0.0.1 is not `localhost` to a server that resolves no names.
             let root = "create user root@'127.0.0.1' identified by '';\n\
                         grant all on *.* to root@'127.0.0.1' with grant option;\n";
-            fs::write(folder.join("root.sql"), root).map_err(|error| error.to_string())?;
+            fs::write(directory.join("root.sql"), root).map_err(|error| error.to_string())?;
             let mut init = command;
             init.extend(SMALL.map(str::to_owned));
             init.push("--initialize-insecure".to_owned());
-            init.push(format!("--init-file={}", folder.text("root.sql")));
-            init.push(format!("--datadir={}", folder.text("data")));
+            init.push(format!("--init-file={}", directory.text("root.sql")));
+            init.push(format!("--datadir={}", directory.text("data")));
             try_run(&init, USER)?;
-            copy(&folder.join("data"), to)
+            copy(&directory.join("data"), to)
         })?;
     }
     Ok(data)
@@ -107,8 +107,8 @@ fn unpack(to: &Path) -> Result<(), String> {
     let failed = |error: std::io::Error| error.to_string();
     let own = tempfile::Builder::new().prefix("simba-apt.").tempdir().map_err(failed)?;
     let path = |name: &str| own.path().join(name).display().to_string();
-    for folder in ["lists/partial", "cache/archives/partial", "state"] {
-        fs::create_dir_all(path(folder)).map_err(failed)?;
+    for directory in ["lists/partial", "cache/archives/partial", "state"] {
+        fs::create_dir_all(path(directory)).map_err(failed)?;
     }
     let key = "/usr/share/keyrings/debian-archive-keyring.gpg";
     let source = format!("deb [signed-by={key}] {} sid main\n", mirror()?);

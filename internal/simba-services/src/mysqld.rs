@@ -5,7 +5,7 @@ use std::{marker::PhantomData, path::PathBuf};
 use rustix::process::geteuid;
 
 use crate::{
-    Folder, Process, free_port,
+    Directory, Process, free_port,
     kept::made_once,
     mysql::{self, USER},
     process::{copy, listens, run, runs_as_a_process, try_run, wait_until},
@@ -31,7 +31,7 @@ pub trait Brand: Send + Sync + 'static {
     /// The server's program, and its first options.
     fn command() -> Vec<String>;
 
-    /// The folder with the tables that a new server begins with, and `root`, who has no password.
+    /// The directory with the tables that a new server begins with, and `root`, who has no password.
     fn first_data() -> PathBuf;
 }
 
@@ -44,15 +44,15 @@ impl Brand for brand::MariaDb {
 
     fn first_data() -> PathBuf {
         made_once("mariadb-data", |to| {
-            let folder = Folder::new(USER);
-            let data = format!("--datadir={}", folder.text("data"));
+            let directory = Directory::new(USER);
+            let data = format!("--datadir={}", directory.text("data"));
             let user = if geteuid().is_root() { "--user=mysql" } else { "--skip-name-resolve" };
             let auth = "--auth-root-authentication-method=normal";
-            let tmp = format!("--tmpdir={}", folder.make("tmp"));
+            let tmp = format!("--tmpdir={}", directory.make("tmp"));
             let init =
                 [&program("mariadb-install-db"), "--no-defaults", user, &data, auth, &tmp, "--skip-test-db"];
             try_run(&init.map(str::to_owned), None)?;
-            copy(&folder.join("data"), to)
+            copy(&directory.join("data"), to)
         })
     }
 }
@@ -77,7 +77,7 @@ impl Brand for brand::MySql {
 /// A server with the user `simba`, whose password is `simba`, and `root`, who has none.
 #[derive(Debug)]
 pub struct Mysqld<B> {
-    folder: Folder,
+    directory: Directory,
     port: u16,
     settings: Vec<String>,
     process: Option<Process>,
@@ -108,11 +108,11 @@ impl<B: Brand> Mysqld<B> {
     /// As [`start`](Self::start).
     #[must_use]
     pub fn start_with(settings: &[&str]) -> Self {
-        let folder = Folder::new(USER);
-        // Each removes what it takes for its own leftovers from the folder for temporary files.
-        drop(folder.make("tmp"));
+        let directory = Directory::new(USER);
+        // Each removes what it takes for its own leftovers from the directory for temporary files.
+        drop(directory.make("tmp"));
         let settings = settings.iter().map(|&setting| setting.to_owned()).collect();
-        let mut server = Self { folder, port: free_port(), settings, process: None, brand: PhantomData };
+        let mut server = Self { directory, port: free_port(), settings, process: None, brand: PhantomData };
         server.start_empty();
         server
     }
@@ -123,14 +123,14 @@ impl<B: Brand> Mysqld<B> {
     /// As [`start`](Self::start).
     pub fn start_empty(&mut self) {
         self.process = None;
-        self.folder.remove("data");
-        let copied = copy(&B::first_data(), &self.folder.join("data"));
+        self.directory.remove("data");
+        let copied = copy(&B::first_data(), &self.directory.join("data"));
         copied.unwrap_or_else(|error| panic!("{} gets no tables: {error}", B::NAME));
         self.start_again();
         for host in ["127.0.0.1", "localhost"] {
             let user = format!("create user simba@'{host}' identified by 'simba'");
-            let rights = format!("grant all on *.* to simba@'{host}'");
-            assert_eq!(self.sql("mysql", &format!("{user}; {rights}")), "");
+            let privileges = format!("grant all on *.* to simba@'{host}'");
+            assert_eq!(self.sql("mysql", &format!("{user}; {privileges}")), "");
         }
     }
 
@@ -139,19 +139,19 @@ impl<B: Brand> Mysqld<B> {
     /// # Panics
     /// As [`start`](Self::start).
     pub fn start_again(&mut self) {
-        let folder = &self.folder;
+        let directory = &self.directory;
         let mut command = B::command();
         command.extend([
-            format!("--datadir={}", folder.text("data")),
+            format!("--datadir={}", directory.text("data")),
             format!("--port={}", self.port),
             "--bind-address=127.0.0.1".to_owned(),
-            format!("--socket={}", folder.text("s.sock")),
-            format!("--pid-file={}", folder.text("pid")),
-            format!("--tmpdir={}", folder.text("tmp")),
+            format!("--socket={}", directory.text("s.sock")),
+            format!("--pid-file={}", directory.text("pid")),
+            format!("--tmpdir={}", directory.text("tmp")),
             "--skip-name-resolve".to_owned(),
         ]);
         command.extend(self.settings.iter().cloned());
-        let process = Process::start(&command, USER, &folder.join("log"));
+        let process = Process::start(&command, USER, &directory.join("log"));
         let port = format!("-P{}", self.port);
         let ping = [&program("mariadb-admin"), "--no-defaults", "-h127.0.0.1", &port, "-uroot", "ping"];
         let ping = ping.map(str::to_owned);

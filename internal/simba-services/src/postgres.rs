@@ -3,7 +3,7 @@
 use std::{fs, path::PathBuf};
 
 use crate::{
-    Certificates, Folder, Process, free_port,
+    Certificates, Directory, Process, free_port,
     kept::made_once,
     process::{copy, listens, run, runs_as_a_process, try_run, wait_until, words},
     programs::program,
@@ -17,24 +17,24 @@ fn first_data() -> PathBuf {
     let major: String =
         version.chars().skip_while(|c| !c.is_ascii_digit()).take_while(char::is_ascii_digit).collect();
     made_once(&format!("postgres-data-{major}"), |to| {
-        let folder = Folder::new(USER);
-        let data = folder.text("data");
+        let directory = Directory::new(USER);
+        let data = directory.text("data");
         let init = [&program("initdb"), "-D", &data, "-U", "postgres", "-A", "trust", "--no-sync"];
         let more = ["-E", "UTF8", "--locale=C", "--wal-segsize=1"];
         try_run(&words(&[&init[..], &more].concat()), USER)?;
-        copy(&folder.join("data"), to)
+        copy(&directory.join("data"), to)
     })
 }
 
 /// A PostgreSQL server. Everybody on this host may enter, with any password.
 #[derive(Debug)]
 pub struct Postgres {
-    folder: Folder,
+    directory: Directory,
     port: u16,
     settings: Vec<String>,
     process: Option<Process>,
     /// Where the files of TLS lie, if there are any.
-    keys: Option<Folder>,
+    keys: Option<Directory>,
 }
 
 runs_as_a_process!(Postgres, INT);
@@ -61,7 +61,7 @@ impl Postgres {
     }
 
     fn prepared(settings: Vec<String>) -> Self {
-        Self { folder: Folder::new(USER), port: free_port(), settings, process: None, keys: None }
+        Self { directory: Directory::new(USER), port: free_port(), settings, process: None, keys: None }
     }
 
     /// Restarts it on the same port without its data.
@@ -70,8 +70,8 @@ impl Postgres {
     /// As [`start`](Self::start).
     pub fn start_empty(&mut self) {
         self.process = None;
-        self.folder.remove("data");
-        let copied = copy(&first_data(), &self.folder.join("data"));
+        self.directory.remove("data");
+        let copied = copy(&first_data(), &self.directory.join("data"));
         copied.unwrap_or_else(|error| panic!("PostgreSQL gets no tables: {error}"));
         self.start_again();
     }
@@ -82,10 +82,10 @@ impl Postgres {
     /// As [`start`](Self::start).
     pub fn start_as_standby_of(&mut self, primary: &Self) {
         self.process = None;
-        self.folder.remove("data");
+        self.directory.remove("data");
         let port = primary.port.to_string();
         let copy = [&program("pg_basebackup"), "-h", "127.0.0.1", "-p", &port, "-U", "postgres"];
-        let data = self.folder.text("data");
+        let data = self.directory.text("data");
         let options = ["-D", &data, "-R", "-X", "stream", "-c", "fast", "--no-sync"];
         run(&words(&[&copy[..], &options].concat()), USER);
         self.start_again();
@@ -97,12 +97,12 @@ impl Postgres {
     /// As [`start`](Self::start).
     #[must_use]
     pub fn start_with_tls(certificates: &Certificates) -> Self {
-        let folder = Folder::new(USER);
+        let directory = Directory::new(USER);
         // The server insists on a key file that is its own.
-        let [cert, key] = ["server.crt", "server.key"].map(|name| folder.text(name));
+        let [cert, key] = ["server.crt", "server.key"].map(|name| directory.text(name));
         let file = |from: &std::path::Path, to: &str| {
             let text = fs::read(from).expect("a certificate's file");
-            fs::write(to, text).expect("a folder of ours");
+            fs::write(to, text).expect("a directory of ours");
         };
         file(&certificates.cert(), &cert);
         file(&certificates.key(), &key);
@@ -112,7 +112,7 @@ impl Postgres {
         run(&words(&["chmod", "600", &key]), None);
         let settings = ["ssl=on".to_owned(), format!("ssl_cert_file={cert}"), format!("ssl_key_file={key}")];
         let mut server = Self::start_with(&settings.each_ref().map(String::as_str));
-        server.keys = Some(folder);
+        server.keys = Some(directory);
         server
     }
 
@@ -122,15 +122,15 @@ impl Postgres {
     /// As [`start`](Self::start).
     pub fn start_again(&mut self) {
         let port = self.port.to_string();
-        let sockets = format!("unix_socket_directories={}", self.folder.text(""));
-        let mut command = words(&[&program("postgres"), "-D", &self.folder.text("data"), "-p", &port]);
+        let sockets = format!("unix_socket_directories={}", self.directory.text(""));
+        let mut command = words(&[&program("postgres"), "-D", &self.directory.text("data"), "-p", &port]);
         command.extend(words(&["-c", "listen_addresses=127.0.0.1", "-c", &sockets]));
         // A killed server would leave its segments in /dev/shm.
         command.extend(words(&["-c", "dynamic_shared_memory_type=mmap"]));
         for setting in &self.settings {
             command.extend(["-c".to_owned(), setting.clone()]);
         }
-        let process = Process::start(&command, USER, &self.folder.join("log"));
+        let process = Process::start(&command, USER, &self.directory.join("log"));
         let ready = words(&[&program("pg_isready"), "-q", "-h", "127.0.0.1", "-p", &port]);
         wait_until("PostgreSQL is ready", || {
             assert!(process.is_running(), "PostgreSQL did not start:\n{}", process.log());
@@ -179,7 +179,7 @@ impl Postgres {
     /// If the server does not take it.
     pub fn ask_for_passwords(&self) {
         let rules = "host all postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\nlocal all all trust\n";
-        fs::write(self.folder.join("data").join("pg_hba.conf"), rules).expect("a folder of ours");
+        fs::write(self.directory.join("data").join("pg_hba.conf"), rules).expect("a directory of ours");
         assert_eq!(self.sql("postgres", "select pg_reload_conf()"), "t");
         let port = self.port.to_string();
         let enter =
@@ -244,7 +244,7 @@ impl Standby {
 pub struct PgBouncer {
     port: u16,
     process: Process,
-    _folder: Folder,
+    _directory: Directory,
 }
 
 impl PgBouncer {
@@ -254,7 +254,7 @@ impl PgBouncer {
     /// If it does not come up.
     #[must_use]
     pub fn start(server: &Postgres) -> Self {
-        Self::launch(server, "auth_type=any", Folder::new(USER))
+        Self::launch(server, "auth_type=any", Directory::new(USER))
     }
 
     /// Starts one that accepts the `options` of a login, and drops them.
@@ -263,7 +263,7 @@ impl PgBouncer {
     /// If it does not come up.
     #[must_use]
     pub fn start_dropping_options(server: &Postgres) -> Self {
-        Self::launch(server, "auth_type=any\nignore_startup_parameters=options", Folder::new(USER))
+        Self::launch(server, "auth_type=any\nignore_startup_parameters=options", Directory::new(USER))
     }
 
     /// Starts one in session mode: each client keeps its connection to the server.
@@ -272,7 +272,7 @@ impl PgBouncer {
     /// If it does not come up.
     #[must_use]
     pub fn start_in_session_mode(server: &Postgres) -> Self {
-        Self::launch(server, "auth_type=any\npool_mode=session\ndefault_pool_size=20", Folder::new(USER))
+        Self::launch(server, "auth_type=any\npool_mode=session\ndefault_pool_size=20", Directory::new(USER))
     }
 
     /// Starts one before a server, for one user with a password.
@@ -281,30 +281,31 @@ impl PgBouncer {
     /// If it does not come up.
     #[must_use]
     pub fn start_for(server: &Postgres, user: &str, password: &str) -> Self {
-        let folder = Folder::new(USER);
-        fs::write(folder.join("users"), format!("\"{user}\" \"{password}\"\n")).expect("a folder of ours");
-        let auth = format!("auth_type=plain\nauth_file={}", folder.text("users"));
-        Self::launch(server, &auth, folder)
+        let directory = Directory::new(USER);
+        fs::write(directory.join("users"), format!("\"{user}\" \"{password}\"\n"))
+            .expect("a directory of ours");
+        let auth = format!("auth_type=plain\nauth_file={}", directory.text("users"));
+        Self::launch(server, &auth, directory)
     }
 
-    fn launch(server: &Postgres, settings: &str, folder: Folder) -> Self {
+    fn launch(server: &Postgres, settings: &str, directory: Directory) -> Self {
         let port = free_port();
         let ini = format!(
             "[databases]\n* = host=127.0.0.1 port={} user=postgres\n[pgbouncer]\nlisten_addr=127.0.0.1\n\
              listen_port={port}\npool_mode=transaction\ndefault_pool_size=4\nunix_socket_dir =\n\
              logfile={}\npidfile={}\nignore_startup_parameters=extra_float_digits\n{settings}\n",
             server.port,
-            folder.text("log"),
-            folder.text("pid")
+            directory.text("log"),
+            directory.text("pid")
         );
-        fs::write(folder.join("ini"), ini).expect("a folder of ours");
-        let command = words(&[&program("pgbouncer"), &folder.text("ini")]);
-        let process = Process::start(&command, USER, &folder.join("out"));
+        fs::write(directory.join("ini"), ini).expect("a directory of ours");
+        let command = words(&[&program("pgbouncer"), &directory.text("ini")]);
+        let process = Process::start(&command, USER, &directory.join("out"));
         wait_until("PgBouncer is ready", || {
             assert!(process.is_running(), "PgBouncer did not start:\n{}", process.log());
             std::net::TcpStream::connect(("127.0.0.1", port)).is_ok()
         });
-        Self { port, process, _folder: folder }
+        Self { port, process, _directory: directory }
     }
 
     /// The process.

@@ -1,4 +1,4 @@
-//! A server as a process, and the folder it lives in.
+//! A server as a process, and the directory it lives in.
 //!
 //! # Nothing is left behind
 //! A test may panic, be killed, or be interrupted; its servers must end with it. So each server has a small shell as its
@@ -219,19 +219,19 @@ const REMOVER: &str = r#"trap '' INT TERM HUP; read -r _; rm -rf "$0" || { sleep
 /// A temporary directory that a server's own user may use. It is removed with its handle or with this process, so a server
 /// may live in a `static`.
 #[derive(Debug)]
-pub struct Folder {
+pub struct Directory {
     path: PathBuf,
     remover: Child,
 }
 
-impl Drop for Folder {
+impl Drop for Directory {
     fn drop(&mut self) {
         // `wait` closes its standard input.
         drop(self.remover.wait());
     }
 }
 
-impl Folder {
+impl Directory {
     /// A new one, owned by `user` if this is root.
     ///
     /// # Panics
@@ -239,13 +239,14 @@ impl Folder {
     #[must_use]
     pub fn new(user: Option<&str>) -> Self {
         use std::os::unix::fs::{PermissionsExt, chown};
-        let folder = tempfile::Builder::new().prefix("simba-srv.").tempdir();
-        let folder = folder.unwrap_or_else(|error| panic!("no temporary folder: {error}"));
-        fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).expect("our own folder");
+        let directory = tempfile::Builder::new().prefix("simba-srv.").tempdir();
+        let directory = directory.unwrap_or_else(|error| panic!("no temporary directory: {error}"));
+        fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).expect("our own directory");
         if let Some(user) = user.filter(|_| geteuid().is_root()) {
-            chown(folder.path(), Some(id("-u", user)), Some(id("-g", user))).expect("root may give it away");
+            chown(directory.path(), Some(id("-u", user)), Some(id("-g", user)))
+                .expect("root may give it away");
         }
-        let path = folder.keep();
+        let path = directory.keep();
         let mut shell = Command::new("sh");
         shell
             .args(["-c", REMOVER])
@@ -256,7 +257,7 @@ impl Folder {
         Self { path, remover: shell.spawn().unwrap_or_else(|error| panic!("cannot start sh: {error}")) }
     }
 
-    /// A folder in it that every user may write, as text.
+    /// A directory in it that every user may write, as text.
     ///
     /// # Panics
     /// If it cannot be made.
@@ -264,8 +265,8 @@ impl Folder {
     pub fn make(&self, name: &str) -> String {
         use std::os::unix::fs::PermissionsExt;
         let path = self.join(name);
-        fs::create_dir(&path).expect("our own folder");
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o777)).expect("our own folder");
+        fs::create_dir(&path).expect("our own directory");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o777)).expect("our own directory");
         path.display().to_string()
     }
 
@@ -316,7 +317,7 @@ pub(crate) fn listens(port: u16) -> bool {
     TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok()
 }
 
-/// Copies a folder with its owners.
+/// Copies a directory with its owners.
 pub(crate) fn copy(from: &Path, to: &Path) -> Result<(), String> {
     let [from, to] = [from, to].map(|path| path.display().to_string());
     try_run(&words(&["cp", "-a", "--reflink=auto", &from, &to]), None).map(drop)
@@ -353,8 +354,8 @@ mod tests {
 
     #[test]
     fn a_server_is_killed_after_its_test_was_interrupted() {
-        let folder = Folder::new(None);
-        let mut server = Process::start(&words(&["sleep", "600"]), None, &folder.join("log"));
+        let directory = Directory::new(None);
+        let mut server = Process::start(&words(&["sleep", "600"]), None, &directory.join("log"));
         kill_process(Pid::from_child(&server.parent), Signal::INT).unwrap();
         drop(server._pipe.take());
         wait_until("the server is gone", || !server.is_running());

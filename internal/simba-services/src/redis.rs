@@ -3,7 +3,7 @@
 use std::{fs, time::Duration};
 
 use crate::{
-    Certificates, Folder, Process, free_port,
+    Certificates, Directory, Process, free_port,
     process::{listens, run, runs_as_a_process, try_run, wait_until, words},
     programs::program,
 };
@@ -11,7 +11,7 @@ use crate::{
 /// A Redis server.
 #[derive(Debug)]
 pub struct Redis {
-    folder: Folder,
+    directory: Directory,
     port: u16,
     settings: Vec<String>,
     process: Option<Process>,
@@ -63,8 +63,8 @@ impl Redis {
     }
 
     fn launch(settings: &[&str], tls: Option<String>) -> Self {
-        let (folder, port) = (Folder::new(None), free_port());
-        let mut server = Self { folder, port, settings: words(settings), process: None, tls };
+        let (directory, port) = (Directory::new(None), free_port());
+        let mut server = Self { directory, port, settings: words(settings), process: None, tls };
         server.start_again();
         server
     }
@@ -82,11 +82,11 @@ impl Redis {
         };
         let mut command = words(&[&program("redis-server")]);
         command.extend(words(&at));
-        command.extend(words(&["--bind", "127.0.0.1", "--dir", &self.folder.text("")]));
+        command.extend(words(&["--bind", "127.0.0.1", "--dir", &self.directory.text("")]));
         // By default a master waits five seconds for more replicas before it serves the first.
         command.extend(words(&["--repl-diskless-sync-delay", "0"]));
         command.extend(self.settings.iter().cloned());
-        let process = Process::start(&command, None, &self.folder.join("log"));
+        let process = Process::start(&command, None, &self.directory.join("log"));
         self.process = Some(process);
         wait_until("Redis is ready", || {
             assert!(self.process().is_running(), "Redis did not start:\n{}", self.process().log());
@@ -142,7 +142,7 @@ pub struct Sentinels {
     sentinels: Vec<(u16, Process)>,
     /// What the Sentinels want to hear.
     password: Option<String>,
-    _folder: Folder,
+    _directory: Directory,
 }
 
 impl Sentinels {
@@ -172,9 +172,10 @@ impl Sentinels {
         wait_until("the replica follows", || {
             replica.cli(&["info", "replication"]).contains("master_link_status:up")
         });
-        let folder = Folder::new(None);
-        let sentinels = (0..3).map(|number| sentinel(&folder, number, &port, password.as_deref())).collect();
-        let all = Self { servers: [master, replica], sentinels, password, _folder: folder };
+        let directory = Directory::new(None);
+        let sentinels =
+            (0..3).map(|number| sentinel(&directory, number, &port, password.as_deref())).collect();
+        let all = Self { servers: [master, replica], sentinels, password, _directory: directory };
         wait_until("the Sentinels know each other", || {
             all.sentinels.iter().all(|(port, _)| {
                 let text = ask_sentinel(*port, all.password.as_deref(), &["info", "sentinel"]);
@@ -228,19 +229,19 @@ impl Sentinels {
     }
 }
 
-fn sentinel(folder: &Folder, number: u32, master: &str, password: Option<&str>) -> (u16, Process) {
+fn sentinel(directory: &Directory, number: u32, master: &str, password: Option<&str>) -> (u16, Process) {
     let port = free_port();
-    let conf = folder.text(&format!("{number}.conf"));
+    let conf = directory.text(&format!("{number}.conf"));
     let mut text = format!(
         "port {port}\nbind 127.0.0.1\nsentinel monitor main 127.0.0.1 {master} 2\n\
          sentinel down-after-milliseconds main 1000\nsentinel failover-timeout main 3000\ndir {}\n",
-        folder.text("")
+        directory.text("")
     );
     if let Some(password) = password {
         text += &format!("requirepass {password}\n");
     }
-    fs::write(&conf, text).expect("a folder of ours");
-    let process = Process::start(&words(&[&program("redis-sentinel"), &conf]), None, &folder.join("log"));
+    fs::write(&conf, text).expect("a directory of ours");
+    let process = Process::start(&words(&[&program("redis-sentinel"), &conf]), None, &directory.join("log"));
     wait_until("the Sentinel is ready", || {
         assert!(process.is_running(), "the Sentinel did not start:\n{}", process.log());
         ask_sentinel(port, password, &["ping"]) == "PONG"

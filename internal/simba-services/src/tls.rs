@@ -184,10 +184,10 @@ fn issue(kind: CertificateKind, names: &[&str]) -> [String; 3] {
     [ca.signed_by(&ca, Version::V3), chain, server.key.serialize_pem()]
 }
 
-/// An authority of our own, and a certificate of it for `localhost` and 127.0.0.1.
+/// A CA of our own, and a certificate of it for `localhost` and 127.0.0.1.
 #[derive(Debug)]
 pub struct Certificates {
-    folder: crate::Folder,
+    directory: crate::Directory,
 }
 
 impl Certificates {
@@ -218,30 +218,30 @@ impl Certificates {
     /// If they cannot be made.
     #[must_use]
     pub fn of_kind(kind: CertificateKind, names: &[&str]) -> Self {
-        let folder = crate::Folder::new(None);
-        let made = Self { folder };
+        let directory = crate::Directory::new(None);
+        let made = Self { directory };
         for (path, text) in [made.ca(), made.cert(), made.key()].into_iter().zip(issue(kind, names)) {
             fs::write(path, text).expect("a file of ours");
         }
         made
     }
 
-    /// The authority, which clients are to trust.
+    /// The CA, which clients are to trust.
     #[must_use]
     pub fn ca(&self) -> PathBuf {
-        self.folder.join("ca.pem")
+        self.directory.join("ca.pem")
     }
 
     /// The server's certificate.
     #[must_use]
     pub fn cert(&self) -> PathBuf {
-        self.folder.join("server.pem")
+        self.directory.join("server.pem")
     }
 
     /// The server's key.
     #[must_use]
     pub fn key(&self) -> PathBuf {
-        self.folder.join("server.key")
+        self.directory.join("server.key")
     }
 }
 

@@ -9,7 +9,7 @@ use std::{
 };
 
 use crate::{
-    Certificates, Folder, Process, free_port,
+    Certificates, Directory, Process, free_port,
     kept::made_once,
     process::{run, runs_as_a_process, wait_until, words},
     programs::{program, zookeeper_class_path},
@@ -36,10 +36,10 @@ fn loaded_classes() -> PathBuf {
 /// A ZooKeeper server.
 #[derive(Debug)]
 pub struct ZooKeeper {
-    folder: Folder,
+    directory: Directory,
     port: u16,
     settings: String,
-    /// Its port for TLS, and the file of the authority to trust there.
+    /// Its port for TLS, and the file of the CA to trust there.
     secure: Option<(u16, String)>,
     process: Option<Process>,
 }
@@ -88,8 +88,8 @@ impl ZooKeeper {
         // It wants the key and its certificate in one file.
         let both =
             [key, cert].map(|path| fs::read_to_string(path).expect("a file of the certificates")).concat();
-        let identity = server.folder.text("server.pem");
-        fs::write(&identity, both).expect("a folder of ours");
+        let identity = server.directory.text("server.pem");
+        fs::write(&identity, both).expect("a directory of ours");
         let ca = ca.display().to_string();
         server.settings = format!(
             "secureClientPort={secure}\nsecureClientPortAddress=127.0.0.1\n\
@@ -102,9 +102,9 @@ impl ZooKeeper {
     }
 
     fn prepared(port: u16, settings: &str) -> Self {
-        let folder = Folder::new(None);
-        drop(folder.make("data"));
-        Self { folder, port, settings: settings.to_owned(), secure: None, process: None }
+        let directory = Directory::new(None);
+        drop(directory.make("data"));
+        Self { directory, port, settings: settings.to_owned(), secure: None, process: None }
     }
 
     /// Starts it again, on the same port and with what it has kept, and waits until it serves.
@@ -132,15 +132,15 @@ impl ZooKeeper {
     /// As [`start`](Self::start).
     pub fn start_empty(&mut self) {
         self.kill();
-        let data = self.folder.join("data");
-        fs::remove_dir_all(data.join("version-2")).expect("a folder of ours");
+        let data = self.directory.join("data");
+        fs::remove_dir_all(data.join("version-2")).expect("a directory of ours");
         self.start_again();
     }
 
     /// Starts the process. With a path it writes the classes that it has loaded there, when it ends.
     fn launch(&mut self, classes: Option<&Path>) {
         let mut lines = vec![
-            format!("dataDir={}", self.folder.text("data")),
+            format!("dataDir={}", self.directory.text("data")),
             format!("clientPort={}", self.port),
             "clientPortAddress=127.0.0.1".to_owned(),
             format!("tickTime={TICK}"),
@@ -154,8 +154,8 @@ impl ZooKeeper {
             lines.retain(|other| other.split('=').next() != Some(name));
             lines.push(line.to_owned());
         }
-        let conf = self.folder.text("zoo.cfg");
-        fs::write(&conf, lines.join("\n") + "\n").expect("a folder of ours");
+        let conf = self.directory.text("zoo.cfg");
+        fs::write(&conf, lines.join("\n") + "\n").expect("a directory of ours");
         let classes = classes.map_or_else(
             || format!("-XX:SharedArchiveFile={}", loaded_classes().display()),
             |to| format!("-XX:ArchiveClassesAtExit={}", to.display()),
@@ -176,7 +176,7 @@ impl ZooKeeper {
             &conf,
         ]
         .map(str::to_owned);
-        self.process = Some(Process::start(&command, None, &self.folder.join("log")));
+        self.process = Some(Process::start(&command, None, &self.directory.join("log")));
     }
 
     fn wait(&self) {
@@ -296,8 +296,8 @@ impl Ensemble {
                     lines += &format!("server.{}=127.0.0.1:{quorum}:{election}\n", other + 1);
                 }
                 let server = ZooKeeper::prepared(free_port(), lines.trim());
-                let id = Path::new(&server.folder.text("data")).join("myid");
-                fs::write(id, format!("{}\n", number + 1)).expect("a folder of ours");
+                let id = Path::new(&server.directory.text("data")).join("myid");
+                fs::write(id, format!("{}\n", number + 1)).expect("a directory of ours");
                 server
             })
             .collect();

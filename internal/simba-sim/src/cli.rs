@@ -246,7 +246,7 @@ fn cmd_catch(rest: &[&str]) -> Result<bool, String> {
 fn cmd_corpus(rest: &[&str]) -> Result<bool, String> {
     Arguments::parse(rest, &[], &[])?;
     std::panic::set_hook(Box::new(|_| {}));
-    let entries = corpus::load(Path::new(corpus::FOLDER))?;
+    let entries = corpus::load(Path::new(corpus::DIRECTORY))?;
     let mut wrong = 0;
     for entry in &entries {
         match entry.check() {

@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::{report::guarded, swarm::Options, world::Plan};
 
 /// Where the files are.
-pub const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/corpus");
+pub const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/corpus");
 
 /// One world.
 #[derive(Clone, Debug)]
@@ -18,12 +18,12 @@ pub struct Entry {
     pub options: Options,
 }
 
-/// Reads every file of a folder, in the order of their names.
+/// Reads every file of a directory, in the order of their names.
 ///
 /// # Errors
 /// What cannot be read, and where.
-pub fn load(folder: &Path) -> Result<Vec<Entry>, String> {
-    let files = std::fs::read_dir(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+pub fn load(directory: &Path) -> Result<Vec<Entry>, String> {
+    let files = std::fs::read_dir(directory).map_err(|error| format!("{}: {error}", directory.display()))?;
     let mut paths: Vec<_> = files.filter_map(Result::ok).map(|file| file.path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
     paths.sort();

@@ -28,7 +28,7 @@ mod swarm;
 mod world;
 
 pub use cli::command;
-pub use corpus::{Entry, FOLDER, load};
+pub use corpus::{DIRECTORY, Entry, load};
 pub use explore::{Bounds, Explored, explore};
 pub use keyed::{Keys, keyed_locks};
 pub use load::{Load, Served, Waiters};

@@ -156,7 +156,7 @@ pub enum Regime {
     TooMuchDrift,
     /// The store loses writes: an old copy takes over.
     LostWrites,
-    /// A person changes records by hand.
+    /// A person changes records manually.
     ByHand,
     /// The nodes' clocks stand still while the machine is suspended.
     ClockStops,

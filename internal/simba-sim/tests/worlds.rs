@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use simba_sim::{FOLDER, Kind, Level, Options, Plan, Seeds, load, run, simulate};
+use simba_sim::{DIRECTORY, Kind, Level, Options, Plan, Seeds, load, run, simulate};
 
 const HOUR: u128 = 3_600_000_000_000;
 
@@ -57,7 +57,7 @@ fn the_same_seed_gives_the_same_transcript() {
 
 #[test]
 fn worlds_that_found_a_fault_break_nothing_any_more() {
-    let entries = load(Path::new(FOLDER)).expect("the corpus is readable");
+    let entries = load(Path::new(DIRECTORY)).expect("the corpus is readable");
     assert!(!entries.is_empty());
     for entry in &entries {
         assert_eq!(entry.check(), Ok(()), "{}", entry.file);

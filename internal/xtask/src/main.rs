@@ -53,7 +53,7 @@ fn main() -> ExitCode {
     if let Some(code) = rustdoc::called() {
         return code;
     }
-    // Cargo runs this in any folder of the workspace; everything below counts from its root.
+    // Cargo runs this in any directory of the workspace; everything below counts from its root.
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
     if let Err(error) = env::set_current_dir(&root) {
         eprintln!("xtask: {}: {error}", root.display());
@@ -221,7 +221,7 @@ fn simulator(args: Vec<String>) -> std::process::Command {
 
 fn loom(report: &mut Report) {
     let mut command = cargo(&["test", "--quiet", "-p", "simba-core", "--test", "loom", "--profile=bench"]);
-    // Other flags need another folder, or every later build would begin anew.
+    // Other flags need another directory, or every later build would begin again.
     command.env("RUSTFLAGS", "--cfg loom").env("CARGO_TARGET_DIR", "target/loom");
     report.run("loom", command);
 }

@@ -12,7 +12,7 @@ use serde::Deserialize;
 
 use crate::steps::{Report, cargo};
 
-/// The programs, in `internal/xtask/programs`. Each gets a folder for its files.
+/// The programs, in `internal/xtask/programs`. Each gets a directory for its files.
 const PROGRAMS: &[&str] = &["beside-sqlx-0_9", "beside-sqlx-0_8"];
 
 /// Not in the workspace, where `kube`'s runtime would add 16 crates to every build.
@@ -21,7 +21,9 @@ const OPERATOR: &str = "examples/operator";
 pub(crate) fn run(report: &mut Report, root: &Path) {
     let place = match tempfile::tempdir() {
         Ok(place) => place,
-        Err(error) => return report.check("packed crates", || vec![format!("no folder for them: {error}")]),
+        Err(error) => {
+            return report.check("packed crates", || vec![format!("no directory for them: {error}")]);
+        }
     };
     report.check("packed crates", || unpack(place.path()).err().into_iter().collect());
 
@@ -29,7 +31,7 @@ pub(crate) fn run(report: &mut Report, root: &Path) {
     let target = root.join("target/packed");
     let mut build = cargo(&["build", "--quiet", "--workspace"]);
     build.current_dir(place.path()).env("CARGO_TARGET_DIR", &target);
-    // Cargo applies this to crates in folders, which are ours alone. What a library deprecates, it will remove.
+    // Cargo applies this to crates in directories, which are ours alone. What a library deprecates, it will remove.
     build.env("RUSTFLAGS", "-D deprecated");
     report.run("their programs", build);
     for name in PROGRAMS {

@@ -1,4 +1,4 @@
-//! `cargo xtask services`: servers of every store, to try things on by hand. Tests start their own.
+//! `cargo xtask services`: servers of every store, for manual testing. Tests start their own.
 //!
 //! `up` starts a process that holds them and returns when they are ready; `down` ends that process. The servers end with
 //! it, however it ends, and nothing else is touched.
@@ -93,9 +93,11 @@ fn down() -> Result<(), String> {
     while holder().is_some() {
         thread::sleep(Duration::from_millis(50));
     }
-    for folder in state().iter().flat_map(|state| state["folders"].as_array().cloned().unwrap_or_default()) {
-        if let Some(folder) = folder.as_str() {
-            fs::remove_dir_all(folder).map_err(|error| format!("{folder}: {error}"))?;
+    for directory in
+        state().iter().flat_map(|state| state["directories"].as_array().cloned().unwrap_or_default())
+    {
+        if let Some(directory) = directory.as_str() {
+            fs::remove_dir_all(directory).map_err(|error| format!("{directory}: {error}"))?;
         }
     }
     fs::remove_file(STATE).map_err(|error| error.to_string())
@@ -104,7 +106,7 @@ fn down() -> Result<(), String> {
 /// Starts everything and stays.
 fn hold() -> Result<(), String> {
     fs::create_dir_all("target").map_err(|error| format!("target: {error}"))?;
-    // Every folder of the servers lies in this one, which `down` removes.
+    // Every directory of the servers lies in this one, which `down` removes.
     let root =
         tempfile::Builder::new().prefix("simba-services.").tempdir().map_err(|e| e.to_string())?.keep();
     open_to_all(&root)?;
@@ -145,7 +147,7 @@ fn hold() -> Result<(), String> {
         "kubernetes": conda.as_ref().map(|(server, _)| server.url("default", "admin")),
         "minio": conda.as_ref().map(|(_, server)| server.url("simba")),
     });
-    let state = json!({ "pid": std::process::id(), "folders": [root], "urls": urls });
+    let state = json!({ "pid": std::process::id(), "directories": [root], "urls": urls });
     // Whole or not at all: `up` waits for the file.
     let draft = format!("{STATE}.new");
     fs::write(&draft, state.to_string()).map_err(|error| error.to_string())?;
@@ -155,7 +157,7 @@ fn hold() -> Result<(), String> {
     }
 }
 
-fn open_to_all(folder: &Path) -> Result<(), String> {
+fn open_to_all(directory: &Path) -> Result<(), String> {
     use std::os::unix::fs::PermissionsExt;
-    fs::set_permissions(folder, fs::Permissions::from_mode(0o755)).map_err(|error| error.to_string())
+    fs::set_permissions(directory, fs::Permissions::from_mode(0o755)).map_err(|error| error.to_string())
 }

@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     fn program(package: &str, target: &str) -> Program {
-        Program { package: package.into(), target: target.into(), path: "".into(), folder: "".into() }
+        Program { package: package.into(), target: target.into(), path: "".into(), directory: "".into() }
     }
 
     #[test]

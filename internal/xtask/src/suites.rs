@@ -20,8 +20,8 @@ pub(crate) struct Program {
     /// The test target, or `lib` or `bin` for unit tests.
     pub(crate) target: String,
     pub(crate) path: PathBuf,
-    /// The package's folder, in which cargo would run it.
-    pub(crate) folder: PathBuf,
+    /// The package's directory, in which cargo would run it.
+    pub(crate) directory: PathBuf,
 }
 
 impl Program {
@@ -30,7 +30,7 @@ impl Program {
     pub(crate) fn command(&self) -> Command {
         let mut command = Command::new("timeout");
         command.args(["--kill-after=10", ENDED_AFTER]).arg(&self.path);
-        command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder).stdin(Stdio::null());
+        command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory).stdin(Stdio::null());
         command
     }
 
@@ -46,7 +46,7 @@ impl Program {
 
     /// Whether the standard test harness runs it, which knows more flags than others do.
     pub(crate) fn has_standard_harness(&self) -> bool {
-        let manifest = std::fs::read_to_string(self.folder.join("Cargo.toml")).unwrap_or_default();
+        let manifest = std::fs::read_to_string(self.directory.join("Cargo.toml")).unwrap_or_default();
         let own = format!("name = \"{}\"", self.target);
         !manifest.split("[[test]]").skip(1).any(|part| {
             let part = part.split("\n[").next().unwrap_or_default();
@@ -87,17 +87,22 @@ fn program(line: &str) -> Option<Program> {
     let message: Value = serde_json::from_str(line).ok()?;
     let is_test = message["reason"] == "compiler-artifact" && message["profile"]["test"] == true;
     let path = message["executable"].as_str().filter(|_| is_test)?;
-    let folder = Path::new(message["manifest_path"].as_str()?).parent()?;
+    let directory = Path::new(message["manifest_path"].as_str()?).parent()?;
     let id = message["package_id"].as_str()?;
     let (place, named) = id.rsplit_once('#')?;
-    // Where the folder has the package's name, the id leaves it out.
+    // Where the directory has the package's name, the id leaves it out.
     let package =
         named.split_once('@').map_or_else(|| place.rsplit('/').next().unwrap_or(place), |(name, _)| name);
     let target = match message["target"]["kind"][0].as_str()? {
         "test" => message["target"]["name"].as_str()?,
         kind => kind,
     };
-    Some(Program { package: package.into(), target: target.into(), path: path.into(), folder: folder.into() })
+    Some(Program {
+        package: package.into(),
+        target: target.into(),
+        path: path.into(),
+        directory: directory.into(),
+    })
 }
 
 #[cfg(test)]
@@ -115,7 +120,7 @@ mod tests {
         };
         let found =
             program(&line("path+file:///x/crates/simba#simba-lease@0.1.0", "test")).expect("a program");
-        assert_eq!((found.name(), found.folder), ("simba-lease:rules".into(), "/x/crates/simba".into()));
+        assert_eq!((found.name(), found.directory), ("simba-lease:rules".into(), "/x/crates/simba".into()));
         let found = program(&line("path+file:///x/crates/simba-core#0.1.0", "lib")).expect("a program");
         assert_eq!(found.name(), "simba-core:lib");
         assert_eq!(program("{\"reason\":\"build-finished\"}"), None);

@@ -32,13 +32,13 @@ pub(super) struct Page<'a> {
     /// Whether this reader may run, pause and resume jobs.
     pub(super) has_actions: bool,
     /// Before the name of a route in a link.
-    folder: String,
+    directory: String,
 }
 
 impl<'a> Page<'a> {
-    pub(super) fn new(app: &'a App, overview: &'a Overview, folder: String, has_actions: bool) -> Self {
+    pub(super) fn new(app: &'a App, overview: &'a Overview, directory: String, has_actions: bool) -> Self {
         let node = app.node.as_ref().map(|simba| simba.snapshot());
-        Self { app, overview, node, has_actions, folder }
+        Self { app, overview, node, has_actions, directory }
     }
 
     pub(super) const fn nodes(&self) -> Nodes<'a> {
@@ -182,7 +182,7 @@ impl<'a> Page<'a> {
     ) -> &'h mut Html {
         html.raw("<a")
             .attribute("data-route", route)
-            .attribute("href", format_args!("{}{route}", self.folder))
+            .attribute("href", format_args!("{}{route}", self.directory))
             .raw(">")
             .raw(name)
             .raw("</a>")

@@ -48,7 +48,7 @@ pub(crate) async fn page(
         _ => None,
     });
     let overview = Overview::new(&app.store.seen(PATIENCE).await, &app.journal);
-    let page = Page::new(&app, &overview, folder(uri.path()), operator.is_some());
+    let page = Page::new(&app, &overview, directory(uri.path()), operator.is_some());
     let content = page.render(view.unwrap_or(View::Overview));
     if query.split('&').any(|pair| pair == CONTENT_ALONE) {
         return ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], content).into_response();
@@ -70,7 +70,7 @@ pub(crate) async fn page(
 }
 
 /// What stands before the name of a route in a relative link on the page at this path: nothing at `/`, and `simba/` at `/ops/simba`.
-fn folder(path: &str) -> String {
+fn directory(path: &str) -> String {
     match path.rsplit('/').next() {
         None | Some("") => String::new(),
         Some(last) => format!("{last}/"),

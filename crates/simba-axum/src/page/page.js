@@ -7,8 +7,8 @@
   // Absolute URLs, because a browser refuses to fetch a relative one from a bookmark that contains a password.
   const url = location.origin + location.pathname + (location.search ? location.search + "&" : "?") + "content";
   // A proxy may have given the page another path than the server knows.
-  const folder = location.pathname.replace(/\/?$/, "/");
-  const link = (within) => within.querySelectorAll("a[data-route]").forEach((a) => a.setAttribute("href", folder + a.dataset.route));
+  const directory = location.pathname.replace(/\/?$/, "/");
+  const link = (within) => within.querySelectorAll("a[data-route]").forEach((a) => a.setAttribute("href", directory + a.dataset.route));
   let asking = null, failure = "";
 
   // Some clocks stand still while the computer sleeps, and the other one can be set. The longer time counts.
@@ -116,7 +116,7 @@
     form.elements.confirm.disabled = true;
     outcome.value = "Waiting\u2026";
     try {
-      const answer = await fetch(`${location.origin}${folder}api/v1/jobs/${encodeURIComponent(job)}/${action}`,
+      const answer = await fetch(`${location.origin}${directory}api/v1/jobs/${encodeURIComponent(job)}/${action}`,
         { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(fields) });
       const { error, warning } = await answer.json().catch(() => ({ error: `The server responded with status ${answer.status}.` }));
       outcome.value = error ?? warning ?? "";

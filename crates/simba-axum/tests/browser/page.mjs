@@ -1,4 +1,4 @@
-// The page in a real browser: `cargo xtask page`. The first argument is the command `simba`. With a second one, a folder, it saves
+// The page in a real browser: `cargo xtask page`. The first argument is the command `simba`. With a second one, a directory, it saves
 // pictures of the page there.
 
 import assert from "node:assert/strict";
@@ -9,16 +9,16 @@ import { join, resolve } from "node:path";
 import { chromium } from "playwright-core";
 
 const [simba, pictures] = process.argv.slice(2).map((path) => resolve(path));
-const folder = mkdtempSync(join(tmpdir(), "simba-page-"));
-mkdirSync(join(folder, "run"), { mode: 0o700 });
+const directory = mkdtempSync(join(tmpdir(), "simba-page-"));
+mkdirSync(join(directory, "run"), { mode: 0o700 });
 const env = {
-  PATH: process.env.PATH, HOME: folder, SIMBA_URL: `sqlite:${join(folder, "simba.db")}`, SIMBA_RUN_DIR: join(folder, "run"),
+  PATH: process.env.PATH, HOME: directory, SIMBA_URL: `sqlite:${join(directory, "simba.db")}`, SIMBA_RUN_DIR: join(directory, "run"),
   SIMBA_SESSION__LEASE_DURATION: "12s",
 };
 const children = [];
 
 function start(...args) {
-  const child = spawn(simba, args, { env, cwd: folder, stdio: ["ignore", "ignore", "pipe"] });
+  const child = spawn(simba, args, { env, cwd: directory, stdio: ["ignore", "ignore", "pipe"] });
   child.said = "";
   child.stderr.on("data", (text) => { child.said += text; });
   child.ended = new Promise((resolve) => child.on("exit", resolve));
@@ -65,13 +65,13 @@ async function stop() {
 
 // Three nodes, five jobs, a group and a failover, on a store of their own: the actions, the detail views and the pictures.
 async function fleet() {
-  env.SIMBA_URL = `sqlite:${join(folder, "shop.db")}`;
+  env.SIMBA_URL = `sqlite:${join(directory, "shop.db")}`;
   const run = async (...args) => assert.equal(await start(...args).ended, 0, args.join(" "));
   const held = (name) => run("wait", name, "--held", "--timeout", "60s");
   const on = (node, command, name, ...rest) => Object.assign(start(command, name, "--node", `web-${node}`, ...rest), { node });
   const lead = (node, name) => on(node, "lead", name, "--advertise", `http://10.0.0.${node}:8080`, "--", "sleep", "1000");
   await run("schema", "apply", "--yes");
-  writeFileSync(join(folder, "password"), "open-sesame\n");
+  writeFileSync(join(directory, "password"), "open-sesame\n");
   const url = await address(start("serve", "--listen", "0", "--password-file", "password", "--allow-actions"));
   lead(1, "outbox");
   lead(1, "reminders");
@@ -109,7 +109,7 @@ async function fleet() {
 
   // One lost node is one entry, and its terms stay in the timeline.
   await page.locator("#job-invoices .strip .succeeded").nth(2).waitFor();
-  writeFileSync(join(folder, "broken"), "");
+  writeFileSync(join(directory, "broken"), "");
   children.filter((child) => child.node === 1).forEach((child) => child.kill("SIGKILL"));
   await page.locator("#lease-outbox .owner", { hasText: "http://10.0.0.2:8080" }).waitFor();
   await page.locator("#ends li.error", { hasText: "outbox, reminders, billing" }).waitFor();
@@ -225,5 +225,5 @@ try {
 } finally {
   await browser.close();
   await stop();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }

@@ -42,8 +42,8 @@ pub(crate) fn demo(args: &DemoArgs, format: Format) -> Result<ExitCode, Exit> {
     block_on(async {
         // First, so that a signal never ends the demo with files or processes left behind.
         let stop = Box::pin(stop_signal()?);
-        let folder = Folder::new()?;
-        let mut stage = Stage::new(&folder.0, lease, format, stop)?;
+        let directory = Directory::new()?;
+        let mut stage = Stage::new(&directory.0, lease, format, stop)?;
         let shown = stage.play().await;
         stage.end().await;
         shown?;
@@ -52,10 +52,10 @@ pub(crate) fn demo(args: &DemoArgs, format: Format) -> Result<ExitCode, Exit> {
     })
 }
 
-/// A private folder, removed with everything in it.
-struct Folder(PathBuf);
+/// A private directory, removed with everything in it.
+struct Directory(PathBuf);
 
-impl Folder {
+impl Directory {
     fn new() -> Result<Self, Exit> {
         let path = env::temp_dir().join(format!("simba-demo-{}-{:x}", std::process::id(), boot_nanos()));
         fs::create_dir(&path).map_err(|error| {
@@ -68,7 +68,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for Directory {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_dir_all(&self.0) {
             log::warn(format!("cannot remove {}: {error}", self.0.display()));
@@ -87,7 +87,7 @@ struct NodeProcess {
 type Stop = Pin<Box<dyn Future<Output = ()>>>;
 
 struct Stage<'a> {
-    folder: &'a Path,
+    directory: &'a Path,
     lease: Duration,
     format: Format,
     start_ns: u64,
@@ -100,10 +100,10 @@ struct Stage<'a> {
 }
 
 impl<'a> Stage<'a> {
-    fn new(folder: &'a Path, lease: Duration, format: Format, stop: Stop) -> Result<Self, Exit> {
+    fn new(directory: &'a Path, lease: Duration, format: Format, stop: Stop) -> Result<Self, Exit> {
         let (sender, news) = mpsc::unbounded_channel();
         let mut stage = Self {
-            folder,
+            directory,
             lease,
             format,
             start_ns: boot_nanos(),
@@ -117,10 +117,10 @@ impl<'a> Stage<'a> {
         if format == Format::Text {
             output::line(format!(
                 "simba demo - 3 nodes, lease \"report\", store sqlite:{} (lease duration {lease:?})\n",
-                folder.join("simba.db").display()
+                directory.join("simba.db").display()
             ));
         }
-        Ledger::create(&folder.join("ledger.db"))?;
+        Ledger::create(&directory.join("ledger.db"))?;
         for n in 1..=3 {
             let node = stage.spawn(&format!("node-{n}"))?;
             stage.nodes.push(node);
@@ -141,12 +141,12 @@ impl<'a> Stage<'a> {
                 &format!("{}ms", self.lease.as_millis()),
             ])
             .arg("--url")
-            .arg(format!("sqlite:{}", self.folder.join("simba.db").display()))
+            .arg(format!("sqlite:{}", self.directory.join("simba.db").display()))
             .arg("--ledger")
-            .arg(self.folder.join("ledger.db"))
+            .arg(self.directory.join("ledger.db"))
             .env(node::PARENT, std::process::id().to_string())
             .env_remove("SIMBA_CONFIG")
-            .current_dir(self.folder)
+            .current_dir(self.directory)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -235,7 +235,7 @@ impl<'a> Stage<'a> {
     }
 
     fn is_locked(&self, file: &str) -> Result<bool, Exit> {
-        let looked = Connection::open(self.folder.join(file)).and_then(|db| {
+        let looked = Connection::open(self.directory.join(file)).and_then(|db| {
             db.busy_timeout(Duration::ZERO)?;
             Ok(db.execute_batch("begin immediate; rollback").is_err())
         });

@@ -39,9 +39,9 @@ fn find(name: &OsStr, check: fn(&Path) -> Result<(), Exit>) -> Result<(), Exit> 
         return check(Path::new(name));
     }
     // Without a PATH the C library looks in its own places.
-    let Some(folders) = env::var_os("PATH") else { return Ok(()) };
+    let Some(directories) = env::var_os("PATH") else { return Ok(()) };
     let mut missing = Err(Exit::new(MISSING, format!("cannot find the program {name:?} in PATH")));
-    for path in env::split_paths(&folders).map(|folder| in_folder(&folder, name)) {
+    for path in env::split_paths(&directories).map(|directory| in_directory(&directory, name)) {
         match check(&path) {
             Ok(()) => return Ok(()),
             // Like a shell, the C library goes on behind a file that it cannot start.
@@ -52,9 +52,9 @@ fn find(name: &OsStr, check: fn(&Path) -> Result<(), Exit>) -> Result<(), Exit> 
     missing
 }
 
-/// An empty folder in PATH is the working folder.
-fn in_folder(folder: &Path, name: &OsStr) -> PathBuf {
-    if folder.as_os_str().is_empty() { Path::new(".").join(name) } else { folder.join(name) }
+/// An empty directory in PATH is the working directory.
+fn in_directory(directory: &Path, name: &OsStr) -> PathBuf {
+    if directory.as_os_str().is_empty() { Path::new(".").join(name) } else { directory.join(name) }
 }
 
 fn executable(path: &Path) -> Result<(), Exit> {
@@ -166,9 +166,9 @@ mod tests {
 
     #[test]
     fn what_cannot_be_started_is_known_before() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let script = |name: &str, text: &str, mode: u32| {
-            let path = folder.path().join(name);
+            let path = directory.path().join(name);
             fs::write(&path, text).expect("a file");
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).expect("its mode");
             path.into_os_string()

@@ -1,6 +1,6 @@
 //! Paths in the settings: where a relative one begins, and what `~` means.
 //!
-//! A shell and cron start `simba` in different folders, and often as different users. A path that depends on either would give each of them
+//! A shell and cron start `simba` in different directories, and often as different users. A path that depends on either would give each of them
 //! its own store.
 
 use std::{
@@ -15,7 +15,7 @@ use simba::{backend::trim_url, sqlite::SqliteConfig, usual_url};
 /// The file in which a setting is written.
 #[derive(Clone, Debug)]
 pub(super) struct SettingsFile {
-    folder: PathBuf,
+    directory: PathBuf,
     /// Whether several users read it.
     is_shared: bool,
 }
@@ -23,10 +23,10 @@ pub(super) struct SettingsFile {
 impl SettingsFile {
     pub(super) fn new(path: &Path, is_shared: bool) -> Self {
         let path = absolute(path).unwrap_or_else(|_| path.to_owned());
-        Self { folder: path.parent().unwrap_or(&path).to_owned(), is_shared }
+        Self { directory: path.parent().unwrap_or(&path).to_owned(), is_shared }
     }
 
-    /// The file of `--url-file`. A pipe has no folder.
+    /// The file of `--url-file`. A pipe has no directory.
     pub(super) fn of_url(path: &Path) -> Option<Self> {
         path.is_file().then(|| Self::new(path, true))
     }
@@ -49,7 +49,7 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
 }
 
 /// Returns the URL of a store without what a copy brought along, and with the whole path of a file: the command can get the URL, and start
-/// `simba` in another folder.
+/// `simba` in another directory.
 pub(super) fn whole_url(url: &str, file: Option<&SettingsFile>) -> Result<String, String> {
     let trimmed = trim_url(url);
     let Some(path) = trimmed.strip_prefix("sqlite:") else {
@@ -66,7 +66,7 @@ pub(super) fn whole_url(url: &str, file: Option<&SettingsFile>) -> Result<String
     Ok(SqliteConfig::new(absolute(&path).unwrap_or(path)).url())
 }
 
-/// Returns the whole path of a file that a setting names. Without a settings file it begins at the working folder.
+/// Returns the whole path of a file that a setting names. Without a settings file it begins at the working directory.
 pub(super) fn whole_path(path: &Path, file: Option<&SettingsFile>) -> Result<PathBuf, String> {
     let whole = match (path.strip_prefix("~"), file) {
         (Ok(_), Some(file)) if file.is_shared => {
@@ -81,10 +81,10 @@ pub(super) fn whole_path(path: &Path, file: Option<&SettingsFile>) -> Result<Pat
                 return Err(format!("{} needs HOME, which is not set; use an absolute path", path.display()));
             }
         },
-        (Err(_), Some(file)) => file.folder.join(path),
+        (Err(_), Some(file)) => file.directory.join(path),
         (Err(_), None) => return Ok(path.to_owned()),
     };
-    // Earlier versions began at the working folder.
+    // Earlier versions began at the working directory.
     match fs::canonicalize(path) {
         Ok(earlier) if whole.canonicalize().ok().as_ref() != Some(&earlier) => Err(format!(
             "{} now means {}, but earlier versions used {}, which exists; specify the absolute path of the one you want",
@@ -112,14 +112,14 @@ mod tests {
         ] {
             assert_eq!(whole_url(url, Some(&shared)).as_deref(), Ok(whole));
         }
-        let here = absolute("simba.db").expect("a working folder");
+        let here = absolute("simba.db").expect("a working directory");
         assert_eq!(whole_url("sqlite:simba.db", None), Ok(SqliteConfig::new(here).url()));
         let refused = whole_url("sqlite:~/simba.db", Some(&shared)).expect_err("it differs by user");
         assert!(refused.contains("several users share this file"), "{refused}");
-        let home = env::var("HOME").expect("a home folder");
+        let home = env::var("HOME").expect("a home directory");
         let own = whole_url("sqlite:~/simba.db", Some(&file(false)));
         assert_eq!(own, Ok(SqliteConfig::new(Path::new(&home).join("simba.db")).url()));
-        // The tests run in the folder of the crate.
+        // The tests run in the directory of the crate.
         let refused = whole_url("sqlite:Cargo.toml", Some(&shared)).expect_err("it was another file");
         assert!(
             refused.contains("/srv/50%/Cargo.toml") && refused.contains("simba-cli/Cargo.toml"),

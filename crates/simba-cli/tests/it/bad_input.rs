@@ -118,18 +118,18 @@ fn a_pasted_url_names_the_same_store_from_every_source() {
     }
 }
 
-/// A shell and cron start in different folders.
+/// A shell and cron start in different directories.
 #[test]
 fn a_relative_path_in_a_settings_file_begins_at_that_file() {
     let stage = Stage::new();
-    for folder in ["settings", "a", "b"] {
-        fs::create_dir(stage.path(folder)).expect("a folder");
+    for directory in ["settings", "a", "b"] {
+        fs::create_dir(stage.path(directory)).expect("a directory");
     }
     fs::write(stage.path("settings/app.toml"), "url = \"sqlite:my%20app.db\"\n").expect("a file");
     fs::write(stage.path("settings/url"), "sqlite:my%20app.db\n").expect("a file");
-    let from = |folder: &str, source: [&str; 2]| {
+    let from = |directory: &str, source: [&str; 2]| {
         let mut command = stage.simba_without_url(&["run", "job", "--", "true"]);
-        command.current_dir(stage.path(folder)).env(source[0], source[1]);
+        command.current_dir(stage.path(directory)).env(source[0], source[1]);
         Running::of(&mut command).wait()
     };
     let sources = [["SIMBA_CONFIG", "../settings/app.toml"], ["SIMBA_URL_FILE", "../settings/url"]];
@@ -137,7 +137,7 @@ fn a_relative_path_in_a_settings_file_begins_at_that_file() {
         assert_eq!((from("a", source).code, from("b", source).code), (Some(0), Some(0)));
     }
     assert!(stage.path("settings/my app.db").exists());
-    assert_eq!(fs::read_dir(stage.path("a")).expect("a folder").count(), 0, "no second store");
+    assert_eq!(fs::read_dir(stage.path("a")).expect("a directory").count(), 0, "no second store");
     // The store of an earlier version.
     fs::write(stage.path("b/my app.db"), "").expect("a file");
     for source in sources {
@@ -222,7 +222,7 @@ fn every_fault_of_the_settings_is_told_at_once() {
     let stage = Stage::new();
     fs::write(stage.path("simba.toml"), "margni = \"1s\"\n[session]\ndrift = 0.7\n[jobs.a]\nevry = \"5m\"\ncron = \"0 3 31 2 *\"\nenabled = \"yes\"\n")
         .expect("a file");
-    fs::create_dir_all(stage.path(".config/simba")).expect("a folder");
+    fs::create_dir_all(stage.path(".config/simba")).expect("a directory");
     fs::write(stage.path(".config/simba/config.toml"), "namespace = \"a/b\"\n").expect("a file");
     let ask = |verb: &[&str]| {
         let mut command = stage.simba_without_url(verb);
@@ -304,9 +304,9 @@ fn the_log_can_be_json() {
 fn files_that_cannot_be_a_store() {
     let stage = Stage::new();
     let run = |path: &str| stage.run(&["run", "job", "--url", &format!("sqlite:{path}"), "--", "true"]);
-    fs::create_dir(stage.path("folder")).expect("a folder");
-    refused(&run("folder"), 69, "is a directory");
-    refused(&run("no/such/folder/x.db"), 69, "does not exist; create it first");
+    fs::create_dir(stage.path("directory")).expect("a directory");
+    refused(&run("directory"), 69, "is a directory");
+    refused(&run("no/such/directory/x.db"), 69, "does not exist; create it first");
 
     let garbage = b"this is no database, and it is somebody's work\n".repeat(200);
     fs::write(stage.path("garbage.db"), &garbage).expect("a file");
@@ -327,14 +327,14 @@ fn files_that_cannot_be_a_store() {
 
 /// Rights, as a user that has to keep to them.
 #[test]
-fn files_without_rights() {
+fn files_without_permissions() {
     let stage = Stage::new();
     assert_eq!(stage.run(&["run", "job", "--", "true"]).code, Some(0));
     if rustix::process::geteuid().is_root() {
         // Root may write everything; as another user the same is refused.
         let program = stage.copy_of_simba();
-        fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("rights");
-        fs::set_permissions(stage.folder(), fs::Permissions::from_mode(0o755)).expect("rights");
+        fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("permissions");
+        fs::set_permissions(stage.directory(), fs::Permissions::from_mode(0o755)).expect("permissions");
         let url = format!("sqlite:{}", stage.path("simba.db").display());
         let out = std::process::Command::new("setpriv")
             .args(["--reuid=65534", "--regid=65534", "--clear-groups"])
@@ -347,9 +347,9 @@ fn files_without_rights() {
         assert_eq!(out.status.code(), Some(77), "{err}");
         assert!(err.contains("permission"), "{err}");
     } else {
-        fs::set_permissions(stage.path("simba.db"), fs::Permissions::from_mode(0o444)).expect("rights");
+        fs::set_permissions(stage.path("simba.db"), fs::Permissions::from_mode(0o444)).expect("permissions");
         refused(&stage.run(&["run", "job", "--", "true"]), 77, "permission");
-        fs::set_permissions(stage.path("simba.db"), fs::Permissions::from_mode(0o000)).expect("rights");
+        fs::set_permissions(stage.path("simba.db"), fs::Permissions::from_mode(0o000)).expect("permissions");
         refused(&stage.run(&["run", "job", "--", "true"]), 77, "permission");
     }
 }

@@ -6,19 +6,19 @@ use rustix::process::Signal;
 
 use crate::stage::{Running, Stage, until};
 
-/// Folders of demos in the temporary folder of this test.
-fn folders(stage: &Stage) -> usize {
-    let entries = fs::read_dir(stage.folder()).expect("a folder").flatten();
+/// Directories of demos in the temporary directory of this test.
+fn directories(stage: &Stage) -> usize {
+    let entries = fs::read_dir(stage.directory()).expect("a directory").flatten();
     entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("simba-demo-")).count()
 }
 
-/// Nodes of demos whose store lies in the temporary folder of this test.
+/// Nodes of demos whose store lies in the temporary directory of this test.
 fn nodes(stage: &Stage) -> usize {
-    let folder = stage.folder().display().to_string();
+    let directory = stage.directory().display().to_string();
     let is_node = |pid: &str| {
         let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         let line = String::from_utf8_lossy(&line).into_owned();
-        line.contains("__node") && line.contains(&folder)
+        line.contains("__node") && line.contains(&directory)
     };
     let entries = fs::read_dir("/proc").expect("/proc is mounted").flatten();
     entries.filter(|entry| is_node(&entry.file_name().to_string_lossy())).count()
@@ -41,7 +41,7 @@ fn the_demo_shows_what_it_is_for() {
         last["verdict"]["terms"].as_u64() >= Some(3)
             && last["verdict"]["stale_writes_refused"].as_u64() >= Some(1)
     );
-    assert_eq!((folders(&stage), nodes(&stage)), (0, 0));
+    assert_eq!((directories(&stage), nodes(&stage)), (0, 0));
 
     let text = text.out;
     assert!(text.contains("checked: no two valid terms at once, tokens "), "{text}");
@@ -64,7 +64,7 @@ fn an_interrupted_demo_leaves_nothing_behind() {
         let status = child.wait().expect("it ends");
         assert!(status.code() != Some(70), "round {round}: {status:?}");
         until("the nodes to end", || (nodes(&stage) == 0).then_some(()));
-        assert_eq!(folders(&stage), 0, "round {round}");
+        assert_eq!(directories(&stage), 0, "round {round}");
     }
 }
 

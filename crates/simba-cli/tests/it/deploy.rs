@@ -19,7 +19,7 @@ const NOBODY: u32 = 65_534;
 fn service(stage: &Stage, name: &str) -> Command {
     let program = stage.path("service");
     if !program.exists() {
-        // Another user may not enter the folder of the build.
+        // Another user may not enter the directory of the build.
         let copied =
             Command::new("cp").arg(std::env::current_exe().expect("this program")).arg(&program).status();
         assert!(copied.expect("cp").success());
@@ -31,7 +31,7 @@ fn service(stage: &Stage, name: &str) -> Command {
         .env_clear()
         .envs(like.get_envs().filter_map(|(name, value)| Some((name, value?))))
         .env("SIMBA_TEST_SERVICE", name)
-        .current_dir(stage.folder())
+        .current_dir(stage.directory())
         .stdin(Stdio::null());
     service
 }
@@ -85,9 +85,10 @@ fn held(stage: &Stage) -> Vec<String> {
 fn one_drain_hands_all_of_a_host_over_or_names_them() {
     let stage = Stage::new();
     let is_root = rustix::process::geteuid().is_root();
-    // The store belongs to the user with the fewest rights.
+    // The store belongs to the user with the fewest privileges.
     let mut foreign = service(&stage, "foreign");
-    fs::set_permissions(stage.folder(), std::os::unix::fs::PermissionsExt::from_mode(0o777)).expect("ours");
+    fs::set_permissions(stage.directory(), std::os::unix::fs::PermissionsExt::from_mode(0o777))
+        .expect("ours");
     if is_root {
         foreign.uid(NOBODY).gid(NOBODY);
     }
@@ -148,13 +149,13 @@ fn one_drain_hands_all_of_a_host_over_or_names_them() {
     drop((asked, foreign));
 }
 
-/// At logout the runtime folder of the user goes, and a cleaner takes old files from the temporary folder.
+/// At logout the runtime directory of the user goes, and a cleaner takes old files from the temporary directory.
 #[test]
-fn a_socket_that_was_swept_is_made_anew() {
+fn a_socket_that_was_swept_is_made_again() {
     let stage = Stage::new();
     let leader = stage.spawn(&["lead", "job", "--", "sleep", "600"]);
     stage.until_held("job");
-    fs::remove_dir_all(stage.path("keepers")).expect("the folder");
+    fs::remove_dir_all(stage.path("keepers")).expect("the directory");
     let drain = stage.run(&["drain", "--for", "1h"]);
     let named = drain.err.contains(&format!("process {} ", leader.pid()));
     // It may have been quicker than the drain.
@@ -166,7 +167,7 @@ fn a_socket_that_was_swept_is_made_anew() {
     leader.end();
 }
 
-/// Root may name the folder of another user's service. The service knows no URL, so its session says which store it uses.
+/// Root may name the directory of another user's service. The service knows no URL, so its session says which store it uses.
 #[test]
 fn a_service_is_found_by_its_session() {
     // The process that `service` starts enters here.
@@ -174,7 +175,8 @@ fn a_service_is_found_by_its_session() {
         return serve(&name);
     }
     let stage = Stage::new();
-    fs::set_permissions(stage.folder(), std::os::unix::fs::PermissionsExt::from_mode(0o777)).expect("ours");
+    fs::set_permissions(stage.directory(), std::os::unix::fs::PermissionsExt::from_mode(0o777))
+        .expect("ours");
     let mut service = service(&stage, "web");
     if rustix::process::geteuid().is_root() {
         service.uid(NOBODY).gid(NOBODY);

@@ -239,18 +239,18 @@ fn planned_instants_are_shown_and_bad_ones_refused() {
 }
 
 /// A stage on which `backup` is a program that only some hosts can start.
-fn with_a_program(stage: &Stage, folder: &str, text: &str) {
-    fs::create_dir(stage.path(folder)).expect("a folder");
-    let path = stage.path(folder).join("backup");
+fn with_a_program(stage: &Stage, directory: &str, text: &str) {
+    fs::create_dir(stage.path(directory)).expect("a directory");
+    let path = stage.path(directory).join("backup");
     fs::write(&path, text).expect("a file");
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("its mode");
 }
 
-/// A host that finds its programs in this folder first.
-fn host(stage: &Stage, folder: &str, args: &[&str]) -> Running {
+/// A host that finds its programs in this directory first.
+fn host(stage: &Stage, directory: &str, args: &[&str]) -> Running {
     let mut command = stage.simba(args);
     let path = std::env::var("PATH").expect("a path");
-    command.env("PATH", format!("{}:{path}", stage.path(folder).display()));
+    command.env("PATH", format!("{}:{path}", stage.path(directory).display()));
     Running::of(&mut command)
 }
 

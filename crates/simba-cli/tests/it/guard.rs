@@ -82,9 +82,9 @@ fn assert_nothing_is_left(stage: &Stage, lease: &str, kind: &str) {
     until(&format!("the end of everything ({kind})"), || stage.processes_of(lease).is_empty().then_some(()));
 }
 
-/// The folders that keepers have made for the time of a run.
+/// The directories that keepers have made for the time of a run.
 fn temporary(stage: &Stage) -> Vec<String> {
-    let entries = fs::read_dir(stage.folder()).expect("the folder").flatten();
+    let entries = fs::read_dir(stage.directory()).expect("the directory").flatten();
     let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
     names.filter(|name| name.starts_with("simba-")).collect()
 }

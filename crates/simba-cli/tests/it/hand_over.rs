@@ -100,7 +100,7 @@ fn a_step_down_hands_over_when_the_command_is_out() {
     one.end();
     other.end();
     assert_eq!(log(&stage), ["+a 1", "-a 1", "+b 2", "-b 2", "+b 3", "-b 3"]);
-    assert_eq!(fs::read_dir(stage.path("keepers")).expect("the folder").count(), 0, "nothing is left");
+    assert_eq!(fs::read_dir(stage.path("keepers")).expect("the directory").count(), 0, "nothing is left");
 }
 
 /// Many programs take a second signal for "at once", and drop what they are at.
@@ -232,7 +232,7 @@ fn a_drain_can_be_ended_early() {
     late.end();
 }
 
-/// In containers that share the folder each keeper has the same number.
+/// In containers that share the directory each keeper has the same number.
 #[test]
 fn a_keeper_leaves_the_socket_of_another_one_of_its_number() {
     let stage = Stage::new();
@@ -242,15 +242,15 @@ fn a_keeper_leaves_the_socket_of_another_one_of_its_number() {
     let keeper = Running::of(shell.arg(simba.get_program()).args(simba.get_args()));
     let number =
         until("its number", || fs::read_to_string(stage.path("number")).ok()?.trim().parse::<u32>().ok());
-    let folder = stage.path("keepers");
-    fs::DirBuilder::new().mode(0o700).create(&folder).expect("a folder");
+    let directory = stage.path("keepers");
+    fs::DirBuilder::new().mode(0o700).create(&directory).expect("a directory");
     let bind =
-        |instant: u32| UnixListener::bind(folder.join(format!("{number}.{instant}"))).expect("a socket");
+        |instant: u32| UnixListener::bind(directory.join(format!("{number}.{instant}"))).expect("a socket");
     let _other = bind(1);
     drop(bind(2));
     fs::write(stage.path("go"), "").expect("a file");
     stage.until_held("job");
-    let left = |instant: u32| folder.join(format!("{number}.{instant}")).exists();
+    let left = |instant: u32| directory.join(format!("{number}.{instant}")).exists();
     assert_eq!((left(1), left(2)), (true, false), "one that nobody has any more is cleared away");
     keeper.end();
 }
@@ -274,13 +274,13 @@ fn what_cannot_be_handed_over_is_named() {
     assert_eq!((ran.code, named), (Some(75), true), "the store still has its lease: {ran:?}");
     assert_eq!(
         fs::read_dir(stage.path("keepers"))
-            .expect("the folder")
+            .expect("the directory")
             .filter(|entry| { entry.as_ref().expect("an entry").file_name() != "drained" })
             .count(),
         0,
         "its socket is cleared away"
     );
-    // A folder that others may enter is nobody's to trust.
+    // A directory that others may enter is nobody's to trust.
     fs::set_permissions(stage.path("keepers"), fs::Permissions::from_mode(0o755)).expect("it is ours");
     let ran = stage.run(&["step-down", "job"]);
     assert_eq!((ran.code, ran.err.contains("mode 0700")), (Some(77), true), "{ran:?}");

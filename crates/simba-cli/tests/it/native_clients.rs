@@ -77,7 +77,7 @@ impl Comparison {
 
     /// Returns Simba's error output.
     fn compare(&mut self, mut native: Command, url: &str, variables: &str, expected: Expected) -> String {
-        native.env_clear().env("HOME", self.stage.folder()).current_dir(self.stage.folder());
+        native.env_clear().env("HOME", self.stage.directory()).current_dir(self.stage.directory());
         let theirs = self.outcome(&mut native, variables);
         let ours = self.outcome(self.stage.simba(&["status"]).env("SIMBA_URL", url), variables);
         let wanted = match expected {

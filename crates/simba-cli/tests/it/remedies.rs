@@ -28,7 +28,7 @@ fn the_doctor_succeeds_on_a_missing_file_if_a_run_would_and_creates_nothing() {
         "{first:?}"
     );
     assert_eq!(stage.run(&["doctor"]).code, Some(0));
-    assert_eq!(fs::read_dir(stage.folder()).unwrap().count(), 0);
+    assert_eq!(fs::read_dir(stage.directory()).unwrap().count(), 0);
     let nowhere = format!("sqlite:{}", stage.path("missing/simba.db").display());
     for args in [&RUN[..], &["doctor"]] {
         assert_eq!(run_on(&stage, &nowhere, args).code, Some(69), "{args:?}");
@@ -70,7 +70,7 @@ fn local_sessions_of_zookeeper_are_named_with_the_setting_that_helps() {
 fn files_beside_a_sqlite_store_that_were_made_as_root_are_the_users_or_are_named() {
     const NOBODY: u32 = 65_534;
     let stage = Stage::new();
-    fs::set_permissions(stage.folder(), fs::Permissions::from_mode(0o777)).unwrap();
+    fs::set_permissions(stage.directory(), fs::Permissions::from_mode(0o777)).unwrap();
     let simba = stage.copy_of_simba();
     let as_user = |args: &[&str]| {
         let mut command = like(&stage.simba(args), &simba);

@@ -60,7 +60,7 @@ fn the_result_of_a_run_is_written_to_a_file() {
     let nowhere = stage.run(&["run", "job2", "--result-file", "/nowhere/result", "--", "touch", &touched]);
     assert_eq!(nowhere.code, Some(64), "{nowhere:?}");
     assert!(!stage.path("touched").exists(), "it is told before anything has run");
-    let left = fs::read_dir(stage.folder()).expect("a folder").flatten();
+    let left = fs::read_dir(stage.directory()).expect("a directory").flatten();
     assert!(
         left.filter(|entry| entry.file_name().to_string_lossy().starts_with("result.")).count() == 0,
         "no parts"
@@ -111,8 +111,8 @@ fn the_file_of_a_result_keeps_its_kind_its_place_and_its_mode() {
     }
     let unread = stage.run(&["run", "a", "--result-file", &pipe, "--", "true"]);
     assert_eq!(unread.code, Some(0), "nobody is waited for: {unread:?}");
-    let folder = stage.folder().to_str().expect("text").to_owned();
-    let refused = stage.run(&["run", "a", "--result-file", &folder, "--", "true"]);
+    let directory = stage.directory().to_str().expect("text").to_owned();
+    let refused = stage.run(&["run", "a", "--result-file", &directory, "--", "true"]);
     assert_eq!(refused.code, Some(64), "{refused:?}");
 }
 

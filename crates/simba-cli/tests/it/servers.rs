@@ -30,7 +30,7 @@ trait Server {
     fn url(port: u16, number: u32, who: &str) -> String;
     /// Whether it has tables.
     const TABLES: bool = false;
-    /// A part of the statements that give rights.
+    /// A part of the statements that give privileges.
     const GRANTS: &'static str = "grant";
     /// Whether each token is the one before plus one.
     const COUNTS: bool = true;
@@ -269,7 +269,7 @@ fn an_incident<S: Server>(server: &S, number: u32) {
     // The old owner may have asked once more before it was stopped, and given back what it got.
     assert!(next.out.trim().parse::<u64>().is_ok_and(|token| token > raised), "{next:?}");
 
-    // A session is ended by hand: all that it held is free at once.
+    // A session is ended manually: all that it held is free at once.
     let holder = console.holder("other");
     let who = console.run(&["who", "other", "-o", "json"]).json();
     let session = who["owner"]["session"].as_str().expect("a session").to_owned();

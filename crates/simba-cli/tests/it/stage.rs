@@ -1,4 +1,4 @@
-//! A private folder with a store, and the processes that a test runs in it.
+//! A private directory with a store, and the processes that a test runs in it.
 
 use std::{
     ffi::OsStr,
@@ -37,20 +37,20 @@ pub(crate) fn now_ns() -> u64 {
 }
 
 pub(crate) struct Stage {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl Stage {
     pub(crate) fn new() -> Self {
-        Self { folder: tempfile::tempdir().expect("a temporary folder") }
+        Self { directory: tempfile::tempdir().expect("a temporary directory") }
     }
 
-    pub(crate) fn folder(&self) -> &Path {
-        self.folder.path()
+    pub(crate) fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.folder().join(name)
+        self.directory().join(name)
     }
 
     /// What stands in a file; nothing if it is not there.
@@ -63,7 +63,7 @@ impl Stage {
         until(name, || self.path(name).exists().then_some(()));
     }
 
-    /// `simba` with its own home, state folder and working folder, on the stage's own store.
+    /// `simba` with its own home, state directory and working directory, on the stage's own store.
     pub(crate) fn simba(&self, args: &[&str]) -> Command {
         let mut command = self.simba_without_url(args);
         command.env("SIMBA_URL", format!("sqlite:{}", self.path("simba.db").display()));
@@ -80,11 +80,11 @@ impl Stage {
             // The switch of `cargo xtask mutants`.
             .envs(std::env::var_os("MUTANT").map(|number| ("MUTANT", number)))
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())
-            .env("HOME", self.folder())
-            .env("TMPDIR", self.folder())
+            .env("HOME", self.directory())
+            .env("TMPDIR", self.directory())
             // The control sockets: a drain in one test must not reach another.
             .env("SIMBA_RUN_DIR", self.path("keepers"))
-            .current_dir(self.folder())
+            .current_dir(self.directory())
             .stdin(Stdio::null());
         command
     }
@@ -110,7 +110,7 @@ impl Stage {
     pub(crate) fn compile(&self, name: &str, source: &str) {
         fs::write(self.path("source.c"), source).expect("a file");
         let mut compiler = Command::new("cc");
-        compiler.args(["-pthread", "-o", name, "source.c"]).current_dir(self.folder());
+        compiler.args(["-pthread", "-o", name, "source.c"]).current_dir(self.directory());
         assert!(compiler.status().expect("a C compiler").success());
     }
 
@@ -134,7 +134,7 @@ impl Stage {
     }
 
     pub(crate) fn processes_with(&self, variables: &[String]) -> Vec<u32> {
-        let home = format!("HOME={}", self.folder().display());
+        let home = format!("HOME={}", self.directory().display());
         let carries = |pid: u32| {
             let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
             let has = |wanted: &String| {
@@ -175,13 +175,13 @@ impl Drop for Stage {
     }
 }
 
-/// Another program with the environment and the folder of a command.
+/// Another program with the environment and the directory of a command.
 pub(crate) fn like(command: &Command, program: impl AsRef<OsStr>) -> Command {
     let mut other = Command::new(program);
     other
         .env_clear()
         .envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))))
-        .current_dir(command.get_current_dir().expect("a folder"));
+        .current_dir(command.get_current_dir().expect("a directory"));
     other
 }
 

@@ -230,11 +230,11 @@ fn fence_test_tells_which_rule_a_resource_breaks() {
 fn the_shell_example_works_on_one_host() {
     let stage = Stage::new();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/shell-lock.sh");
-    let folder = std::path::Path::new(env!("CARGO_BIN_EXE_simba")).parent().expect("a folder");
+    let directory = std::path::Path::new(env!("CARGO_BIN_EXE_simba")).parent().expect("a directory");
     let host = || {
-        let path = format!("{}:{}", folder.display(), std::env::var("PATH").unwrap_or_default());
+        let path = format!("{}:{}", directory.display(), std::env::var("PATH").unwrap_or_default());
         let mut command = Command::new("sh");
-        command.arg(script).env_clear().env("PATH", path).env("HOME", stage.folder());
+        command.arg(script).env_clear().env("PATH", path).env("HOME", stage.directory());
         command.env("SIMBA_URL", format!("sqlite:{}", stage.path("simba.db").display()));
         Running::of(&mut command)
     };
@@ -324,7 +324,7 @@ fn completions_and_manual_pages() {
     let bash = stage.run(&["completions", "bash"]).out;
     fs::write(stage.path("simba.bash"), bash).expect("a file");
     let words = "source ./simba.bash; COMP_WORDS=(simba fo); COMP_CWORD=1; _simba simba fo simba; echo ${COMPREPLY[@]}";
-    let shell = Command::new("bash").args(["-c", words]).current_dir(stage.folder()).output();
+    let shell = Command::new("bash").args(["-c", words]).current_dir(stage.directory()).output();
     assert_eq!(String::from_utf8_lossy(&shell.expect("bash").stdout), "force-release\n");
 
     let page = stage.run(&["man"]).out;
@@ -366,7 +366,7 @@ fn a_host_without_the_program_leaves_the_lease_to_others() {
     assert!(!stage.path("simba.db").exists(), "it did not even ask for the lease");
 
     // Only the kernel notices this one, when the host has the lease already.
-    fs::write(stage.path("broken"), "#!/tmp\n").expect("a script whose interpreter is a folder");
+    fs::write(stage.path("broken"), "#!/tmp\n").expect("a script whose interpreter is a directory");
     fs::set_permissions(stage.path("broken"), fs::Permissions::from_mode(0o755)).expect("its mode");
     assert_eq!(stage.run(&["run", "job", "--hold-at-least", "5m", "--", "./broken"]).code, Some(126));
     assert_eq!(stage.run(&["run", "job", "--", "true"]).code, Some(0), "the lease is free at once");
@@ -488,7 +488,7 @@ fn watch_prints_what_happens() {
     assert_eq!(watch.wait().expect("it ends").code(), Some(0));
 }
 
-/// The tables by hand: missing, made, there; and what they look like.
+/// `simba schema` on tables that are missing, then created; and what it prints.
 #[test]
 fn the_schema_by_hand() {
     let stage = Stage::new();
@@ -523,9 +523,9 @@ fn config_show_tells_where_each_value_comes_from() {
     assert!(has(&["url", "SIMBA_URL"]), "{shown}");
 }
 
-/// Without a URL: a file in the user's state folder, and one line that says so.
+/// Without a URL: a file in the user's state directory, and one line that says so.
 #[test]
-fn without_a_url_the_state_folder_is_used() {
+fn without_a_url_the_state_directory_is_used() {
     let stage = Stage::new();
     // Looking makes nothing.
     let run = |args: &[&str]| Running::of(&mut stage.simba_without_url(args)).wait();
@@ -568,12 +568,12 @@ fn lead_tells_the_service_manager() {
     assert!(!env.contains("WATCHDOG_USEC"), "{env}");
 }
 
-/// A container may have no writable folder but that of the store.
+/// A container may have no writable directory but that of the store.
 #[test]
-fn check_needs_no_folder() {
+fn check_needs_no_directory() {
     let stage = Stage::new();
     let line = format!("{} check", env!("CARGO_BIN_EXE_simba"));
-    // Not even root can make a folder there.
+    // Not even root can make a directory there.
     let ran = Running::of(stage.simba(&["run", "job", "-c", &line]).env("TMPDIR", "/proc")).wait();
     assert_eq!(ran.code, Some(0), "{ran:?}");
 }

@@ -1,4 +1,4 @@
-//! One engine on a bench: time is moved by hand, every call is answered by hand.
+//! One engine on a bench: time is moved manually, every call is answered manually.
 
 use simba_backend::{
     Acquired, Effect, Failure, FailureKind, FencingToken, Grant, Held, KeepAlive, LeaseName, Opened, Outcome,

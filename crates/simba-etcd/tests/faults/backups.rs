@@ -12,7 +12,7 @@ fn a_restored_backup_is_seen_by_the_next_keep_alive() {
     let node = open(&server.url());
     let first = won(&node, "a");
     server.back_up();
-    // The terms of Raft begin anew with it, and have come further by now.
+    // The terms of Raft begin again with it, and have come further by now.
     for _ in 0..3 {
         server.kill();
         server.start_again();

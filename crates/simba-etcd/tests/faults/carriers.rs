@@ -10,15 +10,15 @@ use simba_proxy::{Direction, Proxy};
 use simba_services::{Etcd, wait_until};
 
 use crate::{
+    privileges::{guarded, url_of},
     rig::{LEASE, Node, PLENTY, name, open, owner, proxy, store, wait},
-    rights::{guarded, url_of},
 };
 
 fn names() -> Vec<LeaseName> {
     (0..300).map(|n| name(&format!("job-{n}"))).collect()
 }
 
-/// A server with a user whose rights it checks, and a session of that user with many names.
+/// A server with a user whose privileges it checks, and a session of that user with many names.
 fn owner_of_many(lease: Duration) -> (Etcd, Node) {
     let server = Etcd::start();
     guarded(&server);
@@ -52,9 +52,9 @@ fn leases(server: &Etcd, prefix: &str) -> BTreeMap<String, usize> {
     found
 }
 
-/// At each write etcd checks the rights for all keys of the same lease. So none may have many.
+/// At each write etcd checks the privileges for all keys of the same lease. So none may have many.
 #[test]
-fn no_lease_carries_many_names_of_a_user_whose_rights_are_checked() {
+fn no_lease_carries_many_names_of_a_user_whose_privileges_are_checked() {
     let (server, node) = owner_of_many(LEASE);
     let before = leases(&server, "simba//");
     assert!(before.values().all(|keys| *keys <= 2 * 64 + 80), "{before:?}");

@@ -43,7 +43,7 @@ fn a_lease_that_was_deleted_by_hand_is_free_when_its_owner_has_heard_of_it() {
     }
 }
 
-/// Without its counts a session begins anew at version 0, and comes to the known one again.
+/// Without its counts a session begins again at version 0, and comes to the known one again.
 #[test]
 fn a_forced_release_is_told_to_a_session_whose_counts_were_deleted() {
     let server = Etcd::start();

@@ -586,7 +586,7 @@ impl Backend for Bent {
     }
 }
 
-/// The bent store as the suite takes it. It can be started anew, and held up.
+/// The bent store as the suite takes it. It can be started again, and held up.
 pub(crate) struct Stage {
     clock: Arc<AtomicU64>,
     store: Mutex<Bent>,

@@ -5,11 +5,11 @@ use simba_redis::{RedisBackend, RedisConfig};
 use simba_services::{Cluster, Redis, Sentinels};
 
 use crate::{
+    privileges::{CANARY, least_privileges, uses_everything},
     rig::{
         LEASE, Node, PLENTY, SOON, again, eventually, grant, open, owner, stable_cluster, stable_sentinels,
         store, wait,
     },
-    rights::{CANARY, least_rights, uses_everything},
 };
 
 /// A number of `info replication`.
@@ -166,7 +166,7 @@ fn a_cluster_that_fails_over_is_followed() {
 }
 
 #[test]
-fn every_server_of_a_cluster_leads_to_the_right_one_and_the_listed_rights_are_enough() {
+fn every_server_of_a_cluster_leads_to_the_right_one_and_the_listed_privileges_are_enough() {
     let cluster = stable_cluster();
     let node = open(&cluster_url(&cluster));
     assert_eq!(node.take("a", PLENTY), Ok(1));
@@ -179,7 +179,7 @@ fn every_server_of_a_cluster_leads_to_the_right_one_and_the_listed_rights_are_en
 
     let grants = node.store.schema().unwrap().grants.unwrap();
     for server in cluster.servers() {
-        least_rights(server, &grants);
+        least_privileges(server, &grants);
     }
     uses_everything(&cluster.url().replacen("://", &format!("://simba:{CANARY}@"), 1));
     for server in cluster.servers() {

@@ -4,9 +4,9 @@ mod clusters;
 
 mod forgotten;
 mod layouts;
+mod privileges;
 mod queues;
 mod rig;
-mod rights;
 mod sentinel;
 mod servers;
 #[path = "../stage/mod.rs"]

@@ -331,7 +331,7 @@ fn a_change_by_hand_is_found_at_once_among_many() {
     assert_eq!(open(&server.url()).take("many-1234", PLENTY), Ok(2), "it is free, and its token was kept");
 }
 
-/// The records are lost by an eviction of all of them, or of one by hand.
+/// The records are lost by an eviction of all of them, or by a manual deletion of one.
 #[test]
 fn owners_of_terms_that_the_server_has_lost_learn_of_it_at_the_next_renewal() {
     let server = Redis::start();

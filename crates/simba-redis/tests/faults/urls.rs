@@ -4,15 +4,15 @@ use simba_backend::FailureKind;
 use simba_services::{Certificates, Redis};
 
 use crate::{
+    privileges::CANARY,
     rig::{LEASE, PLENTY, open, owner, store, wait},
-    rights::CANARY,
 };
 
 /// Every URL of one database finds the lease of the others, and that of another database does not.
 #[test]
 fn every_url_of_a_database_leads_to_the_same_leases() {
-    let folder = tempfile::tempdir().unwrap();
-    let socket = folder.path().join("r.sock");
+    let directory = tempfile::tempdir().unwrap();
+    let socket = directory.path().join("r.sock");
     let socket = socket.to_str().unwrap();
     let server = Redis::start_with(&["--save", "", "--unixsocket", socket]);
     // A user that every password suits, and one with a password.

@@ -1,4 +1,4 @@
-//! Stores for the cases of the conformance suite, with a clock that is moved by hand.
+//! Stores for the cases of the conformance suite, with a clock that is moved manually.
 
 use std::{
     sync::{

@@ -8,7 +8,7 @@ pub const VERSION: u32 = 3;
 const BASE: &str = include_str!("schema.sql");
 const SQL: &str = concat!(include_str!("schema.sql"), include_str!("keyed.sql"), include_str!("records.sql"));
 
-/// The procedures run with the rights of the calling user.
+/// The procedures run with the privileges of the calling user.
 const GRANTS: &str = "\
 -- A user with exactly the privileges that Simba needs. Run this in the database of the tables.
 create user simba identified by 'choose the password yourself';

@@ -66,7 +66,7 @@ async fn may_create(slot: &ConnectionSlot, deadline: Deadline) -> Option<bool> {
     rows.first()?.try_get(0).ok()
 }
 
-/// Selects settings, counts and rights. The rights are those that the calls need.
+/// Selects settings, counts and privileges. The privileges are those that the calls need.
 const ASK: &str = "\
 select name, setting from pg_settings where name in ('server_version', 'server_version_num', 'synchronous_commit', \
     'synchronous_standby_names', 'fsync', 'full_page_writes', 'statement_timeout', 'lock_timeout', 'max_connections', \
@@ -83,7 +83,7 @@ union all select 'sync_replicas', \
 union all select 'leases', (select count(*)::text from simba_lease) \
 union all select 'sessions', (select count(*)::text from simba_session where expires_us > simba_now()) \
 union all select 'over', (select count(*)::text from simba_session where expires_us <= simba_now()) \
-union all select 'rights', (has_table_privilege('simba_session', 'select, insert, update, delete') \
+union all select 'privileges', (has_table_privilege('simba_session', 'select, insert, update, delete') \
     and has_table_privilege('simba_session', 'insert') and has_table_privilege('simba_session', 'update') \
     and has_table_privilege('simba_session', 'delete') and has_table_privilege('simba_lease', 'select') \
     and has_table_privilege('simba_lease', 'insert') and has_table_privilege('simba_lease', 'update') \
@@ -113,7 +113,7 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
     } else {
         Finding::ok("the server is the primary and accepts writes")
     });
-    findings.push(if facts.is("rights", "true") {
+    findings.push(if facts.is("privileges", "true") {
         Finding::ok("the user has the privileges that Simba needs")
     } else {
         Finding::fail(

@@ -129,7 +129,7 @@ impl Given<'_> {
         self.get(parameter).map(str::to_owned).or_else(|| self.variable(variable))
     }
 
-    /// A file in the folder where libpq looks for the usual ones.
+    /// A file in the directory where libpq looks for the usual ones.
     fn usual_file(&self, name: &str) -> Option<PathBuf> {
         let home = self.variable("HOME")?;
         Some(Path::new(&home).join(".postgresql").join(name)).filter(|path| path.is_file())
@@ -249,7 +249,7 @@ fn hosts(written: &str, given: &Given<'_>, gap: &dyn Fn(&str) -> Option<String>)
         (Some(_), Some(_)) => return Err(KIND.refuse("set only one of host and hostaddr")),
         (Some(list), None) | (None, Some(list)) => escaped(list),
         (None, None) if written.is_empty() || written.starts_with(':') => {
-            let usual = || escape(usual_folder());
+            let usual = || escape(usual_directory());
             let found = gap("PGHOSTADDR").or_else(|| gap("PGHOST")).map_or_else(usual, |list| escaped(&list));
             // Only a port was written.
             if written.is_empty() { found } else { format!("{found}{written}") }
@@ -287,8 +287,8 @@ fn escape(host: &str) -> String {
     byte_serialize(host.as_bytes()).collect()
 }
 
-/// The folder of the server's socket on Debian and Red Hat, or else that of the original program.
-fn usual_folder() -> &'static str {
+/// The directory of the server's socket on Debian and Red Hat, or else that of the original program.
+fn usual_directory() -> &'static str {
     let packaged = "/var/run/postgresql";
     if Path::new(packaged).is_dir() { packaged } else { "/tmp" }
 }

@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 /// A login to which a line may fit.
 pub(crate) struct Login<'a> {
-    /// The host. A folder of a socket also counts as `localhost`.
+    /// The host. A directory of a socket also counts as `localhost`.
     pub(crate) host: &'a str,
     pub(crate) port: u16,
     pub(crate) database: &'a str,

@@ -14,7 +14,7 @@ const SQL: &str = concat!(
     include_str!("queues.sql")
 );
 
-/// The functions run with the rights of the calling role.
+/// The functions run with the privileges of the calling role.
 const GRANTS: &str = "\
 -- A role with exactly the privileges that Simba needs. If the tables are in another schema than public, write its name for public, and
 -- run: alter role simba set search_path = SCHEMA.

@@ -106,9 +106,9 @@ impl SqliteConfig {
         self
     }
 
-    /// With an absolute path, so that the process may change its working folder.
+    /// With an absolute path, so that the process may change its working directory.
     pub(crate) fn anchored(mut self) -> Self {
-        // If the working folder is gone, the first call reports it.
+        // If the working directory is gone, the first call reports it.
         if let Ok(path) = absolute(&self.path) {
             self.path = path;
         }
@@ -124,16 +124,16 @@ impl SqliteConfig {
     /// The full name of the file to which the path leads now.
     pub(crate) fn leads_to(&self) -> PathBuf {
         let full = self.path.canonicalize().or_else(|error| {
-            // A file that does not exist yet has no full name, but its folder has. 40 links are the kernel's limit.
+            // A file that does not exist yet has no full name, but its directory has. 40 links are the kernel's limit.
             let mut path = self.path.clone();
             for _ in 0..40 {
                 let Ok(to) = path.read_link() else { break };
                 path = path.parent().unwrap_or(Path::new("")).join(to);
             }
             let name = path.file_name().ok_or(error)?;
-            let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-            let folder = folder.unwrap_or(Path::new("."));
-            Ok::<_, std::io::Error>(folder.canonicalize().or_else(|_| absolute(folder))?.join(name))
+            let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty());
+            let directory = directory.unwrap_or(Path::new("."));
+            Ok::<_, std::io::Error>(directory.canonicalize().or_else(|_| absolute(directory))?.join(name))
         });
         full.unwrap_or_else(|_| self.path.clone())
     }
@@ -284,8 +284,8 @@ mod tests {
     /// An upgrade must not make a second store beside the one in use.
     #[test]
     fn a_url_that_names_another_file_than_before_is_refused_while_that_one_exists() {
-        let folder = tempfile::tempdir().unwrap();
-        let at = |name: &str| folder.path().join(name).display().to_string();
+        let directory = tempfile::tempdir().unwrap();
+        let at = |name: &str| directory.path().join(name).display().to_string();
         for (url, earlier, now) in [("my%20app.db", "my%20app.db", "my app.db"), ("x.db\r", "x.db\r", "x.db")]
         {
             let url = format!("sqlite:{}", at(url));

@@ -52,7 +52,7 @@ pub(crate) fn examine(
     findings.push(wake_finding(config));
     findings.push(space(config));
     findings.extend(log_size(config));
-    findings.extend(rights(config));
+    findings.extend(permissions(config));
     findings.push(clock_finding(&statements.clock));
     let host = "this host only: SQLite leases do not work on network file systems or across hosts";
     findings.push(Finding::new(Level::Note, host, ""));
@@ -126,7 +126,7 @@ fn log_size(config: &SqliteConfig) -> Option<Finding> {
     (size >= LARGE).then(|| Finding::new(Level::Warn, text, advice))
 }
 
-fn rights(config: &SqliteConfig) -> Option<Finding> {
+fn permissions(config: &SqliteConfig) -> Option<Finding> {
     let mode = fs::metadata(config.path()).ok()?.permissions().mode();
     let text = "every user of this host can write to the file, and so revoke or take any lease";
     let advice = format!("chmod o-w {}", config.path().display());

@@ -248,8 +248,8 @@ mod tests {
     /// A transaction that reads first fails at once if another one writes.
     #[test]
     fn a_guarded_transaction_waits_for_the_right_to_write() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("resource.db");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("resource.db");
         let mut db = Connection::open(&path).unwrap();
         db.execute_batch(&format!("pragma journal_mode = wal; create table t ({PLAIN})")).unwrap();
         let t = FencedTable::new("t", "id");
@@ -279,8 +279,8 @@ mod tests {
     /// In the order of the commits the tokens never fall.
     #[test]
     fn eight_writers_at_once_leave_the_highest_token_and_its_value() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("resource.db");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("resource.db");
         let db = Connection::open(&path).unwrap();
         db.execute_batch(&format!(
             "pragma journal_mode = wal; create table t ({PLAIN}); create table log (token integer);

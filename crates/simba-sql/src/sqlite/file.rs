@@ -75,14 +75,14 @@ pub(crate) fn check_file(path: &Path, create: bool) -> Result<(), Failure> {
     match path.metadata() {
         Ok(meta) => check_present(path, &meta),
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            let folder = match path.parent() {
-                Some(folder) if !folder.as_os_str().is_empty() => folder,
+            let directory = match path.parent() {
+                Some(directory) if !directory.as_os_str().is_empty() => directory,
                 _ => Path::new("."),
             };
-            if !folder.is_dir() {
+            if !directory.is_dir() {
                 let text = format!(
                     "cannot create {shown}: its directory {} does not exist; create it first",
-                    folder.display()
+                    directory.display()
                 );
                 return Err(unsuitable(text));
             }
@@ -90,7 +90,7 @@ pub(crate) fn check_file(path: &Path, create: bool) -> Result<(), Failure> {
                 let advice = "use an existing store, or create it with `simba run` or `simba schema apply`";
                 return Err(unsuitable(format!("{shown} does not exist; {advice}")));
             }
-            refuse_network(folder)
+            refuse_network(directory)
         }
         Err(error) => Err(denied(format!(
             "cannot read {shown} ({error}); check the permissions of its parent directories"

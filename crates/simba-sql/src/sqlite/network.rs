@@ -1,5 +1,5 @@
 //! Refuses files that other hosts or kernels may share, where neither locks nor the clock are common, and files that are mounted
-//! without their folder.
+//! without their directory.
 //!
 //! The kernel has a number for each kind of file system. All file systems of programs (FUSE) have the same number, and some others have a
 //! number that no document names, so the list of mounts tells their types.
@@ -45,7 +45,7 @@ const NETWORK: &[(u64, &str)] = &[
 /// Types whose files come from another host, or from the host of this virtual machine. Any other type counts as local, such as that of
 /// containers (`fuse.fuse-overlayfs`) or disks (`fuseblk`).
 const SHARED: &[&str] = &[
-    // The folders that Docker Desktop shares with its virtual machine.
+    // The directories that Docker Desktop shares with its virtual machine.
     "fakeowner",
     "virtiofs",
     "beegfs",

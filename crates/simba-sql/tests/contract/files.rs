@@ -25,9 +25,9 @@ fn refusal(path: &Path) -> Failure {
     failure
 }
 
-/// Every file of a folder with its bytes.
-fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    fs::read_dir(folder)
+/// Every file of a directory with its bytes.
+fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .filter(|path| path.is_file())
@@ -47,15 +47,15 @@ fn assert_refused(path: &Path, kind: FailureKind, words: &[&str]) {
 #[test]
 fn what_is_no_file_is_refused() {
     let rig = Rig::new();
-    let folder = rig.folder().join("folder");
-    fs::create_dir(&folder).unwrap();
-    assert_refused(&folder, FailureKind::Unsuitable, &["is a directory", "give the path of a file"]);
+    let directory = rig.directory().join("directory");
+    fs::create_dir(&directory).unwrap();
+    assert_refused(&directory, FailureKind::Unsuitable, &["is a directory", "give the path of a file"]);
     assert_refused(
-        &folder.join("no/such/place.db"),
+        &directory.join("no/such/place.db"),
         FailureKind::Unsuitable,
         &["does not exist", "create it first"],
     );
-    let pipe = rig.folder().join("pipe");
+    let pipe = rig.directory().join("pipe");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     assert_refused(&pipe, FailureKind::Unsuitable, &["not a regular file"]);
 }
@@ -72,13 +72,13 @@ fn what_is_no_database_is_refused_and_kept_byte_for_byte() {
         ("torn.db", page),
         ("cut.db", b"SQLite format 3\0".to_vec()),
     ] {
-        fs::write(rig.folder().join(file), bytes).unwrap();
+        fs::write(rig.directory().join(file), bytes).unwrap();
     }
-    let before = contents(rig.folder());
+    let before = contents(rig.directory());
     for path in before.keys() {
         assert_refused(path, FailureKind::Unsuitable, &["is not an SQLite database", "has not changed it"]);
     }
-    assert_eq!(contents(rig.folder()), before);
+    assert_eq!(contents(rig.directory()), before);
 }
 
 /// Damage inside a store is told where it is met. A panic would end the store's thread, and its failure says so.
@@ -174,7 +174,7 @@ fn nothing_is_made_unless_it_may_be() {
         .and_then(|store| Node::open(store, LEASE))
         .expect_err("the file is missing");
     assert_eq!(failure.kind, FailureKind::Unsuitable);
-    assert_eq!(contents(rig.folder()).len(), 0);
+    assert_eq!(contents(rig.directory()).len(), 0);
     fs::write(rig.path(), b"").unwrap();
     let store = SqliteBackend::new(rig.config().create(false)).unwrap();
     let failure = Node::open(store.clone(), LEASE).expect_err("the tables are missing");
@@ -188,8 +188,8 @@ fn nothing_is_made_unless_it_may_be() {
 fn a_file_with_two_names_is_refused() {
     let rig = Rig::new();
     let a = rig.node(LEASE);
-    fs::hard_link(rig.path(), rig.folder().join("other.db")).unwrap();
-    assert_refused(&rig.folder().join("other.db"), FailureKind::Unsuitable, &["hard link"]);
+    fs::hard_link(rig.path(), rig.directory().join("other.db")).unwrap();
+    assert_refused(&rig.directory().join("other.db"), FailureKind::Unsuitable, &["hard link"]);
     drop(a);
 }
 
@@ -198,7 +198,7 @@ fn a_symbolic_link_leads_to_the_same_leases() {
     let rig = Rig::new();
     let a = rig.node(FOREVER);
     a.take("x");
-    let link = rig.folder().join("link.db");
+    let link = rig.directory().join("link.db");
     symlink(rig.path(), &link).unwrap();
     let config = SqliteConfig::new(&link).clock(rig.clock.store_clock("boot-1"));
     let b = Node::open(SqliteBackend::new(config).unwrap(), FOREVER).unwrap();
@@ -216,7 +216,7 @@ fn a_deleted_file_is_noticed_before_anything_is_granted() {
         assert_eq!((failure.kind, failure.effect), (FailureKind::Unsuitable, Effect::None), "{failure}");
         assert!(failure.message.contains("does not exist"), "{failure}");
     }
-    // A client opens a new session then, which makes the file anew; the old session is unknown there.
+    // A client opens a new session then, which makes the file again; the old session is unknown there.
     let b = Node::open(a.store.clone(), FOREVER).unwrap();
     assert_eq!(b.take("x"), 1);
     assert!(!a.is_alive());
@@ -230,8 +230,8 @@ fn a_new_file_has_nothing_of_a_deleted_one() {
     let rig = Rig::new();
     let a = rig.node(FOREVER);
     a.take("x");
-    let index = || fs::metadata(rig.folder().join("leases.db-shm")).unwrap().ino();
-    let (before, old) = (index(), fs::File::open(rig.folder().join("leases.db-shm")).unwrap());
+    let index = || fs::metadata(rig.directory().join("leases.db-shm")).unwrap().ino();
+    let (before, old) = (index(), fs::File::open(rig.directory().join("leases.db-shm")).unwrap());
     fs::remove_file(rig.path()).unwrap();
     let b = Node::open(a.store.clone(), FOREVER).unwrap();
     assert!(index() != before, "the new file has the index of the deleted one");
@@ -242,19 +242,19 @@ fn a_new_file_has_nothing_of_a_deleted_one() {
 #[test]
 fn a_link_to_a_file_that_is_not_there_yet_is_that_file() {
     let rig = Rig::new();
-    let folder = rig.folder().join("later");
-    symlink("near.db", rig.folder().join("far.db")).unwrap();
-    symlink("later/leases.db", rig.folder().join("near.db")).unwrap();
+    let directory = rig.directory().join("later");
+    symlink("near.db", rig.directory().join("far.db")).unwrap();
+    symlink("later/leases.db", rig.directory().join("near.db")).unwrap();
     let store = |path| SqliteBackend::new(SqliteConfig::new(path)).unwrap();
-    let early = store(rig.folder().join("far.db"));
+    let early = store(rig.directory().join("far.db"));
     let failure = Node::open(early.clone(), FOREVER).unwrap_err();
     assert!(
         failure.message.contains("its directory") && failure.message.contains("create it first"),
         "{failure}"
     );
-    fs::create_dir(&folder).unwrap();
+    fs::create_dir(&directory).unwrap();
     let a = Node::open(early, FOREVER).unwrap();
-    let b = Node::open(store(folder.join("leases.db")), FOREVER).unwrap();
+    let b = Node::open(store(directory.join("leases.db")), FOREVER).unwrap();
     assert_eq!((a.take("x"), b.take("x"), b.take("y")), (1, 0, 1));
 }
 
@@ -267,15 +267,15 @@ fn a_link_that_is_switched_makes_no_second_owner() {
         ("link.db", "link.db", ["first/leases.db", "second/leases.db"]),
     ] {
         let rig = Rig::new();
-        for folder in ["first", "second"] {
-            fs::create_dir(rig.folder().join(folder)).unwrap();
+        for directory in ["first", "second"] {
+            fs::create_dir(rig.directory().join(directory)).unwrap();
         }
         let lead = |to: &str| {
-            symlink(to, rig.folder().join("new")).unwrap();
-            fs::rename(rig.folder().join("new"), rig.folder().join(link)).unwrap();
+            symlink(to, rig.directory().join("new")).unwrap();
+            fs::rename(rig.directory().join("new"), rig.directory().join(link)).unwrap();
         };
         let store = || {
-            let config = SqliteConfig::new(rig.folder().join(path));
+            let config = SqliteConfig::new(rig.directory().join(path));
             SqliteBackend::new(config.clock(rig.clock.store_clock("boot-1"))).unwrap()
         };
         lead(targets[0]);
@@ -310,7 +310,7 @@ fn a_replaced_file_ends_the_sessions_of_the_old_one() {
 pub(crate) fn put_in_place_of(old: &Rig, new: &Rig) {
     new.settle();
     for log in ["leases.db-wal", "leases.db-shm"] {
-        fs::remove_file(old.folder().join(log)).unwrap();
+        fs::remove_file(old.directory().join(log)).unwrap();
     }
     fs::rename(new.path(), old.path()).unwrap();
 }
@@ -353,7 +353,7 @@ fn a_file_replaced_while_it_is_opened_makes_no_second_owner() {
     let elsewhere = Rig::new();
     elsewhere.node(FOREVER).close();
     let store = rig.store();
-    let log = rig.folder().join("leases.db-wal");
+    let log = rig.directory().join("leases.db-wal");
     let logs = || {
         let open = fs::read_dir("/proc/self/fd").unwrap();
         open.filter(|entry| fs::read_link(entry.as_ref().unwrap().path()).is_ok_and(|to| to == log)).count()

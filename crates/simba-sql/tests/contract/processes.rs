@@ -23,23 +23,24 @@ use crate::rig::{FOREVER, LEASE, Node, Rig, Rng, child, eventually, holder, wait
 /// Also the entry point of all child processes, which the environment tells what to do.
 #[test]
 fn a_child_process_sees_the_leases_of_its_parent() {
-    let (Ok(part), Some(folder)) = (std::env::var("SIMBA_TEST_PART"), std::env::var_os("SIMBA_TEST_FOLDER"))
+    let (Ok(part), Some(directory)) =
+        (std::env::var("SIMBA_TEST_PART"), std::env::var_os("SIMBA_TEST_DIRECTORY"))
     else {
         let rig = Rig::new();
-        let parent = Node::open(store(rig.folder()), FOREVER).unwrap();
+        let parent = Node::open(store(rig.directory()), FOREVER).unwrap();
         assert_eq!(parent.take("shared"), 1);
-        let output = child("start", rig.folder()).stdin(Stdio::null()).output().unwrap();
+        let output = child("start", rig.directory()).stdin(Stdio::null()).output().unwrap();
         return assert_eq!(said(&String::from_utf8_lossy(&output.stdout)), ["0 1"]);
     };
-    let folder = PathBuf::from(folder);
+    let directory = PathBuf::from(directory);
     match part.as_str() {
-        "start" => start_with_others(&folder),
-        "write" => write_until_killed(&folder),
-        "grow" => grow_until_refused(&folder),
-        "rights" => be_refused(&folder),
-        "relative" => move_elsewhere(&folder),
-        "leave" => leave_nothing(&folder),
-        "mounted" => be_refused_alone(&folder),
+        "start" => start_with_others(&directory),
+        "write" => write_until_killed(&directory),
+        "grow" => grow_until_refused(&directory),
+        "permissions" => be_refused(&directory),
+        "relative" => move_elsewhere(&directory),
+        "leave" => leave_nothing(&directory),
+        "mounted" => be_refused_alone(&directory),
         other => panic!("no part {other:?}"),
     }
 }
@@ -53,14 +54,14 @@ fn said(text: &str) -> Vec<String> {
     text.lines().filter_map(|line| line.strip_prefix("said: ")).map(str::to_owned).collect()
 }
 
-fn store(folder: &Path) -> SqliteBackend {
-    SqliteBackend::new(SqliteConfig::new(folder.join("leases.db"))).unwrap()
+fn store(directory: &Path) -> SqliteBackend {
+    SqliteBackend::new(SqliteConfig::new(directory.join("leases.db"))).unwrap()
 }
 
-fn start_with_others(folder: &Path) {
+fn start_with_others(directory: &Path) {
     let mut line = String::new();
     std::io::stdin().read_line(&mut line).unwrap();
-    let node = Node::open(store(folder), FOREVER).unwrap();
+    let node = Node::open(store(directory), FOREVER).unwrap();
     say(&format!("{} {}", node.take("shared"), node.take(&format!("own-{}", std::process::id()))));
 }
 
@@ -70,7 +71,7 @@ fn ten_processes_make_the_tables_at_once() {
         let rig = Rig::new();
         let mut children: Vec<_> = (0..10)
             .map(|_| {
-                child("start", rig.folder()).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap()
+                child("start", rig.directory()).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap()
             })
             .collect();
         for child in &mut children {
@@ -91,8 +92,8 @@ fn ten_processes_make_the_tables_at_once() {
     }
 }
 
-fn be_refused_alone(folder: &Path) {
-    let opened = SqliteBackend::new(SqliteConfig::new(folder.join("container/leases.db")));
+fn be_refused_alone(directory: &Path) {
+    let opened = SqliteBackend::new(SqliteConfig::new(directory.join("container/leases.db")));
     let failure = opened.and_then(|store| Node::open(store, FOREVER)).map(|_| ()).unwrap_err();
     say(&format!("{:?}: {failure}", failure.kind));
 }
@@ -100,9 +101,9 @@ fn be_refused_alone(folder: &Path) {
 /// Somebody has taken the log and its index away. Whoever comes then begins new ones, in which nothing of the old ones stands.
 #[test]
 fn a_log_that_is_taken_away_makes_no_second_owner() {
-    one_owner_is_left_after(|folder| {
+    one_owner_is_left_after(|directory| {
         for side in ["leases.db-wal", "leases.db-shm"] {
-            fs::remove_file(folder.join(side)).unwrap();
+            fs::remove_file(directory.join(side)).unwrap();
         }
     });
 }
@@ -113,19 +114,19 @@ fn a_file_that_is_moved_without_its_log_makes_no_second_owner() {
     one_owner_is_left_after(move_alone);
 }
 
-fn move_alone(folder: &Path) {
-    fs::create_dir(folder.join("kept")).unwrap();
-    fs::rename(folder.join("leases.db"), folder.join("kept/leases.db")).unwrap();
-    symlink("kept/leases.db", folder.join("leases.db")).unwrap();
+fn move_alone(directory: &Path) {
+    fs::create_dir(directory.join("kept")).unwrap();
+    fs::rename(directory.join("leases.db"), directory.join("kept/leases.db")).unwrap();
+    symlink("kept/leases.db", directory.join("leases.db")).unwrap();
 }
 
 /// `part` parts the file from its log.
 fn one_owner_is_left_after(part: fn(&Path)) {
     let rig = Rig::new();
-    let host = Node::open(store(rig.folder()), FOREVER).unwrap();
+    let host = Node::open(store(rig.directory()), FOREVER).unwrap();
     assert_eq!(host.take("shared"), 1);
-    part(rig.folder());
-    let output = child("start", rig.folder()).stdin(Stdio::null()).output().unwrap();
+    part(rig.directory());
+    let output = child("start", rig.directory()).stdin(Stdio::null()).output().unwrap();
     let said = said(&String::from_utf8_lossy(&output.stdout));
     let is_renewed = matches!(host.keep_alive(None), Ok(KeepAlive::Alive { .. }));
     assert!(said == ["0 1"] || !is_renewed, "the lease has two owners: {said:?}");
@@ -144,10 +145,10 @@ fn a_file_that_is_moved_without_its_log_stays_whole() {
     take(&first, names(0));
     drop(first);
     rig.settle();
-    let host = Node::open(store(rig.folder()), FOREVER).unwrap();
+    let host = Node::open(store(rig.directory()), FOREVER).unwrap();
     take(&host, names(300));
-    move_alone(rig.folder());
-    let begun = child("start", rig.folder()).stdin(Stdio::null()).output().unwrap();
+    move_alone(rig.directory());
+    let begun = child("start", rig.directory()).stdin(Stdio::null()).output().unwrap();
     assert_eq!(
         said(&String::from_utf8_lossy(&begun.stdout)),
         ["1 1"],
@@ -155,7 +156,7 @@ fn a_file_that_is_moved_without_its_log_stays_whole() {
     );
     assert!(!matches!(host.keep_alive(None), Ok(KeepAlive::Alive { .. })));
     drop(host);
-    let next = child("start", rig.folder()).stdin(Stdio::null()).output().unwrap();
+    let next = child("start", rig.directory()).stdin(Stdio::null()).output().unwrap();
     let next = said(&String::from_utf8_lossy(&next.stdout));
     assert!(next == ["0 1"], "the lease of the new log is lost: {next:?}");
     let whole: Result<String, _> = rig.prompt().query_row("pragma integrity_check", [], |row| row.get(0));
@@ -166,7 +167,7 @@ fn a_file_that_is_moved_without_its_log_stays_whole() {
 #[test]
 fn a_process_whose_log_was_taken_away_goes_on_with_the_new_one() {
     let rig = Rig::new();
-    let store = store(rig.folder());
+    let store = store(rig.directory());
     let host = Node::open(store.clone(), FOREVER).unwrap();
     assert_eq!(host.take("shared"), 1, "the thread for leases has a connection too, and no calls after this");
     let watched = store.clone();
@@ -182,9 +183,9 @@ fn a_process_whose_log_was_taken_away_goes_on_with_the_new_one() {
         heard.try_recv().is_ok()
     });
     for side in ["leases.db-wal", "leases.db-shm"] {
-        fs::remove_file(rig.folder().join(side)).unwrap();
+        fs::remove_file(rig.directory().join(side)).unwrap();
     }
-    let begun = child("start", rig.folder()).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+    let begun = child("start", rig.directory()).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
     let own = format!("own-{}", begun.id());
     let begun = begun.wait_with_output().unwrap();
     assert_eq!(said(&String::from_utf8_lossy(&begun.stdout)).len(), 1, "another process has begun a new log");
@@ -197,7 +198,7 @@ fn a_process_whose_log_was_taken_away_goes_on_with_the_new_one() {
     let token = after.as_ref().map_or(0, |node| node.take("common"));
     assert!(token > 0);
     assert!(holder(&store, &own).is_some(), "the new log of the other process was taken away");
-    let other = child("start", rig.folder()).stdin(Stdio::null()).output().unwrap();
+    let other = child("start", rig.directory()).stdin(Stdio::null()).output().unwrap();
     let other = said(&String::from_utf8_lossy(&other.stdout));
     assert!(
         other.len() == 1 && other[0].starts_with("0 "),
@@ -208,8 +209,8 @@ fn a_process_whose_log_was_taken_away_goes_on_with_the_new_one() {
     assert!(after.is_some_and(|node| node.is_alive()), "everyone sees the same log now");
 }
 
-fn write_until_killed(folder: &Path) {
-    let store = store(folder);
+fn write_until_killed(directory: &Path) {
+    let store = store(directory);
     for round in 0_u64.. {
         let node = Node::open(store.clone(), Duration::from_millis(300)).unwrap();
         for lease in ["a", "b", "c"] {
@@ -234,7 +235,7 @@ fn a_killed_process_leaves_a_consistent_store() {
     let rig = Rig::new();
     let mut highest: BTreeMap<String, u64> = BTreeMap::new();
     for round in 0..15 {
-        let mut writer = child("write", rig.folder()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut writer = child("write", rig.directory()).stdout(Stdio::piped()).spawn().unwrap();
         let mut output = BufReader::new(writer.stdout.take().unwrap());
         let mut line = String::new();
         while !line.starts_with("said: ") {
@@ -256,7 +257,7 @@ fn a_killed_process_leaves_a_consistent_store() {
         }
         let whole: String = rig.prompt().query_row("pragma integrity_check", [], |row| row.get(0)).unwrap();
         assert_eq!(whole, "ok", "seed {SEED}, round {round}");
-        let node = Node::open(store(rig.folder()), Duration::from_secs(60)).unwrap();
+        let node = Node::open(store(rig.directory()), Duration::from_secs(60)).unwrap();
         for (lease, seen) in &mut highest {
             let mut token = 0;
             eventually("the dead process's lease runs out", || {
@@ -272,8 +273,8 @@ fn a_killed_process_leaves_a_consistent_store() {
 }
 
 /// A limit on the size of files, as a quota is: the kernel refuses the write in the middle of a commit.
-fn grow_until_refused(folder: &Path) {
-    let node = Node::open(store(folder), FOREVER).unwrap();
+fn grow_until_refused(directory: &Path) {
+    let node = Node::open(store(directory), FOREVER).unwrap();
     for number in 0..1_000_000 {
         let lease = format!("lease-{number}");
         match node.acquire(&[&lease]) {
@@ -295,7 +296,7 @@ fn grow_until_refused(folder: &Path) {
 #[test]
 fn a_write_that_the_kernel_refuses_loses_nothing_that_was_granted() {
     let rig = Rig::new();
-    let program = child("grow", rig.folder());
+    let program = child("grow", rig.directory());
     let mut shell = Command::new("sh");
     shell.args(["-c", "trap '' XFSZ; ulimit -f 600; exec \"$@\"", "sh"]).arg(program.get_program());
     shell.args(program.get_args());
@@ -315,18 +316,18 @@ fn a_write_that_the_kernel_refuses_loses_nothing_that_was_granted() {
         .unwrap();
     let held = usize::try_from(held).unwrap();
     assert!(held >= lines.len() - 1 && lines.len() > 20, "{held} of {}", lines.len() - 1);
-    assert_eq!(Node::open(store(rig.folder()), LEASE).unwrap().take("later"), 1);
+    assert_eq!(Node::open(store(rig.directory()), LEASE).unwrap().take("later"), 1);
 }
 
-fn be_refused(folder: &Path) {
+fn be_refused(directory: &Path) {
     for (file, words) in [
         ("read-only.db", &["read-only", "unreadable", "permission", "access"][..]),
         ("unreadable.db", &["read", "permission", "access"]),
-        ("locked-folder/leases.db", &["directory", "read-only", "permission"]),
-        ("locked-folder/new.db", &["directory", "permission"]),
-        ("closed-folder/leases.db", &["permission", "access"]),
+        ("locked-directory/leases.db", &["directory", "read-only", "permission"]),
+        ("locked-directory/new.db", &["directory", "permission"]),
+        ("closed-directory/leases.db", &["permission", "access"]),
     ] {
-        let path = folder.join(file);
+        let path = directory.join(file);
         let failure = SqliteBackend::new(SqliteConfig::new(&path))
             .and_then(|store| Node::open(store, LEASE))
             .map(|_| ())
@@ -337,60 +338,60 @@ fn be_refused(folder: &Path) {
     }
 }
 
-/// As another user, since the rights of files bind everyone but the administrator.
+/// As another user, since the permissions of files bind everyone but the administrator.
 #[test]
-fn a_file_without_the_rights_is_refused_before_anything_is_written() {
+fn a_file_without_the_permissions_is_refused_before_anything_is_written() {
     let rig = Rig::new();
     rig.node(LEASE).close();
     rig.settle();
     let mode = |path: &Path, mode: u32| fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
-    for (folder, bits) in [("locked-folder", 0o555), ("closed-folder", 0o000)] {
-        let folder = rig.folder().join(folder);
-        fs::create_dir(&folder).unwrap();
-        fs::copy(rig.path(), folder.join("leases.db")).unwrap();
-        mode(&folder.join("leases.db"), 0o666);
-        mode(&folder, bits);
+    for (directory, bits) in [("locked-directory", 0o555), ("closed-directory", 0o000)] {
+        let directory = rig.directory().join(directory);
+        fs::create_dir(&directory).unwrap();
+        fs::copy(rig.path(), directory.join("leases.db")).unwrap();
+        mode(&directory.join("leases.db"), 0o666);
+        mode(&directory, bits);
     }
     for (file, bits) in [("read-only.db", 0o444), ("unreadable.db", 0o000)] {
-        fs::copy(rig.path(), rig.folder().join(file)).unwrap();
-        mode(&rig.folder().join(file), bits);
+        fs::copy(rig.path(), rig.directory().join(file)).unwrap();
+        mode(&rig.directory().join(file), bits);
     }
-    mode(rig.folder(), 0o755);
-    let program = rig.folder().join("program");
+    mode(rig.directory(), 0o755);
+    let program = rig.directory().join("program");
     // In another process: a child that this one forks meanwhile would keep the copy open for writing, and so busy.
     assert!(
         Command::new("cp").arg(std::env::current_exe().unwrap()).arg(&program).status().unwrap().success()
     );
     mode(&program, 0o755);
-    let template = child("rights", rig.folder());
+    let template = child("permissions", rig.directory());
     let mut command = Command::new(&program);
     command.args(template.get_args()).current_dir("/");
     for (key, value) in template.get_envs() {
         command.env(key, value.unwrap());
     }
-    if fs::metadata(rig.folder()).unwrap().uid() == 0 {
+    if fs::metadata(rig.directory()).unwrap().uid() == 0 {
         command.uid(65_534).gid(65_534);
     }
     let output = command.output().unwrap();
-    mode(&rig.folder().join("closed-folder"), 0o755);
-    mode(&rig.folder().join("locked-folder"), 0o755);
+    mode(&rig.directory().join("closed-directory"), 0o755);
+    mode(&rig.directory().join("locked-directory"), 0o755);
     assert!(
         output.status.success(),
         "{}{}",
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     );
-    let made: Vec<_> = fs::read_dir(rig.folder().join("locked-folder")).unwrap().collect();
+    let made: Vec<_> = fs::read_dir(rig.directory().join("locked-directory")).unwrap().collect();
     assert_eq!(made.len(), 1, "{made:?}");
 }
 
-/// A daemon goes to the root folder after it has begun.
-fn move_elsewhere(folder: &Path) {
-    std::env::set_current_dir(folder).unwrap();
+/// A daemon goes to the root directory after it has begun.
+fn move_elsewhere(directory: &Path) {
+    std::env::set_current_dir(directory).unwrap();
     let node = Node::open(SqliteBackend::new(SqliteConfig::new("leases.db")).unwrap(), FOREVER).unwrap();
     assert_eq!(node.take("x"), 1);
     std::env::set_current_dir("/").unwrap();
-    assert!(node.is_alive(), "the session is found after a change of the working folder");
+    assert!(node.is_alive(), "the session is found after a change of the working directory");
     assert_eq!(node.take("y"), 1);
     let again = Node::open(node.store.clone(), FOREVER).unwrap();
     assert_eq!(again.take("x"), 0);
@@ -399,7 +400,7 @@ fn move_elsewhere(folder: &Path) {
 #[test]
 fn a_relative_path_stays_where_it_was_when_the_process_moves() {
     let rig = Rig::new();
-    let output = child("relative", rig.folder()).output().unwrap();
+    let output = child("relative", rig.directory()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
     assert!(rig.path().is_file() && !Path::new("/leases.db").exists());
 }
@@ -439,9 +440,9 @@ fn own() -> (usize, usize) {
     (threads, files)
 }
 
-fn leave_nothing(folder: &Path) {
+fn leave_nothing(directory: &Path) {
     assert_eq!(own(), (0, 0));
-    let store = store(folder);
+    let store = store(directory);
     assert_eq!(own(), (0, 0), "nothing is started before the first call");
     for _ in 0..20 {
         let node = Node::open(store.clone(), FOREVER).unwrap();
@@ -462,7 +463,7 @@ fn leave_nothing(folder: &Path) {
 #[test]
 fn the_threads_and_files_end_with_the_last_handle() {
     let rig = Rig::new();
-    let output = child("leave", rig.folder()).output().unwrap();
+    let output = child("leave", rig.directory()).output().unwrap();
     assert!(
         output.status.success(),
         "{}{}",
@@ -475,8 +476,8 @@ mod as_root {
     use super::*;
 
     /// What a part of a test says in a process that sees one file at the place of another.
-    fn mounted(part: &str, folder: &Path, file: &Path, place: &Path) -> Vec<String> {
-        let program = child(part, folder);
+    fn mounted(part: &str, directory: &Path, file: &Path, place: &Path) -> Vec<String> {
+        let program = child(part, directory);
         let mount = "mount --bind \"$0\" \"$1\" && shift && exec \"$@\"";
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-c", mount]).args([file, place]).arg(program.get_program());
@@ -493,13 +494,13 @@ mod as_root {
     #[test]
     fn processes_that_see_other_boot_ids_end_nobodys_session() {
         let rig = Rig::new();
-        let host = Node::open(store(rig.folder()), FOREVER).unwrap();
+        let host = Node::open(store(rig.directory()), FOREVER).unwrap();
         assert_eq!(host.take("shared"), 1);
         for container in 1..=2_u32 {
-            let id = rig.folder().join(format!("boot-id-{container}"));
+            let id = rig.directory().join(format!("boot-id-{container}"));
             fs::write(&id, format!("{container:08}-0000-4000-8000-000000000000\n")).unwrap();
             let kernels = Path::new("/proc/sys/kernel/random/boot_id");
-            let said = mounted("start", rig.folder(), &id, kernels);
+            let said = mounted("start", rig.directory(), &id, kernels);
             assert_eq!(said, ["0 1"], "container {container}");
             assert!(host.is_alive(), "container {container} has ended the host's session");
         }
@@ -510,13 +511,13 @@ mod as_root {
 
     /// As a container gets it that is given the file alone: its log would lie beside another path than the host's.
     #[test]
-    fn a_file_that_is_mounted_without_its_folder_is_refused() {
+    fn a_file_that_is_mounted_without_its_directory_is_refused() {
         let rig = Rig::new();
-        assert_eq!(Node::open(store(rig.folder()), FOREVER).unwrap().take("shared"), 1);
-        let place = rig.folder().join("container/leases.db");
+        assert_eq!(Node::open(store(rig.directory()), FOREVER).unwrap().take("shared"), 1);
+        let place = rig.directory().join("container/leases.db");
         fs::create_dir(place.parent().unwrap()).unwrap();
         fs::write(&place, "").unwrap();
-        let said = mounted("mounted", rig.folder(), &rig.path(), &place);
+        let said = mounted("mounted", rig.directory(), &rig.path(), &place);
         assert!(
             said[0].starts_with("Unsuitable") && said[0].contains("mount the file's directory"),
             "{said:?}"

@@ -38,7 +38,7 @@ fn a_sound_store_has_no_warnings_from_the_doctor() {
     for finding in findings {
         assert!(finding.level <= Level::Note, "{finding:?}");
     }
-    // The folder of temporary files may lie in memory, which is another test's matter.
+    // The directory of temporary files may lie in memory, which is another test's matter.
     let tokens = examined.tokens.as_ref().expect("they are graded");
     assert!(tokens.survives == Survives::Crash || tokens.reason.contains("restart at 1"), "{tokens:?}");
     let text: Vec<&str> = findings.iter().map(|f| f.text.as_str()).collect();
@@ -51,12 +51,12 @@ fn a_sound_store_has_no_warnings_from_the_doctor() {
 
 #[test]
 fn the_doctor_warns_of_what_weakens_the_promises() {
-    let folder = tempfile::tempdir_in("/dev/shm").unwrap();
-    let path = folder.path().join("leases.db");
+    let directory = tempfile::tempdir_in("/dev/shm").unwrap();
+    let path = directory.path().join("leases.db");
     let store = SqliteBackend::new(SqliteConfig::new(&path)).unwrap();
     wait(store.apply_schema(PLENTY)).unwrap();
     fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).unwrap();
-    let log = fs::OpenOptions::new().append(true).open(folder.path().join("leases.db-wal")).unwrap();
+    let log = fs::OpenOptions::new().append(true).open(directory.path().join("leases.db-wal")).unwrap();
     log.set_len(65 << 20).unwrap();
     let examined = wait(store.examine(PLENTY));
     let tokens = examined.tokens.expect("they are graded");

@@ -1,4 +1,4 @@
-//! A store in a folder of its own, with a clock that the test moves, and calls that block.
+//! A store in a directory of its own, with a clock that the test moves, and calls that block.
 
 use std::{
     future::Future,
@@ -27,11 +27,11 @@ pub(crate) const LEASE: Duration = Duration::from_secs(10);
 pub(crate) const FOREVER: Duration = Duration::from_secs(100_000_000);
 
 pub(crate) struct Rig {
-    folder: TempDir,
+    directory: TempDir,
     pub(crate) clock: TestClock,
 }
 
-/// A clock in nanoseconds, moved by hand.
+/// A clock in nanoseconds, moved manually.
 #[derive(Clone)]
 pub(crate) struct TestClock(Arc<AtomicU64>);
 
@@ -60,16 +60,16 @@ impl TestClock {
 
 impl Rig {
     pub(crate) fn new() -> Self {
-        let folder = tempfile::Builder::new().prefix("simba-sql-").tempdir().unwrap();
-        Self { folder, clock: TestClock::new() }
+        let directory = tempfile::Builder::new().prefix("simba-sql-").tempdir().unwrap();
+        Self { directory, clock: TestClock::new() }
     }
 
-    pub(crate) fn folder(&self) -> &Path {
-        self.folder.path()
+    pub(crate) fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     pub(crate) fn path(&self) -> PathBuf {
-        self.folder().join("leases.db")
+        self.directory().join("leases.db")
     }
 
     pub(crate) fn config(&self) -> SqliteConfig {
@@ -87,7 +87,7 @@ impl Rig {
 
     /// Waits until all of it is in the one file and nobody has it open.
     pub(crate) fn settle(&self) {
-        let log = self.folder().join("leases.db-wal");
+        let log = self.directory().join("leases.db-wal");
         eventually("the file is closed", || {
             self.prompt().close().unwrap();
             !log.exists()
@@ -206,8 +206,8 @@ pub(crate) fn eventually(what: &str, mut met: impl FnMut() -> bool) {
     }
 }
 
-/// This test program again, as a process that plays `part` (see `processes`) in `folder`.
-pub(crate) fn child(part: &str, folder: &Path) -> Command {
+/// This test program again, as a process that plays `part` (see `processes`) in `directory`.
+pub(crate) fn child(part: &str, directory: &Path) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args([
         "--exact",
@@ -215,7 +215,7 @@ pub(crate) fn child(part: &str, folder: &Path) -> Command {
         "--nocapture",
         "--test-threads=1",
     ]);
-    command.env("SIMBA_TEST_PART", part).env("SIMBA_TEST_FOLDER", folder);
+    command.env("SIMBA_TEST_PART", part).env("SIMBA_TEST_DIRECTORY", directory);
     command
 }
 

@@ -1,4 +1,4 @@
-//! Sessions, leases and tokens, on a clock that is moved by hand.
+//! Sessions, leases and tokens, on a clock that is moved manually.
 
 use std::{fs, sync::Barrier, thread, time::Duration};
 
@@ -159,7 +159,7 @@ fn i47_names_are_compared_byte_for_byte() {
     }
 }
 
-/// Whatever is changed at the database's own prompt, the owner's next keep-alive lists its leases anew.
+/// Whatever is changed at the database's own prompt, the owner's next keep-alive lists its leases again.
 #[test]
 fn i31_a_change_at_the_prompt_is_seen_by_the_owner() {
     for (sql, left) in [
@@ -212,7 +212,7 @@ fn sessions_of_an_earlier_boot_are_over() {
     let rig = Rig::new();
     let before = rig.node(FOREVER);
     before.take("x");
-    // The machine was booted again: the clock begins anew, far below the old session's expiry.
+    // The machine was booted again: the clock begins again, far below the old session's expiry.
     let later = crate::rig::TestClock::new();
     later.set(5_000_000_000);
     let config = rig.config().clock(later.store_clock("boot-2"));

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 use crate::rig::{FOREVER, LEASE, Node, PLENTY, Rig, name, now, record, wait};
 
-/// A watch on a thread, started anew whenever it ends, as a client does.
+/// A watch on a thread, started again whenever it ends, as a client does.
 pub(crate) struct Watch {
     hints: mpsc::Receiver<Hint>,
     stop: Option<oneshot::Sender<()>>,
@@ -193,7 +193,7 @@ fn a_watch_goes_on_when_the_file_beside_the_database_is_deleted() {
     let mut wake = rig.path().into_os_string();
     wake.push("-wake");
     std::fs::remove_file(wake).unwrap();
-    assert!(watch.hears(&Hint::Missed, PLENTY), "the watch begins anew");
+    assert!(watch.hears(&Hint::Missed, PLENTY), "the watch begins again");
     crate::rig::eventually("a release is told again", || {
         let token = holder.take("x");
         holder.release("x", token);
@@ -222,7 +222,7 @@ fn a_watch_goes_on_when_the_database_is_replaced() {
 fn a_release_is_told_to_those_who_came_by_a_symbolic_link() {
     let rig = Rig::new();
     let holder = rig.node(FOREVER);
-    let link = rig.folder().join("link.db");
+    let link = rig.directory().join("link.db");
     std::os::unix::fs::symlink(rig.path(), &link).unwrap();
     let config = simba_sql::sqlite::SqliteConfig::new(&link).clock(rig.clock.store_clock("boot-1"));
     let watch = Watch::start(SqliteBackend::new(config).unwrap());

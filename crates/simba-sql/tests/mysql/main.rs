@@ -1,4 +1,4 @@
-//! MariaDB and MySQL as they are met: servers that fail, races at the instant of expiry, fenced writers, users with few rights.
+//! MariaDB and MySQL as they are met: servers that fail, races at the instant of expiry, fenced writers, users with few privileges.
 
 mod blockers;
 mod faults;
@@ -8,8 +8,8 @@ mod logins;
 mod one_and_many;
 #[path = "../paused/mod.rs"]
 mod paused;
+mod privileges;
 mod race;
-mod rights;
 mod turnstile;
 
 use std::{
@@ -147,7 +147,7 @@ on! { on_mariadb, MariaDb,
         of_several_hosts_the_one_that_accepts_writes_is_used;
     race:
         a_renewal_that_waits_for_a_takeover_revives_nothing;
-    rights:
+    privileges:
         the_printed_grants_are_enough_and_not_too_much
         whoever_cannot_enter_is_told_why_without_the_password
         tables_of_another_version_are_refused
@@ -208,7 +208,7 @@ mod thorough {
         race:
             a_renewal_that_waits_for_a_takeover_revives_nothing
             a_clock_that_was_read_before_the_lock_is_caught;
-        rights:
+        privileges:
             the_printed_grants_are_enough_and_not_too_much
             whoever_cannot_enter_is_told_why_without_the_password
             many_make_the_tables_at_once

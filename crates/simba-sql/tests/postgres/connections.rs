@@ -88,10 +88,10 @@ fn a_watch_needs_no_right_to_the_settings() {
     let database = Database::new();
     node(&database.url());
     let user: String = format!("user_{}", database.name);
-    let rights: String = format!(
+    let privileges: String = format!(
         "create role {user} login; grant all on all tables in schema public to {user}; revoke all on pg_settings from public"
     );
-    assert_eq!(database.sql(&rights), "");
+    assert_eq!(database.sql(&privileges), "");
     let node = node(&as_user(&database, &user));
     Watcher::start(node.store.clone()).waits_for(&Hint::Missed, "at its beginning");
 }

@@ -381,7 +381,7 @@ fn a_call_for_one_lease_answers_what_one_for_many_does() {
 }
 
 #[test]
-fn releases_are_heard_and_a_lost_connection_is_begun_anew() {
+fn releases_are_heard_and_a_lost_connection_is_begun_again() {
     let database = Database::new();
     let node = node(&database.url());
     let watcher = Watcher::start(node.store.clone());

@@ -1,4 +1,4 @@
-//! PostgreSQL as it is met: servers that fail, races at the instant of expiry, fenced writers, users with few rights.
+//! PostgreSQL as it is met: servers that fail, races at the instant of expiry, fenced writers, users with few privileges.
 
 mod blockers;
 mod connections;
@@ -11,9 +11,9 @@ mod paused;
 mod pgbouncer;
 mod plans;
 mod poolers;
+mod privileges;
 mod queues;
 mod race;
-mod rights;
 mod roles;
 mod urls;
 

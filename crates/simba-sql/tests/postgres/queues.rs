@@ -185,7 +185,7 @@ fn an_old_client_on_the_same_tables_leaves_nobody_waiting() {
     assert_eq!(queue(&database), "0");
 }
 
-/// Tables of earlier versions, and a role with the rights that those versions needed.
+/// Tables of earlier versions, and a role with the privileges that those versions needed.
 fn old_tables() -> (Database, String) {
     let tables = schema::sql().strip_suffix(schema::queues()).expect("the last part");
     let database = Database::made_of(tables);
@@ -220,7 +220,7 @@ fn a_role_that_may_create_nothing_does_without_queues_until_the_owner_adds_them(
     // The owner of the tables, who needs no other command for that.
     node(&database.url());
     assert!(has_queues());
-    // The role has got the right to them with the rights that it had.
+    // The role has got the right to them with the privileges that it had.
     let (holder, waiter) = (node(&url), Waiter::new(&url));
     assert_ne!(holder.take("job", PLENTY), Ok(0));
     waiter.waits();

@@ -1,4 +1,4 @@
-//! Databases for cases on one server, with a clock that is moved by hand.
+//! Databases for cases on one server, with a clock that is moved manually.
 
 use std::{
     sync::{

@@ -11,13 +11,13 @@ use crate::{Database, node, store};
 #[test]
 fn a_socket_a_port_and_a_user_may_be_parameters() {
     let database = Database::new();
-    let folder = database.sql("show unix_socket_directories");
-    let escaped = folder.replace('/', "%2F");
+    let directory = database.sql("show unix_socket_directories");
+    let escaped = directory.replace('/', "%2F");
     let (name, port) = (&database.name, database.server.port());
     for url in [
         format!("postgres://postgres@{escaped}:{port}/{name}"),
-        format!("postgres://postgres@/{name}?host={folder}&port={port}"),
-        format!("postgresql:///{name}?host={folder}&port={port}&user=postgres&sslmode=verify-full"),
+        format!("postgres://postgres@/{name}?host={directory}&port={port}"),
+        format!("postgresql:///{name}?host={directory}&port={port}&user=postgres&sslmode=verify-full"),
         format!("postgres://127.0.0.1/{name}?port={port}&user=postgres&sslmode=prefer"),
         format!("postgres://postgres@/?hostaddr=127.0.0.1&port={port}&dbname={name}&sslmode="),
         format!("postgres://postgres@127.0.0.1:{port}/{name}?target_session_attrs=any&keepalives=1"),
@@ -76,9 +76,9 @@ fn each_mode_of_tls_checks_what_it_checks_for_psql() {
 #[test]
 fn a_login_may_be_a_certificate_or_a_line_of_the_password_file() {
     let certificates = Certificates::for_hosts(&["ada"]);
-    let folder = tempfile::tempdir().expect("a folder");
-    fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).expect("our own folder");
-    let [rules, passwords] = ["rules", "passwords"].map(|name| folder.path().join(name));
+    let directory = tempfile::tempdir().expect("a directory");
+    fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).expect("our own directory");
+    let [rules, passwords] = ["rules", "passwords"].map(|name| directory.path().join(name));
     let text = "host all postgres 127.0.0.1/32 trust\nhostssl all eve 127.0.0.1/32 trust\nhostssl all ada 127.0.0.1/32 trust clientcert=verify-ca\n\
                 host all bob 127.0.0.1/32 scram-sha-256\n";
     fs::write(&rules, text).expect("a file of ours");

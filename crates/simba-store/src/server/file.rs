@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-/// The most bytes of such a file. The authorities of a whole system take 0.3 MiB.
+/// The most bytes of such a file. The CAs of a whole system take 0.3 MiB.
 const LARGEST: u64 = 8 * 1_024 * 1_024;
 
 /// Reads a file of at most 8 MiB. Another one that was named by mistake, such as a log or `/dev/zero`, could fill the

@@ -203,7 +203,7 @@ async fn a_held_lease_keeps_its_token_over_a_restart(store: Shared) -> Verdict {
     let a = Node::open(&store, "a").await?;
     let token = a.win("job").await?;
     drop(a);
-    ensure!(store.reopen(), "the store could be started anew, and now it cannot");
+    ensure!(store.reopen(), "the store could be started again, and now it cannot");
     // Its session may have come through the restart.
     store.advance(OVER);
     let next = Node::lasting(&store, "b").await?.take_over(&store, "job").await?;

@@ -173,7 +173,7 @@ async fn tokens_survive_a_restart(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let token = a.win("job").await?;
     a.release("job", token).await?;
-    ensure!(store.reopen(), "the store could be started anew when it was asked first, and now it cannot");
+    ensure!(store.reopen(), "the store could be started again when it was asked first, and now it cannot");
     let b = Node::lasting(&store, "b").await?;
     let next = match b.acquire("job").await? {
         Outcome::Won { token } => token,

@@ -123,7 +123,7 @@ fn a_lease_whose_session_has_no_node_is_taken_over() {
     let node = open(&server.url());
     let token = node.take("a", PLENTY).unwrap();
     let id = format!("{:016x}", node.session.get());
-    let paths = ["set", "beat", "session"].map(|folder| format!("{}/{folder}/{id}", server.base));
+    let paths = ["set", "beat", "session"].map(|directory| format!("{}/{directory}/{id}", server.base));
     let client = operator(&server);
     wait(async {
         // In one step: a beat between two of them would end the session.

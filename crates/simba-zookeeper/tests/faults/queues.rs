@@ -37,16 +37,16 @@ fn a_new_name_and_a_key_are_taken_in_one_round_trip() {
     let server = Shared::new();
     let (proxy, url) = server.proxy();
     let operator = operator(&server);
-    for (text, folder) in [("new", "held"), ("~account=ada", "held-keyed")] {
+    for (text, directory) in [("new", "held"), ("~account=ada", "held-keyed")] {
         let node = open(&url);
         let acquire = |text: &str, limit| {
             wait(node.store.acquire(node.session, &[LeaseName::stored(text).unwrap()], limit))
         };
         // The first key of a family reads its record.
-        acquire(&format!("~account={folder}"), PLENTY).unwrap();
+        acquire(&format!("~account={directory}"), PLENTY).unwrap();
         proxy.hold(Direction::ToClient);
         acquire(text, SHORT).unwrap_err();
-        let held = format!("{}/{folder}/{text}", server.base);
+        let held = format!("{}/{directory}/{text}", server.base);
         eventually("the server has granted it", || wait(operator.check_stat(&held)).unwrap().is_some());
         proxy.pass(Direction::ToClient);
     }

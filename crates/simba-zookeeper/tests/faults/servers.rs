@@ -370,8 +370,8 @@ fn a_beat_is_a_transaction() {
 #[test]
 fn the_longest_names_fit_into_a_transaction() {
     let server = Shared::new();
-    let folder = "p".repeat(124);
-    let url = server.url().replace('?', &format!("/{folder}/{folder}?"));
+    let directory = "p".repeat(124);
+    let url = server.url().replace('?', &format!("/{directory}/{directory}?"));
     let space = "n".repeat(128).parse::<simba_backend::Namespace>().unwrap();
     let config = ZooKeeperConfig::from_url(&url).unwrap().namespace(space);
     let node = Node::open(std::sync::Arc::new(ZooKeeperBackend::new(config).unwrap())).unwrap();

@@ -220,7 +220,7 @@ mod tests {
 
     /// A user could make a link to the socket of another one, and answer for him.
     #[tokio::test]
-    async fn a_socket_counts_only_for_the_owner_of_its_folder() {
+    async fn a_socket_counts_only_for_the_owner_of_its_directory() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("1.1");
         let listener = UnixListener::bind(&path).unwrap();

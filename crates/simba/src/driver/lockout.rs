@@ -1,4 +1,4 @@
-//! Notices when the store refuses the client for longer than a moment, so that only another login or other rights can help.
+//! Notices when the store refuses the client for longer than a moment, so that only another login or other privileges can help.
 
 use simba_backend::{Failure, FailureKind};
 use simba_core::{Instant, Notice, Timing};

@@ -19,7 +19,7 @@
 //! then it holds the lease and waits.
 //!
 //! # Its limits
-//! A slot that a person frees by hand is not seen while its member takes another one.
+//! A slot that a person frees manually is not seen while its member takes another one.
 
 use std::sync::Arc;
 use tokio::sync::watch;

@@ -1,4 +1,4 @@
-//! Requests for a run by hand: how they reach the leader of a schedule, and how the result comes back.
+//! Requests for a manual run: how they reach the leader of a schedule, and how the result comes back.
 //!
 //! # The problem
 //! Somebody asks for a run now. The leader shall do it, beside no planned run and at most once, whatever dies meanwhile.

@@ -12,7 +12,7 @@
 //!   the next renewal; without one the next leader makes up for the instant.
 //! * the finish is lost: at least once may run the instant once more in a later term; so it is repeated while the term lasts.
 //!
-//! A run by hand follows the same order. Its request is taken first, so that no later term runs it again; see `request.rs`. It
+//! A manual run follows the same order. Its request is taken first, so that no later term runs it again; see `request.rs`. It
 //! claims nothing if that would replace the claim of a run that is due, and no pause holds it.
 
 use simba_backend::{
@@ -456,7 +456,7 @@ impl<R: Runs> Lead<'_, R> {
         if self.term.is_valid()
             && let Some(mark) = LastRun::mark(&self.plan.when, start, end)
         {
-            // Without it the record says that the run is over, or was interrupted if it was started by hand.
+            // Without it the record says that the run is over, or was interrupted if it was started manually.
             drop(self.shared.ledger(LedgerCall::Claim(self.grant(), mark, Repeat::Never)).await);
         }
     }

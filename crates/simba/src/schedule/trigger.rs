@@ -1,4 +1,4 @@
-//! Asking for a run by hand.
+//! Asking for a manual run.
 
 use std::{fmt, time::Duration};
 
@@ -125,7 +125,7 @@ impl Trigger {
                     }
                     // Another one who waited has withdrawn it.
                     (_, Progress::Withdrawn) => asked = None,
-                    // An earlier run by hand goes on, or its end is still to be read by those who asked for it.
+                    // An earlier manual run goes on, or its end is still to be read by those who asked for it.
                     (_, Progress::Taken | Progress::Ended(_) | Progress::Lost) => {}
                 }
             }

@@ -1,6 +1,6 @@
 //! Arguments for tests of functions that run under a lease: terms, ticks and partitions without a client.
 //!
-//! The engine that would serve a client is driven by hand here: each of its calls gets the reply that makes it a leader.
+//! The engine that would serve a client is driven manually here: each of its calls gets the reply that makes it a leader.
 
 use simba_backend::{
     Acquired, FencingToken, LeaseName, NodeLabel, Opened, Outcome, PlannedInstant, SessionId, VersionStep,

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::task::JoinHandle;
 
-/// The node, and the planned second of the lab; `None` for a run by hand.
+/// The node, and the planned second of the lab; `None` for a manual run.
 type Run = (&'static str, Option<u64>);
 
 /// A job that fails with code 3, and runs for as long as the test wants.

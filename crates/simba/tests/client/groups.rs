@@ -230,7 +230,7 @@ async fn a_group_at_rest_does_not_move() {
     let (owners, begun) = (board.owners(), board.0.lock().unwrap().begun);
     lab.run_for(secs(60)).await;
     assert_eq!(board.owners(), owners);
-    assert_eq!(board.0.lock().unwrap().begun, begun, "no run was begun anew");
+    assert_eq!(board.0.lock().unwrap().begun, begun, "no run was begun again");
     let assignment = nodes[0].task.assignment();
     assert_eq!((assignment.members, assignment.owned.len()), (3, 4), "{assignment:?}");
     assert_eq!(assignment.owned, assignment.target);
@@ -347,7 +347,7 @@ async fn a_member_that_was_killed_and_is_back_keeps_its_partitions() {
         lab.run_until("even again", || board.is_even(64, 4)).await;
         lab.run_for(secs(20)).await;
         assert_eq!(board.owners(), before, "with a grace of {grace:?}");
-        assert_eq!(board.0.lock().unwrap().begun - begun, 16, "only its own are begun anew");
+        assert_eq!(board.0.lock().unwrap().begun - begun, 16, "only its own are begun again");
         for node in nodes {
             soon("closed", node.simba.close()).await;
         }

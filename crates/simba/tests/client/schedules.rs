@@ -474,7 +474,7 @@ async fn a_record_of_a_higher_token_is_outgrown() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_fixed_delay_counts_from_the_end_and_each_term_begins_anew() {
+async fn a_fixed_delay_counts_from_the_end_and_each_term_begins_again() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let runs = Runs::default();

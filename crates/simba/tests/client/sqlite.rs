@@ -13,8 +13,8 @@ async fn is_not_ready(simba: &Simba, reason: &str) {
 
 #[tokio::test]
 async fn an_inspector_with_a_store_id_refuses_a_store_that_was_replaced() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("simba.db");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("simba.db");
     let url = format!("sqlite:{}", path.display());
     let open = || simba::Inspector::from_url(&url).unwrap().limit(LONG);
     let id = open().create_store().await.unwrap().id().unwrap();
@@ -41,8 +41,8 @@ async fn an_inspector_with_a_store_id_refuses_a_store_that_was_replaced() {
 
 #[tokio::test]
 async fn two_clients_hand_a_lease_over_on_one_file() {
-    let folder = tempfile::tempdir().unwrap();
-    let url = format!("sqlite:{}", folder.path().join("simba.db").display());
+    let directory = tempfile::tempdir().unwrap();
+    let url = format!("sqlite:{}", directory.path().join("simba.db").display());
     // A waiter would retry after ten minutes, so only a notification can hand the lease over in time.
     let timing = Timing::builder().lease(HOUR).build().unwrap();
     let [a, b] = ["a", "b"]
@@ -73,10 +73,10 @@ async fn two_clients_hand_a_lease_over_on_one_file() {
 
 #[tokio::test]
 async fn a_file_that_cannot_be_used_is_a_clear_error() {
-    let folder = tempfile::tempdir().unwrap();
-    let error = Simba::connect(&format!("sqlite:{}", folder.path().display())).await.unwrap_err();
+    let directory = tempfile::tempdir().unwrap();
+    let error = Simba::connect(&format!("sqlite:{}", directory.path().display())).await.unwrap_err();
     assert!(matches!(error, Error::Store(_)), "{error}");
-    let garbage = folder.path().join("garbage.db");
+    let garbage = directory.path().join("garbage.db");
     std::fs::write(&garbage, [0x55; 8_192]).unwrap();
     match Simba::connect(&format!("sqlite:{}", garbage.display())).await {
         Ok(simba) => is_not_ready(&simba, "garbage.db").await,
@@ -92,8 +92,8 @@ fn pasted(url: &str) -> [String; 3] {
 
 #[tokio::test]
 async fn a_pasted_url_leads_to_the_same_store() {
-    let folder = tempfile::tempdir().unwrap();
-    let url = format!("sqlite:{}", folder.path().join("simba.db").display());
+    let directory = tempfile::tempdir().unwrap();
+    let url = format!("sqlite:{}", directory.path().join("simba.db").display());
     let owner = Simba::builder_from_url(&url).unwrap().timing(long_lease()).build().unwrap();
     owner.ready(LONG).await.unwrap();
     let held = owner.lock("job").unwrap().try_acquire().await.unwrap().expect("it is free");
@@ -129,8 +129,8 @@ fn every_kind_of_store_reads_a_pasted_url() {
 
 #[tokio::test]
 async fn a_new_store_and_another_one_are_events() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("simba.db");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("simba.db");
     let build = || Simba::builder_from_url(&format!("sqlite:{}", path.display())).unwrap();
     let clock = ManualClock::new();
     let client = build().clock(Arc::new(clock.clone())).build().unwrap();

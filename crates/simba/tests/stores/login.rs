@@ -142,7 +142,7 @@ fn a_leader_on_mariadb_leads_on_after_a_change_of_its_password() {
     });
 }
 
-/// The rights are those of the nodes: whoever changes a password gives all nodes to the new one.
+/// The privileges are those of the nodes: whoever changes a password gives all nodes to the new one.
 #[cfg(feature = "zookeeper")]
 #[test]
 fn a_leader_on_zookeeper_leads_on_after_a_change_of_its_password() {

@@ -18,7 +18,7 @@ use std::time::Duration;
 struct Allowed {
     /// No keep-alive that was sent after this can have been confirmed.
     silent_since: Option<Instant>,
-    /// The store has lost what it knew: its tokens begin anew,
+    /// The store has lost what it knew: its tokens begin again,
     lost: bool,
     /// and who held a lease before may not have noticed yet.
     overlap: bool,

@@ -15,7 +15,7 @@ pub(crate) fn today() -> &'static Path {
 }
 
 pub(crate) struct Shell {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
     url: String,
 }
 
@@ -37,14 +37,14 @@ impl Shell {
     }
 
     pub(crate) fn on(simba: &Path, url: &str) -> Self {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        fs::create_dir(folder.path().join("bin")).expect("a folder of ours");
-        symlink(simba, folder.path().join("bin/simba")).expect("a folder of ours");
-        Self { folder, url: url.to_owned() }
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        fs::create_dir(directory.path().join("bin")).expect("a directory of ours");
+        symlink(simba, directory.path().join("bin/simba")).expect("a directory of ours");
+        Self { directory, url: url.to_owned() }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.directory.path().join(name)
     }
 
     /// `limit` is in seconds.
@@ -58,12 +58,12 @@ impl Shell {
                 "PATH",
                 format!("{}:{}:{path}", self.path("bin").display(), old::path("tests/bin").display()),
             )
-            .env("HOME", self.folder.path())
-            .env("TMPDIR", self.folder.path())
+            .env("HOME", self.directory.path())
+            .env("TMPDIR", self.directory.path())
             // What a drain of one test asks is not the processes of another.
             .env("SIMBA_RUN_DIR", self.path("keepers"))
             .env("SIMBA_URL", &self.url)
-            .current_dir(self.folder.path())
+            .current_dir(self.directory.path())
             .stdin(Stdio::null())
             .process_group(0);
         shell
@@ -73,7 +73,7 @@ impl Shell {
     pub(crate) fn run(&self, line: &str) -> Printed {
         // Files, since a pipe would stay open for as long as anything in the background has it.
         let [out, err] = [".out", ".err"].map(|name| self.path(name));
-        let to = |path| File::create(path).expect("a folder of ours");
+        let to = |path| File::create(path).expect("a directory of ours");
         let shell = self
             .command(line, "60")
             .stdout(to(&out))
@@ -81,7 +81,7 @@ impl Shell {
             .spawn()
             .expect("timeout, of coreutils");
         let code = Background(shell).wait();
-        let read = |path| String::from_utf8_lossy(&fs::read(path).expect("a folder of ours")).into_owned();
+        let read = |path| String::from_utf8_lossy(&fs::read(path).expect("a directory of ours")).into_owned();
         Printed { code, out: read(&out), err: read(&err) }
     }
 

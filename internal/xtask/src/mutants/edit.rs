@@ -117,9 +117,9 @@ fn switched(edits: &[&Edit], original: &str, plain: &str) -> String {
 
 /// Texts that are compiled in, as SQL and Lua are, cannot hold a switch: the place that includes them gets it.
 pub(super) fn switch_texts(source: &Path, mut text: String, edits: &BTreeMap<PathBuf, Vec<Edit>>) -> String {
-    let Some(folder) = source.parent() else { return text };
+    let Some(directory) = source.parent() else { return text };
     for (file, edits) in edits.iter().filter(|(file, _)| file.extension().is_none_or(|kind| kind != "rs")) {
-        let Ok(relative) = file.strip_prefix(folder) else { continue };
+        let Ok(relative) = file.strip_prefix(directory) else { continue };
         let include = format!("include_str!(\"{}\")", relative.display());
         let edits: Vec<_> =
             edits.iter().map(|edit| (edit.number, edit.place.start, edit.place.end, &edit.mistake)).collect();

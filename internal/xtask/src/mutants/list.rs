@@ -61,7 +61,7 @@ impl Default for Tests {
 /// One text, and what the mistake makes of it.
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Change {
-    /// From the crate's folder in the list, from the repository's root once it is read.
+    /// From the crate's directory in the list, from the repository's root once it is read.
     pub(super) file: PathBuf,
     #[serde(default)]
     pub(super) within: Option<String>,
@@ -128,7 +128,7 @@ pub(super) fn read(root: &Path) -> Result<Vec<Mutant>, Vec<String>> {
 
 fn parse(path: &str, text: &str) -> Result<Vec<Mutant>, String> {
     let list: List = toml::from_str(text).map_err(|error| format!("{path}: {error}"))?;
-    let folder = Path::new(path.trim_end_matches("tests/mutants.toml"));
+    let directory = Path::new(path.trim_end_matches("tests/mutants.toml"));
     let mutant = |entry: Entry| {
         let tests = match entry.test {
             Tests::One(test) => vec![test],
@@ -146,7 +146,7 @@ fn parse(path: &str, text: &str) -> Result<Vec<Mutant>, String> {
             name: entry.name,
             listed_in: path.to_owned(),
             trials,
-            changes: changes.map(|change| Change { file: folder.join(&change.file), ..change }).collect(),
+            changes: changes.map(|change| Change { file: directory.join(&change.file), ..change }).collect(),
         })
     };
     list.mutant.into_iter().map(mutant).collect()

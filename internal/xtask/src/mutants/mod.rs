@@ -125,9 +125,9 @@ impl Copy {
 
     /// Adds the crate with the switch, and lets the others use it.
     fn add_switch(&self, crates: &BTreeSet<String>) -> Result<(), String> {
-        let folder = Path::new(edit::SWITCH_CRATE);
-        self.write(&folder.join("Cargo.toml"), edit::SWITCH_MANIFEST.as_bytes())?;
-        self.write(&folder.join("src/lib.rs"), edit::SWITCH_SOURCE.as_bytes())?;
+        let directory = Path::new(edit::SWITCH_CRATE);
+        self.write(&directory.join("Cargo.toml"), edit::SWITCH_MANIFEST.as_bytes())?;
+        self.write(&directory.join("src/lib.rs"), edit::SWITCH_SOURCE.as_bytes())?;
         for name in crates {
             let manifest = Path::new(name).join("Cargo.toml");
             let text = fs::read_to_string(self.tree.join(&manifest)).unwrap_or_default();
@@ -145,15 +145,18 @@ impl Copy {
 
     /// Removes what an earlier copy had and this one has not.
     fn remove_others(&self, kept: &BTreeSet<PathBuf>) {
-        let mut folders = vec![self.tree.clone()];
-        while let Some(folder) = folders.pop() {
-            for path in
-                fs::read_dir(&folder).into_iter().flatten().filter_map(Result::ok).map(|entry| entry.path())
+        let mut directories = vec![self.tree.clone()];
+        while let Some(directory) = directories.pop() {
+            for path in fs::read_dir(&directory)
+                .into_iter()
+                .flatten()
+                .filter_map(Result::ok)
+                .map(|entry| entry.path())
             {
                 let relative = path.strip_prefix(&self.tree).unwrap_or(&path);
                 let is_own = kept.contains(relative) || relative.starts_with(edit::SWITCH_CRATE);
                 if path.is_dir() {
-                    folders.push(path);
+                    directories.push(path);
                 } else if !is_own {
                     drop(fs::remove_file(&path));
                 }
@@ -186,7 +189,7 @@ impl Copy {
                 package: "simba-sim".into(),
                 target: SIMULATION.into(),
                 path: self.target.join("sim/simba-sim"),
-                folder: self.tree.clone(),
+                directory: self.tree.clone(),
             });
         }
         Ok(programs)

@@ -20,8 +20,8 @@ fn fault(sources: &[Source], page: &Source, link: &str) -> Option<String> {
     let path = if file.is_empty() { PathBuf::from(&page.path) } else { resolve(&page.path, file) };
     let is_there = |source: &&Source| Path::new(&source.path) == path;
     let Some(target) = sources.iter().find(is_there) else {
-        let is_folder = sources.iter().any(|source| Path::new(&source.path).starts_with(&path));
-        return (!is_folder).then(|| format!("{}: the link {link} leads nowhere", page.path));
+        let is_directory = sources.iter().any(|source| Path::new(&source.path).starts_with(&path));
+        return (!is_directory).then(|| format!("{}: the link {link} leads nowhere", page.path));
     };
     let has_heading = heading.is_empty()
         || target.text.lines().any(|line| line.starts_with('#') && anchor(line) == heading);

@@ -20,7 +20,7 @@ const BANNED: &[(&str, &[&str], &str)] = &[
     ("", &["#[ign", "ore"], "a test runs, or is not there"),
     ("", &["/work", "/main"], "a path of one machine is of no use on another"),
     ("", &["crates", ".io/"], "name the package, not where it comes from"),
-    ("crates/simba-core/", &["thread::", "sleep"], "move the time by hand"),
+    ("crates/simba-core/", &["thread::", "sleep"], "advance the time manually"),
     ("crates/simba-core/", &["tokio", "::"], "the engine has no runtime"),
     ("crates/simba-core/src/", &["std", "::time"], "use core::time; the engine reads no clock"),
     ("crates/simba-backend/src/", &["tokio", "::"], "the contract has no runtime"),

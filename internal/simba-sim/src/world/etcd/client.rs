@@ -102,7 +102,7 @@ impl World {
             }
             FromMember::Renewed(answer) => {
                 if self.is_overtaken(&call, answer) {
-                    return self.begin_anew(call);
+                    return self.begin_again(call);
                 }
                 call.renewed = Some(answer);
                 call.guarded = self.renew_guard(&call, answer);
@@ -115,11 +115,11 @@ impl World {
                 let lives = matches!(kept, KeepAlive::Alive { .. });
                 let holds = self.learn_of_guard(&call, guard);
                 match (renewed.and(Some(seat), lives), reply) {
-                    (Proof::Lives(_), _) if !holds => self.begin_anew(call),
+                    (Proof::Lives(_), _) if !holds => self.begin_again(call),
                     (Proof::Lives(time), Reply::KeepAlive(KeepAlive::Alive { owned, .. })) => {
                         self.answer_alive(&call, time, owned);
                     }
-                    (Proof::Nothing, _) => self.begin_anew(call),
+                    (Proof::Nothing, _) => self.begin_again(call),
                     (Proof::Lives(_) | Proof::Over, reply) => self.done(&call, reply),
                 }
             }
@@ -159,7 +159,7 @@ impl World {
         found.is_ok()
     }
 
-    fn begin_anew(&mut self, mut call: Call) {
+    fn begin_again(&mut self, mut call: Call) {
         call.tries += 1;
         call.renewed = None;
         call.guarded = None;

@@ -41,7 +41,7 @@ pub(crate) struct Call {
     id: CallId,
     request: Rc<Request>,
     member: usize,
-    /// How often a keep-alive was begun anew.
+    /// How often a keep-alive was begun again.
     tries: u32,
     /// The answer to the keep-alive, while the transaction after it is on its way.
     renewed: Option<Answer>,

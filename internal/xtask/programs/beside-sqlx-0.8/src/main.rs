@@ -7,8 +7,8 @@ use sqlx::{Postgres, QueryBuilder, types::Uuid};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let folder = std::env::args().nth(1).ok_or("name a folder for the files")?;
-    let simba = Simba::connect(&format!("sqlite:{folder}/simba.db")).await?;
+    let directory = std::env::args().nth(1).ok_or("name a directory for the files")?;
+    let simba = Simba::connect(&format!("sqlite:{directory}/simba.db")).await?;
     let held = simba.lock("import")?.acquire().wait(Duration::from_secs(10)).await?;
 
     let token = i64::try_from(held.token().get())?;

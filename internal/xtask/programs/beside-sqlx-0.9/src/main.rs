@@ -8,9 +8,9 @@ use sqlx::SqlitePool;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let folder = std::env::args().nth(1).ok_or("name a folder for the files")?;
-    let simba = Simba::connect(&format!("sqlite:{folder}/simba.db")).await?;
-    let orders = SqlitePool::connect(&format!("sqlite:{folder}/orders.db?mode=rwc")).await?;
+    let directory = std::env::args().nth(1).ok_or("name a directory for the files")?;
+    let simba = Simba::connect(&format!("sqlite:{directory}/simba.db")).await?;
+    let orders = SqlitePool::connect(&format!("sqlite:{directory}/orders.db?mode=rwc")).await?;
     sqlx::raw_sql("create table imported (id integer primary key, rows integer, fencing_token integer)")
         .execute(&orders)
         .await?;

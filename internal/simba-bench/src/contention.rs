@@ -12,7 +12,7 @@ use tokio::{runtime::Runtime, sync::mpsc, task::JoinSet};
 use crate::{
     STORES, Wanted,
     clock::{median, wall},
-    load::{HOLD, Rival, crowd, runtime},
+    load::{HOLD, Rival, contention, runtime},
     outside::Program,
     queue_alone,
     stage::Stage,
@@ -21,7 +21,7 @@ use crate::{
 };
 
 const CLIENTS: [usize; 5] = [2, 10, 40, 200, 1_000];
-/// How often a floor is measured.
+/// How often a baseline is measured.
 const TIMES: usize = 101;
 
 impl Rival for Lock {
@@ -40,7 +40,7 @@ impl Rival for Lock {
 type Measure<'a> = Box<dyn Fn(usize) -> Result<String> + 'a>;
 
 pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
-    for store in STORES.into_iter().filter(|&store| store != "memory" && wanted.has_on("crowd", store)) {
+    for store in STORES.into_iter().filter(|&store| store != "memory" && wanted.has_on("contention", store)) {
         measure(rows, &Stage::start(store)?)?;
     }
     Ok(())
@@ -50,17 +50,19 @@ fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
     let (runtime, url) = (&runtime()?, &stage.url());
     let mut loads: Vec<(&str, Measure<'_>)> = vec![
         ("**Simba**", Box::new(|count| take_turns(runtime, url, count))),
-        ("floor, the store alone", Box::new(|_| two_calls(url))),
+        ("baseline, the store alone", Box::new(|_| two_calls(url))),
     ];
     if !matches!(stage, Stage::MariaDb(_)) {
-        loads
-            .push(("floor, the queue alone", Box::new(|count| queue_alone::take_turns(runtime, url, count))));
+        loads.push((
+            "baseline, the queue alone",
+            Box::new(|count| queue_alone::take_turns(runtime, url, count)),
+        ));
     }
     if let Stage::Redis(_) = stage {
         let rslock = Program::rslock(url)?;
-        loads.push(("rslock", Box::new(move |count| rslock.run("crowd", count))));
+        loads.push(("rslock", Box::new(move |count| rslock.run("contention", count))));
     } else if let Stage::Postgres(_) = stage {
-        loads.push(("floor, one `NOTIFY`", Box::new(|count| runtime.block_on(notify(url, count)))));
+        loads.push(("baseline, one `NOTIFY`", Box::new(|count| runtime.block_on(notify(url, count)))));
     }
     let mut cells: Vec<Vec<String>> = vec![Vec::new(); loads.len()];
     for count in CLIENTS {
@@ -84,9 +86,9 @@ pub(crate) fn clients(runtime: &Runtime, url: &str, count: usize) -> Result<Vec<
 
 fn take_turns(runtime: &Runtime, url: &str, count: usize) -> Result<String> {
     let clients = clients(runtime, url, count)?;
-    let lock = |client: &Simba| Ok(client.lock(&format!("crowd-{count}"))?);
+    let lock = |client: &Simba| Ok(client.lock(&format!("contention-{count}"))?);
     let locks: Vec<Lock> = clients.iter().map(lock).collect::<Result<_>>()?;
-    let cell = runtime.block_on(crowd(locks, || Some(clients.iter().map(attempts).sum())));
+    let cell = runtime.block_on(contention(locks, || Some(clients.iter().map(attempts).sum())));
     runtime.block_on(closed(&clients));
     Ok(cell)
 }
@@ -151,7 +153,7 @@ pub(crate) async fn closed(clients: &[Simba]) {
 pub(crate) fn close_all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     const CLIENTS: usize = 200;
     const LEASES: usize = 20;
-    if !wanted.has_on("crowd", "redis") {
+    if !wanted.has_on("contention", "redis") {
         return Ok(());
     }
     let (runtime, server) = (runtime()?, Redis::start());

@@ -5,7 +5,7 @@ use simba_services::{Certificates, Etcd};
 
 use crate::rig::{LEASE, Node, PLENTY, Watcher, again, fails, name, open, owner, store, wait, won};
 
-/// A member with the user `root`, and one that has the rights that `simba schema grants` lists.
+/// A member with the user `root`, and one that has the privileges that `simba schema grants` lists.
 pub(crate) fn guarded(server: &Etcd) {
     let schema = store(&server.url()).schema().expect("grants").grants.expect("grants");
     server.try_ctl(&["user", "add", "root:rootpass"]).unwrap();
@@ -23,7 +23,7 @@ pub(crate) fn url_of(server: &Etcd, who: &str) -> String {
 }
 
 #[test]
-fn the_rights_that_are_listed_are_enough() {
+fn the_privileges_that_are_listed_are_enough() {
     let server = Etcd::start();
     guarded(&server);
     let url = url_of(&server, "simba:hunter2");
@@ -74,7 +74,7 @@ fn a_user_on_a_member_without_authentication_is_refused() {
     assert!(failure.message.contains("enable authentication"), "{failure:?}");
 }
 
-/// Tokens of users are forgotten with each change of the rights, and after five minutes; calls get new ones by
+/// Tokens of users are forgotten with each change of the privileges, and after five minutes; calls get new ones by
 /// themselves.
 fn a_forgotten_token_costs_no_call(mut server: Etcd) {
     guarded(&server);
@@ -106,7 +106,7 @@ fn a_signed_token_that_is_too_old_costs_no_call() {
 }
 
 #[test]
-fn tls_with_another_authority_or_none_is_refused() {
+fn tls_with_another_ca_or_none_is_refused() {
     let (certificates, others) = (Certificates::new(), Certificates::new());
     let server = Etcd::start_with_tls(&certificates);
     won(&open(&server.url()), "a");

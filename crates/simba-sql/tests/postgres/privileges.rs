@@ -1,4 +1,4 @@
-//! Users with few rights, wrong passwords, other isolation, other versions, TLS.
+//! Users with few privileges, wrong passwords, other isolation, other versions, TLS.
 
 use std::{fs, sync::Arc};
 
@@ -20,7 +20,7 @@ fn the_printed_grants_are_enough_and_not_too_much() {
         database.sql("create role bare login; revoke execute on all functions in schema public from public"),
         ""
     );
-    let grants = owner.schema().expect("tables").grants.expect("rights");
+    let grants = owner.schema().expect("tables").grants.expect("privileges");
     database.sql("create function payroll() returns int language sql as 'select 1'; revoke all on function payroll from public");
     assert_eq!(database.sql(&grants), "");
     let exceptions = "select proname from pg_proc where pronamespace = 'public'::regnamespace and not has_function_privilege('simba', oid, 'execute')";
@@ -39,7 +39,7 @@ fn the_printed_grants_are_enough_and_not_too_much() {
         assert!(denied.is_err(), "{wrong}");
     }
 
-    let failure = Node::open(store(&as_user(&database, "bare"))).expect_err("no rights");
+    let failure = Node::open(store(&as_user(&database, "bare"))).expect_err("no privileges");
     assert_eq!(failure.kind, FailureKind::Denied, "{failure}");
     assert!(failure.message.contains("simba schema grants"), "{failure}");
 }
@@ -50,7 +50,7 @@ fn a_role_that_may_not_write_an_identity_reads_it() {
     let database = Database::new();
     let owner = store(&database.url());
     wait(owner.apply_schema(PLENTY)).expect("tables");
-    let grants = owner.schema().expect("tables").grants.expect("rights");
+    let grants = owner.schema().expect("tables").grants.expect("privileges");
     assert_eq!(
         database
             .sql(&grants.replace("create role simba", "create role reader").replace("to simba", "to reader")),
@@ -134,7 +134,7 @@ fn many_make_the_tables_at_once() {
 }
 
 #[test]
-fn tls_is_checked_against_the_named_authority() {
+fn tls_is_checked_against_the_named_ca() {
     let certificates = Certificates::new();
     let server = Postgres::start_with_tls(&certificates);
     let url = server.url("postgres");
@@ -144,20 +144,20 @@ fn tls_is_checked_against_the_named_authority() {
     assert_eq!(node.take("a", PLENTY), Ok(1));
     let with_tls = server.sql("postgres", "select count(*) > 0 from pg_stat_ssl join pg_stat_activity using (pid) where ssl and application_name = 'simba'");
     assert_eq!(with_tls, "t");
-    let failure = Node::open(store(&format!("{url}?sslmode=verify-full"))).expect_err("an unknown authority");
+    let failure = Node::open(store(&format!("{url}?sslmode=verify-full"))).expect_err("an unknown CA");
     assert_eq!(failure.kind, FailureKind::Unreachable, "{failure}");
 }
 
-/// Another authority has signed the server's new certificate, and the session has begun with the old one.
+/// Another CA has signed the server's new certificate, and the session has begun with the old one.
 #[test]
-fn a_session_outlives_the_renewal_of_its_authority() {
+fn a_session_outlives_the_renewal_of_its_ca() {
     let (certificates, renewed) = (Certificates::new(), Certificates::new());
     let server = Postgres::start_with_tls(&certificates);
     let ca = certificates.ca().display().to_string();
     let node = node(&format!("{}?sslmode=verify-full&sslrootcert={ca}", server.url("postgres")));
     assert_eq!(node.take("a", PLENTY), Ok(1));
     for (setting, file) in [("ssl_cert_file", renewed.cert()), ("ssl_key_file", renewed.key())] {
-        // The server's own file keeps its owner and its rights.
+        // The server's own file keeps its owner and its permissions.
         fs::write(server.sql("postgres", &format!("show {setting}")), fs::read(file).unwrap()).unwrap();
     }
     fs::copy(renewed.ca(), certificates.ca()).unwrap();

@@ -1,4 +1,4 @@
-//! Users with few rights, wrong passwords, other versions, servers that weaken the promises.
+//! Users with few privileges, wrong passwords, other versions, servers that weaken the promises.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub(crate) fn the_printed_grants_are_enough_and_not_too_much<B: Brand>() {
     wait(owner.apply_schema(PLENTY)).expect("tables");
     wait(owner.apply_schema(PLENTY)).expect("the same tables");
     assert_eq!(wait(owner.check_schema(PLENTY)), Ok(SchemaState::Present));
-    let grants = owner.schema().expect("tables").grants.expect("rights");
+    let grants = owner.schema().expect("tables").grants.expect("privileges");
     let grants = grants.replace("simba", "few").replace("few_", "simba_");
     assert_eq!(database.sql(&grants), "");
     assert_eq!(database.sql("create user bare identified by 'x'; grant select on simba_meta to bare"), "");
@@ -31,7 +31,7 @@ pub(crate) fn the_printed_grants_are_enough_and_not_too_much<B: Brand>() {
     assert!(examined.findings.iter().all(|finding| finding.level < Level::Fail), "{examined:#?}");
     wait(node.store.close(node.session, PLENTY)).expect("an end");
 
-    let failure = Node::open(store(&url.replace("simba:simba@", "bare:x@"))).expect_err("no rights");
+    let failure = Node::open(store(&url.replace("simba:simba@", "bare:x@"))).expect_err("no privileges");
     assert_eq!(failure.kind, FailureKind::Denied, "{failure}");
     assert!(failure.message.contains("simba schema grants"), "{failure}");
 }

@@ -1,4 +1,4 @@
-//! Users, rights, passwords, certificates.
+//! Users, privileges, passwords, certificates.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ fn no_canary(text: &str) {
     assert!(!text.contains("canary"), "a password is shown: {text}");
 }
 
-/// Makes the user with the rights that the store itself says it needs.
-pub(crate) fn least_rights(server: &Redis, grants: &str) {
+/// Makes the user with the privileges that the store itself says it needs.
+pub(crate) fn least_privileges(server: &Redis, grants: &str) {
     let commands = grants.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     for command in commands {
         let words: Vec<String> =
@@ -66,10 +66,10 @@ pub(crate) fn uses_everything(url: &str) {
 }
 
 #[test]
-fn the_rights_that_the_store_asks_for_are_enough() {
+fn the_privileges_that_the_store_asks_for_are_enough() {
     let server = Redis::start();
     let grants = store(&server.url()).schema().unwrap().grants.unwrap();
-    least_rights(&server, &grants);
+    least_privileges(&server, &grants);
     let url = format!("redis://simba:{CANARY}@127.0.0.1:{}", server.port());
     uses_everything(&url);
     uses_everything(&format!("{url}?tokens=clock"));
@@ -80,15 +80,15 @@ fn the_rights_that_the_store_asks_for_are_enough() {
 }
 
 #[test]
-fn a_user_without_the_rights_is_denied_and_nothing_is_written() {
+fn a_user_without_the_privileges_is_denied_and_nothing_is_written() {
     let server = Redis::start();
-    for (user, rights) in [
+    for (user, privileges) in [
         ("reader", &["~*", "&*", "+@read", "+ping"][..]),
         ("scriptless", &["~*", "&*", "+@all", "-@scripting"]),
         ("elsewhere", &["~other:*", "&*", "+@all"]),
     ] {
         let password = format!(">{CANARY}");
-        let set = [&["acl", "setuser", user, "on", &password], rights].concat();
+        let set = [&["acl", "setuser", user, "on", &password], privileges].concat();
         assert_eq!(server.cli(&set), "OK");
         let url = format!("redis://{user}:{CANARY}@127.0.0.1:{}", server.port());
         let failure = wait(store(&url).open(LEASE, &owner(), PLENTY)).unwrap_err();
@@ -175,7 +175,7 @@ fn refusal(url: &str) -> Failure {
 }
 
 #[test]
-fn a_certificate_of_an_unknown_authority_is_refused() {
+fn a_certificate_of_an_unknown_ca_is_refused() {
     let (ours, others) = (Certificates::new(), Certificates::new());
     let server = Redis::start_with_tls(&ours);
     assert_eq!(open(&server.url()).take("a", PLENTY), Ok(1));

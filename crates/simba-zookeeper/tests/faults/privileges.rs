@@ -1,4 +1,4 @@
-//! Users, passwords, rights, TLS.
+//! Users, passwords, privileges, TLS.
 
 use std::{fs, sync::LazyLock};
 
@@ -145,7 +145,7 @@ fn what_a_certificate_creates_is_for_its_owner_unless_everybody_uses_the_store()
     }
 }
 
-/// Another authority has signed the server's new certificate, and the session has begun with the old one.
+/// Another CA has signed the server's new certificate, and the session has begun with the old one.
 #[test]
 fn a_session_outlives_the_renewal_of_its_certificates() {
     let (certificates, renewed) = (Certificates::new(), Certificates::new());
