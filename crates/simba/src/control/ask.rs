@@ -167,7 +167,7 @@ async fn exchange<R: Harmless + DeserializeOwned>(
     path: &Path,
     line: &str,
 ) -> io::Result<(Option<u32>, R)> {
-    let mut stream = connect(directory, path).await?;
+    let mut stream = connect(directory, path).await.map_err(or_exited)?;
     let peer = stream.peer_cred()?;
     if peer.uid() != directory.owner {
         let text = format!("skipped: its socket is a symlink to a process of user {}", peer.uid());
@@ -175,19 +175,24 @@ async fn exchange<R: Harmless + DeserializeOwned>(
     }
     let process = peer.pid().and_then(|pid| u32::try_from(pid).ok()).filter(|pid| *pid > 0);
     let mut reply = String::new();
-    let talk = async {
-        stream.write_all(line.as_bytes()).await?;
-        BufReader::new(stream.take(LONGEST)).read_line(&mut reply).await
-    };
-    match talk.await.map_err(|error| error.kind()) {
-        Ok(0) | Err(io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) => {
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "it exited without a reply"));
-        }
-        Ok(_) => {}
-        Err(kind) => return Err(kind.into()),
+    stream.write_all(line.as_bytes()).await.map_err(or_exited)?;
+    if BufReader::new(stream.take(LONGEST)).read_line(&mut reply).await.map_err(or_exited)? == 0 {
+        return Err(exited());
     }
     let reply: R = serde_json::from_str(&reply)?;
     Ok((process, reply.harmless()))
+}
+
+fn exited() -> io::Error {
+    io::Error::new(io::ErrorKind::UnexpectedEof, "it exited without a reply")
+}
+
+/// A process that exits resets its connections, also those that it has not accepted yet.
+fn or_exited(error: io::Error) -> io::Error {
+    match error.kind() {
+        io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset => exited(),
+        _ => error,
+    }
 }
 
 /// Connects to a socket, or removes it if its process is gone. Root removes nothing in the directories of others.
@@ -217,6 +222,19 @@ pub(super) fn sockets(directory: &Path) -> io::Result<Vec<(u32, PathBuf)>> {
 mod tests {
     use super::*;
     use tokio::net::UnixListener;
+
+    #[tokio::test]
+    async fn a_process_that_exits_before_it_accepts_the_connection_has_exited_without_a_reply() {
+        let temporary = tempfile::tempdir().unwrap();
+        let path = temporary.path().join("1.1");
+        let listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
+        let directory =
+            Directory { path: temporary.path().to_owned(), owner: rustix::process::geteuid().as_raw() };
+        // The first poll connects, and the second one learns of the reset.
+        let (reply, ()) =
+            tokio::join!(biased; exchange::<Reply>(&directory, &path, "ask\n"), async { drop(listener) });
+        assert_eq!(reply.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+    }
 
     /// A user could make a link to the socket of another one, and answer for him.
     #[tokio::test]
