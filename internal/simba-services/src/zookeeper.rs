@@ -8,6 +8,8 @@ use std::{
     time::Duration,
 };
 
+use rustls::{ClientConfig, ClientConnection, RootCertStore};
+
 use crate::{
     Certificates, Directory, Process, free_port,
     kept::made_once,
@@ -30,6 +32,19 @@ fn loaded_classes() -> PathBuf {
         server.wait();
         server.stop();
         if to.exists() { Ok(()) } else { Err(format!("Java wrote no archive:\n{}", server.process().log())) }
+    })
+}
+
+/// Makes a TLS handshake. Java's first one costs over ten times the CPU time of a later one, and on a loaded machine it can take
+/// longer than a client waits.
+fn shows_a_certificate(port: u16) -> bool {
+    let Ok(mut stream) = TcpStream::connect((Ipv4Addr::LOCALHOST, port)) else { return false };
+    stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a time limit above zero");
+    let config = ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth();
+    let mut tls = ClientConnection::new(config.into(), Ipv4Addr::LOCALHOST.into()).expect("default settings");
+    // The client trusts no CA, so it refuses every certificate.
+    tls.complete_io(&mut stream).is_err_and(|error| {
+        matches!(error.downcast::<rustls::Error>(), Ok(rustls::Error::InvalidCertificate(_)))
     })
 }
 
@@ -183,8 +198,7 @@ impl ZooKeeper {
         wait_until("ZooKeeper is ready", || {
             assert!(self.process().is_running(), "ZooKeeper did not start:\n{}", self.process().log());
             // The port for TLS is the last one to open.
-            let secure = self.secure.as_ref().map(|(port, _)| (Ipv4Addr::LOCALHOST, *port));
-            self.mode().is_some() && secure.is_none_or(|at| TcpStream::connect(at).is_ok())
+            self.mode().is_some() && self.secure.as_ref().is_none_or(|(port, _)| shows_a_certificate(*port))
         });
     }
 

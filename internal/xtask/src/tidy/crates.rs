@@ -212,7 +212,7 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "simba-services",
         ours: &[],
-        outside: &["base64", "x509-cert", "rcgen", "rustix", "serde", "serde_json", "tempfile"],
+        outside: &["base64", "x509-cert", "rcgen", "rustix", "rustls", "serde", "serde_json", "tempfile"],
     },
     Allowed {
         name: "xtask",
