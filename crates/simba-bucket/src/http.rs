@@ -176,7 +176,12 @@ impl Http {
         if error.is_connect() && route == Route::Metadata {
             return self.failure(FailureKind::Denied, effect, NO_CREDENTIALS);
         }
-        self.failure(FailureKind::Unreachable, effect, with_sources(error.to_string(), &error))
+        let advice: &str = if error.is_connect() {
+            "; check the endpoint's host and port, and whether it is http:// or https://"
+        } else {
+            ""
+        };
+        self.failure(FailureKind::Unreachable, effect, with_sources(error.to_string(), &error) + advice)
     }
 
     async fn send(&self, request: HttpRequest) -> Result<HttpResponse, Failure> {

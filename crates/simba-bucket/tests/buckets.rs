@@ -76,6 +76,7 @@ fn a_failure_says_what_to_do_and_shows_no_secret(url: &str) {
     for (right, wrong, kind, advice) in [
         ("@leases", "@missing", FailureKind::Unsuitable, "create the bucket"),
         ("canary", "canarytypo", FailureKind::Denied, "check the credentials"),
+        ("http:", "https:", FailureKind::Unreachable, "whether it is http:// or https://"),
     ] {
         let backend = BucketBackend::new(bucket(&url.replace(right, wrong)));
         let failure = wait(backend.open(LEASE, &owner(), PLENTY)).unwrap_err();

@@ -130,7 +130,12 @@ impl Route {
     async fn pass(self, mut client: TcpStream) {
         let Ok(Ok(greeting)) = tokio::time::timeout(BEGIN, self.greeting(&mut client)).await else { return };
         let dialled = tokio::time::timeout(BEGIN, dial(&self.tls, &self.to)).await;
-        let server = match dialled.unwrap_or_else(|_| Err(format!("{}: timed out", self.to))) {
+        let silent = |_| {
+            let advice =
+                "the server may be overloaded or unreachable, or this may not be its secureClientPort";
+            Err(format!("{}: the TLS connection timed out after {BEGIN:?}; {advice}", self.to))
+        };
+        let server = match dialled.unwrap_or_else(silent) {
             Ok(server) => server,
             Err(why) => return self.refusal.set(Some(why)),
         };
