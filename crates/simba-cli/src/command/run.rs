@@ -141,7 +141,10 @@ async fn acquire(keeper: &Keeper, args: &RunArgs) -> Result<(Term, Holding), Exi
 /// Tries each slot, and waits for one with `--wait`. `waited` is the part of the wait that the store has taken.
 async fn take_slot(args: &RunArgs, waited: Duration, semaphore: &Semaphore) -> Result<Permit, Exit> {
     let (name, slots) = (args.name.as_str(), semaphore.slots());
-    let full = format!("all {slots} slots of {name:?} are held (`simba who {name}` lists the holders)");
+    let full = match slots {
+        1 => format!("the only slot of {name:?} is held (`simba who {name}` shows the holder)"),
+        _ => format!("all {slots} slots of {name:?} are held (`simba who {name}` lists the holders)"),
+    };
     let limit = match args.wait.filter(|wait| waits(Some(*wait))) {
         Some(Wait::AtMost(limit)) => limit,
         Some(Wait::Forever) => FOREVER,

@@ -26,11 +26,12 @@ pub(crate) fn resize(settings: &Settings, name: &str, slots: u32, format: Format
     if format == Format::Json {
         output::json(&serde_json::json!({ "v": 1, "name": name, "had": had, "slots": slots }));
     }
+    let unit = if slots == 1 { "slot" } else { "slots" };
     log::info(match had {
-        None => format!("created {name} with {slots} slots"),
-        Some(had) if had == slots => format!("{name} already has {slots} slots"),
+        None => format!("created {name} with {slots} {unit}"),
+        Some(had) if had == slots => format!("{name} already has {slots} {unit}"),
         Some(had) => format!(
-            "{name} now has {slots} slots instead of {had}; running commands keep their permits, and new ones need --slots {slots}"
+            "{name} now has {slots} {unit} instead of {had}; running commands keep their permits, and new ones need --slots {slots}"
         ),
     });
     Ok(ExitCode::SUCCESS)

@@ -41,6 +41,7 @@ impl fmt::Display for InTheWay {
                     "this host is drained for another {left:.0?}; run `simba drain --end` to cancel the drain"
                 );
             }
+            Self::Full { slots: 1 } => return f.write_str("the only slot is held"),
             Self::Full { slots } => return write!(f, "all {slots} slots are held"),
             Self::Unknown => return write!(f, "the store did not reply in that time; use a longer timeout"),
             Self::Held(held) => held,

@@ -55,8 +55,8 @@ fn a_semaphore_limits_commands(console: &mut Console) {
     let waiter = console.waiter(&["api", "--slots=2", "--renew=10s", "-c", "echo $SIMBA_LEASE"]);
     run.end();
     assert!(console.ends(waiter).out.starts_with("api.s:"));
-    console.expect(&["resize", "api", "--slots=1", LONG_LEASE], 0, "1 slots instead of 2");
-    console.expect(&["run", "api", "--slots=1", LONG_LEASE, "--", "true"], 75, "are held");
+    console.expect(&["resize", "api", "--slots=1", LONG_LEASE], 0, "1 slot instead of 2");
+    console.expect(&["run", "api", "--slots=1", LONG_LEASE, "--", "true"], 75, "the only slot");
     lead.end();
     console.expect(&["who", "api"], 1, "0 of 1 slots held");
     console.expect(&["wait", "api", "--free", "--timeout=30s"], 0, "0 of 1 slots held");
