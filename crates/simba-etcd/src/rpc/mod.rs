@@ -329,20 +329,21 @@ pub(crate) fn none_made_before(prefix: &str, revision: i64) -> Compare {
     Compare { range_end: behind(prefix), ..compare }
 }
 
+fn range_at(responses: &[ResponseOp], at: usize) -> Option<&RangeResponse> {
+    match responses.get(at)?.response.as_ref()? {
+        response_op::Response::ResponseRange(range) => Some(range),
+        _ => None,
+    }
+}
+
 /// The number of keys in the range of the `at`-th operation of a transaction.
 pub(crate) fn count_at(responses: &[ResponseOp], at: usize) -> usize {
-    match responses.get(at).and_then(|response| response.response.as_ref()) {
-        Some(response_op::Response::ResponseRange(range)) => range.count.try_into().unwrap_or(0),
-        _ => 0,
-    }
+    range_at(responses, at).and_then(|range| range.count.try_into().ok()).unwrap_or(0)
 }
 
 /// The keys that the `at`-th operation of a transaction read.
 pub(crate) fn read_at(responses: &[ResponseOp], at: usize) -> &[KeyValue] {
-    match responses.get(at).and_then(|response| response.response.as_ref()) {
-        Some(response_op::Response::ResponseRange(range)) => &range.kvs,
-        _ => &[],
-    }
+    range_at(responses, at).map_or(&[], |range| &range.kvs)
 }
 
 /// The result of the `at`-th operation of a transaction, which was a transaction itself.
