@@ -100,7 +100,9 @@ async fn owner_and_rival(
     let b = Node::lasting(&store, "b").await?;
     let mut fault = String::new();
     // Under load the short session may expire before the race is set up.
-    for _ in 0..if store.exact() { 1 } else { 10 } {
+    for attempt in 0..if store.exact() { 1 } else { 10 } {
+        // With observed expiry, the name of an earlier attempt stays held for each new node.
+        let job: String = format!("{job}-{attempt}");
         let owner = async {
             let a = Node::open_for(&store, "a", lease).await?;
             a.win(&job).await.map(|_| a)

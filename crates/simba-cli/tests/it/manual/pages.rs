@@ -70,8 +70,7 @@ impl Block {
                 ))
             }
             "yaml" | "dockerfile" => {
-                let line =
-                    line.trim().replace("args: [", "command: [simba, ").replace("ENTRYPOINT", "command:");
+                let line = line.trim().replace("ENTRYPOINT", "command:");
                 Some(line.strip_prefix("command: [")?.strip_suffix(']')?.replace(", ", " "))
             }
             _ => None,
