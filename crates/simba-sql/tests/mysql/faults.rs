@@ -1,6 +1,6 @@
 //! One server: it restarts, stands still, cuts connections, loses everything.
 
-use simba_backend::{FailureKind, InspectQuery};
+use simba_backend::{Effect, FailureKind, InspectQuery};
 use simba_services::{Brand, Mysqld, beside};
 use simba_sql::mysql::{mysql_async::prelude::Queryable, schema};
 use simba_tck::{
@@ -212,7 +212,12 @@ pub(crate) fn many_who_are_disturbed_never_meet_in_a_deadlock<B: Brand>() {
     let failures = beside(in_the_way, || rush(|| store(&url), 12, 40));
     assert!(!failures.is_empty(), "nobody met a fault");
     for failure in failures {
-        assert!(matches!(failure.kind, FailureKind::Unreachable | FailureKind::Busy), "{failure:?}");
+        // If the kill arrives between two statements, MariaDB announces another result and never sends it.
+        let is_unanswered = failure.kind == FailureKind::TimedOut && failure.effect == Effect::Unknown;
+        assert!(
+            is_unanswered || matches!(failure.kind, FailureKind::Unreachable | FailureKind::Busy),
+            "{failure:?}"
+        );
     }
     assert_eq!(deadlocks(&database), 0);
 }
