@@ -39,7 +39,7 @@ const GOES_ON: Duration = Duration::from_secs(60);
 const TRUSTED: Duration = Duration::from_secs(30);
 
 /// How long its connection waits for a call. By default a candidate that has backed off returns within this time.
-const WAITS: Duration = Duration::from_secs(15);
+pub(super) const WAITS: Duration = Duration::from_secs(15);
 
 type Login<C> = BoxFuture<'static, Result<C, Failure>>;
 

@@ -5,11 +5,17 @@
 //!
 //! A store supplies a [`Connector`]. The slot waits for its turn, closes idle connections, notices half-open ones, hedges
 //! keep-alives, lets slow logins finish, and keeps all connections on one primary.
+//!
+//! On a slow link a call may fit its limit only without a login. Then one timeout would cause the next, forever. So if a call got no reply
+//! after a slow login, the next slow login leaves its connection to the call after it.
 
 use std::{
     future::Future,
     ops::{Deref, DerefMut},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -21,7 +27,7 @@ use super::{
     failure::no_answer,
     hosts::Hosts,
     kept::{Kept, Stays, Turn},
-    late_login::LateLogin,
+    late_login::{LateLogin, WAITS},
     line::Line,
     primary::Primary,
 };
@@ -80,6 +86,8 @@ struct Inner<C: Connector> {
     connector: Arc<C>,
     kept: Kept<Open<C::Connection>>,
     late_login: LateLogin<Open<C::Connection>>,
+    /// Whether no call has got a reply since the last slow login.
+    is_unanswered: AtomicBool,
 }
 
 impl<C: Connector> std::fmt::Debug for Inner<C> {
@@ -104,7 +112,12 @@ impl<C: Connector> Slot<C> {
     /// A slot without a connection.
     pub fn new(connector: &Arc<C>, stays: Stays) -> Self {
         let kept = Kept::new(&connector.link().line, stays);
-        Self(Arc::new(Inner { connector: Arc::clone(connector), kept, late_login: LateLogin::new() }))
+        Self(Arc::new(Inner {
+            connector: Arc::clone(connector),
+            kept,
+            late_login: LateLogin::new(),
+            is_unanswered: AtomicBool::new(false),
+        }))
     }
 
     /// The connector.
@@ -124,18 +137,25 @@ impl<C: Connector> Slot<C> {
     /// # Errors
     /// A failure without effect.
     pub async fn checkout(&self, deadline: Deadline) -> Result<Checkout<'_, C>, Failure> {
-        let connector = &*self.0.connector;
+        let (connector, is_unanswered) = (&*self.0.connector, &self.0.is_unanswered);
         let turn = timeout_at(deadline.0, self.0.kept.turn()).await;
         let mut turn = turn.map_err(|_| connector.timed_out(Effect::None))?;
         if let Some(mut open) = turn.take().filter(|open| open.epoch == connector.link().primary.epoch())
             // Half of the time remains for another connection.
             && timeout(deadline.left() / 2, C::is_open(&mut open.connection, turn.pause())).await == Ok(true)
         {
-            return Ok(Checkout { connector, turn, open });
+            return Ok(Checkout { connector, is_unanswered, turn, open });
         }
+        let before: Duration = deadline.left();
         // In a box, because every call would carry its size.
         let open = Box::pin(self.connect(deadline)).await?;
-        Ok(Checkout { connector, turn, open })
+        let was_slow: bool = deadline.left() < before - before / 8;
+        if was_slow && is_unanswered.fetch_not(Ordering::Relaxed) {
+            turn.expect_call(WAITS);
+            turn.put(open);
+            return Err(connector.timed_out(Effect::None));
+        }
+        Ok(Checkout { connector, is_unanswered, turn, open })
     }
 
     async fn connect(&self, deadline: Deadline) -> Result<Open<C::Connection>, Failure> {
@@ -205,6 +225,7 @@ impl<C: Connector> Slot<C> {
 #[expect(missing_debug_implementations, reason = "the drivers' connections have none")]
 pub struct Checkout<'a, C: Connector> {
     connector: &'a C,
+    is_unanswered: &'a AtomicBool,
     open: Open<C::Connection>,
     turn: Turn<Open<C::Connection>>,
 }
@@ -215,7 +236,8 @@ impl<C: Connector> Checkout<'_, C> {
     /// # Errors
     /// The call has failed or timed out, or its server is not the primary any more.
     pub fn finish<T>(self, outcome: Result<Result<T, C::Error>, Elapsed>) -> Result<T, Failure> {
-        let Self { connector, open, mut turn } = self;
+        let Self { connector, is_unanswered, open, mut turn } = self;
+        is_unanswered.fetch_and(outcome.is_err(), Ordering::Relaxed);
         let is_replaced = |server| connector.link().primary.has_replaced(server);
         match outcome {
             // A frozen primary answers its old calls when it resumes, after its replacement.
@@ -250,5 +272,70 @@ impl<C: Connector> Deref for Checkout<'_, C> {
 impl<C: Connector> DerefMut for Checkout<'_, C> {
     fn deref_mut(&mut self) -> &mut C::Connection {
         &mut self.open.connection
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    const LIMIT: Duration = Duration::from_secs(5);
+
+    /// A server whose login takes this many milliseconds.
+    struct Server(Link, u64);
+
+    impl Connector for Server {
+        type Connection = ();
+        type Error = Failure;
+
+        fn link(&self) -> &Link {
+            &self.0
+        }
+
+        fn shown(&self) -> String {
+            "server".into()
+        }
+
+        async fn connect(&self) -> Result<(), Failure> {
+            sleep(Duration::from_millis(self.1)).await;
+            Ok(())
+        }
+
+        fn failed(&self, error: Failure) -> (Failure, bool) {
+            (error, false)
+        }
+    }
+
+    /// Which calls succeed, if they take so many milliseconds and are `pause` apart.
+    async fn succeed<const N: usize>(login: u64, calls: [u64; N], pause: Duration) -> Vec<bool> {
+        let slot = Slot::new(&Arc::new(Server(Link::default(), login)), Stays::Briefly);
+        let mut results = Vec::new();
+        for millis in calls {
+            let deadline = Deadline::after(LIMIT);
+            let call = async {
+                let open = slot.checkout(deadline).await?;
+                sleep(Duration::from_millis(millis)).await;
+                open.finish(Ok(Ok(())))
+            };
+            // The driver drops a call at its limit.
+            results.push(matches!(timeout(LIMIT, call).await, Ok(Ok(()))));
+            sleep(pause).await;
+        }
+        results
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn calls_that_fit_their_limit_only_without_a_login_succeed_in_the_end() {
+        for pause in [Duration::ZERO, LIMIT] {
+            assert_eq!(succeed(2_000, [4_000; 4], pause).await, [false, false, true, true]);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_login_costs_no_call_if_it_is_fast_or_the_last_call_was_answered() {
+        assert_eq!(succeed(100, [9_000, 9_000, 10], Duration::ZERO).await, [false, false, true]);
+        assert_eq!(succeed(2_000, [10; 3], Duration::from_secs(600)).await, [true; 3]);
     }
 }

@@ -207,6 +207,9 @@ pub(crate) fn a_way_that_takes_long<S: Server>() {
     let is_enough = |event: &Event| matches!(event, Event::Renewed { remaining, .. } if *remaining > least);
     let from = now();
     until("enough validity", || scene.crowd.nodes.iter().all(|node| node.count(from, is_enough) >= 2));
+    // A login and a call together may not fit the call's limit.
+    scene.proxy.reset();
+    scene.crowd.recovers();
     scene.crowd.stays();
 }
 
