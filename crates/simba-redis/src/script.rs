@@ -28,6 +28,8 @@ impl Scripts {
     pub(crate) fn new() -> Self {
         let prelude = include_str!("scripts/prelude.lua");
         let token = include_str!("scripts/token.lua");
+        let record = include_str!("scripts/record.lua");
+        let claim = include_str!("scripts/claim.lua");
         let make = |text: &str| Script::new(format!("{prelude}\n{text}"));
         let keyed = |text: &str| make(&format!("{}\n{text}", include_str!("scripts/keyed.lua")));
         Self {
@@ -40,17 +42,10 @@ impl Scripts {
             force_release: keyed(&format!("{token}\n{}", include_str!("scripts/force_release.lua"))),
             raise_token: keyed(include_str!("scripts/raise_token.lua")),
             forget: make(include_str!("scripts/forget.lua")),
-            claim: make(include_str!("scripts/claim.lua")),
-            claim_unless: make(concat!(
-                include_str!("scripts/record.lua"),
-                include_str!("scripts/unless.lua"),
-                include_str!("scripts/claim.lua")
-            )),
+            claim: make(claim),
+            claim_unless: make(&[record, include_str!("scripts/unless.lua"), claim].concat()),
             read_records: make(include_str!("scripts/read_records.lua")),
-            write_record: make(concat!(
-                include_str!("scripts/record.lua"),
-                include_str!("scripts/write_record.lua")
-            )),
+            write_record: make(&[record, include_str!("scripts/write_record.lua")].concat()),
             finish: make(include_str!("scripts/finish.lua")),
             last_claim: make(include_str!("scripts/last_claim.lua")),
             inspect: keyed(include_str!("scripts/inspect.lua")),
