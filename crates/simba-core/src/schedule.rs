@@ -312,6 +312,13 @@ impl<C: Calendar> Agenda<C> {
         !self.is_paused() && (self.restarts(planned) || Some(planned) > self.pause.skips_until)
     }
 
+    /// Whether the record shows that this term has been granted the scheduled time. Ask when the store refuses a claim for the pause:
+    /// an earlier attempt may have come before the pause, and lost its reply. Then the run is due as if that reply had arrived.
+    #[must_use]
+    pub fn was_granted(&self, planned: PlannedInstant, last: Option<Claim>) -> bool {
+        last == Some(Claim { planned, token: self.token, finished: false })
+    }
+
     /// Whether a run of this scheduled time would restart one that was interrupted.
     #[must_use]
     pub fn restarts(&self, planned: PlannedInstant) -> bool {

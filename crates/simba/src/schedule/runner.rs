@@ -4,7 +4,8 @@
 //! when it has returned, the record is marked as finished. What a crash, a delay or a lost reply leaves behind:
 //!
 //! * before the claim is written: nothing; the next leader finds the instant missed.
-//! * the claim is written, its reply lost: the same claim is made again, and granted again, as it is this term's.
+//! * the claim is written, its reply lost: the same claim is made again, and granted again, as it is this term's. If a pause has
+//!   come in between, the store refuses it, and the record shows that the first one was granted.
 //! * the term ends between the grant and the start: nothing has run; the record says that it was claimed. At most once loses
 //!   that run, at least once does it in the next term.
 //! * in the run: likewise.
@@ -16,7 +17,8 @@
 //! claims nothing if that would replace the claim of a run that is due, and no pause holds it.
 
 use simba_backend::{
-    Grant, GuardedClaim, PlannedInstant, RecordKind, RecordQuery, RecordVersion, Repeat, Roughly,
+    Claim, Claimed, Grant, GuardedClaim, PlannedInstant, RecordKind, RecordQuery, RecordVersion, Repeat,
+    Roughly,
 };
 use simba_core::schedule::{
     Agenda, Calendar, LastRun, Manner, Pause, RecordedPlan, Run, RunEnd, RunOutcome, Step, Verdict,
@@ -225,10 +227,7 @@ impl<R: Runs> Lead<'_, R> {
     }
 
     async fn on_plan(&self) -> Endless {
-        let last = match self.ledger(|| LedgerCall::LastClaim(self.term.name().clone())).await? {
-            LedgerReply::LastClaim(last) => last,
-            LedgerReply::Claimed(_) | LedgerReply::PauseChanged | LedgerReply::Finished => None,
-        };
+        let last = self.last_claim().await?;
         self.record_plan(
             last.and_then(|last| {
                 Some(Run::of_claim(LastRun::read(last, Some(&self.plan.when))?, last.token))
@@ -469,6 +468,13 @@ impl<R: Runs> Lead<'_, R> {
         Ok(())
     }
 
+    async fn last_claim(&self) -> Result<Option<Claim>, Over> {
+        Ok(match self.ledger(|| LedgerCall::LastClaim(self.term.name().clone())).await? {
+            LedgerReply::LastClaim(last) => last,
+            LedgerReply::Claimed(_) | LedgerReply::PauseChanged | LedgerReply::Finished => None,
+        })
+    }
+
     /// Whether the instant is this term's to run.
     async fn claim(&self, agenda: &mut Agenda<When>, planned: PlannedInstant) -> Result<bool, Over> {
         let call = || LedgerCall::Claim(self.grant(), planned, agenda.repeat());
@@ -489,6 +495,9 @@ impl<R: Runs> Lead<'_, R> {
             let reply = self.ledger(|| LedgerCall::ClaimUnlessPaused(claim.clone())).await?;
             if !matches!(reply, LedgerReply::PauseChanged) {
                 return self.judge(agenda, planned, reply).await;
+            }
+            if agenda.was_granted(planned, self.last_claim().await?) {
+                return self.judge(agenda, planned, LedgerReply::Claimed(Claimed::Granted)).await;
             }
             self.learn_pause(agenda).await?;
             if agenda.first_unclaimed() != first {

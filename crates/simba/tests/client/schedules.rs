@@ -360,6 +360,15 @@ async fn the_store_may_be_gone_when_a_run_is_due() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lost_answer_to_a_claim_costs_nothing() {
+    lose_the_answer_to_a_claim(false).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_claim_that_was_granted_before_a_pause_runs_although_its_answer_was_lost() {
+    lose_the_answer_to_a_claim(true).await;
+}
+
+async fn lose_the_answer_to_a_claim(is_paused: bool) {
     let lab = Lab::new();
     let simba = lab.node("a");
     let runs = Runs::default();
@@ -373,8 +382,12 @@ async fn a_lost_answer_to_a_claim_costs_nothing() {
             .is_some_and(|last| last.planned.as_millis() == ORIGIN + 60_000)
     })
     .await;
-    assert_eq!(runs.count(), 0, "nobody has heard of it");
     lab.store.set(Mode::Pass);
+    if is_paused {
+        let options = simba::schedule::PauseOptions::default();
+        soon("the pause", simba.inspect().pause_schedule("nightly", options)).await.unwrap();
+    }
+    assert_eq!(runs.count(), 0, "nobody has heard of it");
     lab.run_until("it runs", || runs.count() == 1).await;
     assert_eq!(runs.seconds(), [60]);
     soon("closed", simba.close()).await;

@@ -66,6 +66,8 @@ pub(crate) enum LedgerCall {
         planned: PlannedInstant,
         pause: Option<RecordVersion>,
     },
+    /// Reads the last claim, after the pause has refused this one.
+    Refused(PlannedInstant),
     /// Reads the pause at this time of the leader's clock.
     Pause(PlannedInstant),
     Finish(PlannedInstant),
@@ -272,7 +274,9 @@ impl World {
         let wall = PlannedInstant::from_millis(self.at / 1_000_000).unwrap_or(PlannedInstant::MAX);
         self.operator.acts(store.records(), &grant.name, wall, self.healed);
         let (told, judged) = match entry {
-            LedgerCall::Last => (LedgerReply::Last(store.last_claim(&grant.name)), Ok(())),
+            LedgerCall::Last | LedgerCall::Refused(_) => {
+                (LedgerReply::Last(store.last_claim(&grant.name)), Ok(()))
+            }
             LedgerCall::Pause(_) => (
                 LedgerReply::Pause(
                     Operator::version(store.records(), &grant.name),
@@ -324,9 +328,17 @@ impl World {
                 agenda.read_pause(version, pause.as_ref(), asked_at, now);
                 self.step(node);
             }
-            (LedgerCall::Claim { .. }, LedgerReply::PauseChanged, Some(_)) => {
+            (LedgerCall::Claim { planned, .. }, LedgerReply::PauseChanged, Some(_)) => {
                 self.oracle.reach.hit(Point::PauseMetAClaim);
-                self.read_pause(node);
+                self.ask(node, LedgerCall::Refused(planned));
+            }
+            (LedgerCall::Refused(planned), LedgerReply::Last(last), Some(agenda)) => {
+                if agenda.was_granted(planned, last) {
+                    let claim = LedgerCall::Claim { planned, pause: Some(agenda.pause_version()) };
+                    self.told(node, claim, LedgerReply::Claimed(Claimed::Granted));
+                } else {
+                    self.read_pause(node);
+                }
             }
             (LedgerCall::Claim { planned, pause }, LedgerReply::Claimed(claimed), Some(agenda)) => {
                 let verdict = agenda.claimed(planned, claimed, valid);
@@ -348,7 +360,11 @@ impl World {
                 self.step(node);
             }
             (
-                LedgerCall::Last | LedgerCall::Pause(_) | LedgerCall::Claim { .. } | LedgerCall::Finish(_),
+                LedgerCall::Last
+                | LedgerCall::Refused(_)
+                | LedgerCall::Pause(_)
+                | LedgerCall::Claim { .. }
+                | LedgerCall::Finish(_),
                 _,
                 _,
             ) => {}
