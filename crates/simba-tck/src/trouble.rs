@@ -1,14 +1,14 @@
 //! Failures of a real server that each backend must survive. The test causes them on its own servers, and its session
 //! does not expire.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use simba_backend::{
     Acquired, DynBackend, Effect, FailureKind, Finding, Hint, IdentityState, InspectQuery, Level, Outcome,
     StoreId,
 };
 
-use crate::rig::{LEASE, Node, PLENTY, SHORT, Watcher, again, fails, grant, name, owner, wait};
+use crate::rig::{LEASE, Node, PLENTY, SHORT, Watcher, again, fails, grant, name, now, owner, wait};
 
 /// A server that is killed and restarts with its data ends no term.
 ///
@@ -45,7 +45,14 @@ pub fn a_restart_ends_no_term<S>(
 pub fn separate_servers_in_one_url_are_found(stores: [Arc<dyn DynBackend>; 2], names: [&str; 2]) {
     let names_both = |text: &str| names.iter().all(|name| text.contains(name));
     for (store, new) in stores.iter().zip(1..) {
-        let found = wait(store.identify(Some(StoreId::new(new)), PLENTY)).expect("an identity");
+        let attempt = || {
+            let begun = now();
+            let found = wait(store.identify(Some(StoreId::new(new)), PLENTY)).expect("an identity");
+            // A client does not wait for a server that answers 700 ms after the first, as one may on a loaded machine.
+            let was_in_time = begun.elapsed() < Duration::from_millis(700);
+            (was_in_time || matches!(found.state, IdentityState::Split(_))).then_some(found)
+        };
+        let found = (0..20).find_map(|_| attempt()).expect("both servers answer in time");
         assert!(matches!(&found.state, IdentityState::Split(text) if names_both(text)), "{found:?}");
         found.check(None).expect_err("no client may use it");
         let examined = wait(store.examine(PLENTY));

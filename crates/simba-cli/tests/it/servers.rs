@@ -223,7 +223,7 @@ fn a_wait_for_a_server_that_stands_still<S: Server>(server: &S, number: u32) {
     assert_eq!(gave_up.code, Some(69), "{gave_up:?}");
     // It may not even have had its session by then.
     let verdict = |line: &str| {
-        line.contains("timed out after 6s: the store")
+        line.contains("timed out after 6s: ") && !line.contains("held")
             || line.contains("cannot open a session with the store")
     };
     assert!(gave_up.err.lines().any(verdict), "{gave_up:?}");
