@@ -1,9 +1,9 @@
-//! Removes silent sessions from the front of a queue: see [`end_stalls`].
+//! Removes silent sessions from the front of a queue: see [`pass_silent_sessions`].
 
 use std::convert::Infallible;
 
 use simba_backend::LeaseName;
-use simba_store::{STALLED, end_stalls};
+use simba_store::{STALLED, pass_silent_sessions};
 use tokio::{sync::mpsc, time::sleep};
 use tonic::Status;
 
@@ -22,7 +22,7 @@ impl Follower {
     pub(crate) async fn end_stalls(self, ahead: usize) -> Result<Infallible, Status> {
         let (name, joined) = (&self.place.name, self.place.joined);
         let pass = |free_at| pass_first(self.client.clone(), &self.layout, name, joined, free_at);
-        end_stalls(ahead, || self.freed(ahead), pass).await
+        pass_silent_sessions(ahead, || self.freed(ahead), pass).await
     }
 
     /// Waits until the lease is free, and returns that revision.

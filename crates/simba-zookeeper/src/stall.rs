@@ -1,9 +1,9 @@
-//! Removes silent sessions from the front of a queue: see [`end_stalls`].
+//! Removes silent sessions from the front of a queue: see [`pass_silent_sessions`].
 
 use std::convert::Infallible;
 
 use simba_backend::Effect;
-use simba_store::{Deadline, STALLED, end_stalls};
+use simba_store::{Deadline, STALLED, pass_silent_sessions};
 use tokio::time::sleep;
 
 use crate::{
@@ -20,7 +20,7 @@ impl Follower {
         let pass =
             |version| pass_first(&self.connection, &queue, &self.place.path, version, Deadline::after(STEP));
         // The second session acts on a release, and keeps its right until a term begins.
-        end_stalls(if ahead < 2 { 0 } else { ahead }, || self.freed(&queue), pass).await
+        pass_silent_sessions(if ahead < 2 { 0 } else { ahead }, || self.freed(&queue), pass).await
     }
 
     /// Waits until the lease is free, and returns a version that it had no later than that.

@@ -2,6 +2,7 @@
 
 mod call;
 mod clock;
+mod deprecated;
 mod endpoint;
 mod failure;
 mod file;
@@ -20,6 +21,8 @@ mod tls;
 
 pub use call::{Deadline, again_if_cut, lease_micros, round_trip};
 pub use clock::clock_findings;
+#[expect(deprecated, reason = "earlier versions export them")]
+pub use deprecated::{PAUSES, end_stalls};
 pub use endpoint::Endpoint;
 pub use failure::{no_answer, unreadable, with_sources};
 pub use file::read_file;
@@ -30,7 +33,7 @@ pub use line::{LastUse, Line, SIGNS_OF_LIFE};
 pub use primary::Primary;
 pub use queues::{Followers, MOST_PLACES};
 pub use slot::{Checkout, Connector, Link, Slot};
-pub use stalls::{Retries, Retry, STALLED, end_stalls};
+pub use stalls::{Retries, Retry, STALLED, pass_silent_sessions};
 pub use steps::Steps;
 pub use store_url::{
     Address, CertificateCheck, Password, StoreKind, StoreKind as Kind, StoreUrl, TlsFiles, UrlError,

@@ -1,7 +1,7 @@
 //! Removes killed or paused sessions from the front of a queue, on stores whose clients follow the queue themselves.
 //!
 //! Only the first two sessions of a queue act on a release. Two kinds of clients notice when neither does: a session that waits further
-//! back ([`end_stalls`]), and an acquire that does not wait ([`Retries`]). Both *pass* the first place: they read it, wait for [`STALLED`],
+//! back ([`pass_silent_sessions`]), and an acquire that does not wait ([`Retries`]). Both *pass* the first place: they read it, wait for [`STALLED`],
 //! and delete it unless a term has begun. The next waiter then moves up, so live waiters keep their order.
 
 use std::{
@@ -30,7 +30,12 @@ pub const STALLED: Duration = Duration::from_millis(150);
 ///
 /// # Errors
 /// The first one of `freed` or `pass_first`.
-pub async fn end_stalls<V: Copy, E, F: Future<Output = Result<V, E>>, P: Future<Output = Result<bool, E>>>(
+pub async fn pass_silent_sessions<
+    V: Copy,
+    E,
+    F: Future<Output = Result<V, E>>,
+    P: Future<Output = Result<bool, E>>,
+>(
     ahead: usize,
     freed: impl Fn() -> F,
     pass_first: impl Fn(V) -> P,

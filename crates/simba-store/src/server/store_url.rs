@@ -124,15 +124,28 @@ pub struct TlsFiles {
     pub identity: Option<(PathBuf, PathBuf)>,
 }
 
-/// What a client verifies of a server's certificate, from the least to the most.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// What a client verifies of a server's certificate. A stricter check compares as greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CertificateCheck {
-    /// Nothing: an attacker between the hosts can read the connection and change it.
-    Nothing,
-    /// The user's CA has signed it.
-    Authority,
     /// A trusted CA has signed it, and it names the host.
     Identity,
+    /// The user's CA has signed it.
+    Authority,
+    /// Nothing: an attacker between the hosts can read the connection and change it.
+    Nothing,
+}
+
+// The discriminants are public, and run the other way.
+impl Ord for CertificateCheck {
+    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+        (*other as u8).cmp(&(*self as u8))
+    }
+}
+
+impl PartialOrd for CertificateCheck {
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 /// The parts of a URL, with `%XX` decoded.
