@@ -2,12 +2,13 @@
 
 use std::{future::Future, sync::Arc, time::Duration};
 
-use redis::{RedisError, aio::MultiplexedConnection};
+use redis::RedisError;
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::{Connector, Deadline, Link, Slot};
 use tokio::time::timeout_at;
 
 use crate::{
+    commands::Commands,
     config::{RedisConfig, Topology},
     dial::Dialed,
     failure::{as_of_7, before, during, keeps_connection},
@@ -81,7 +82,7 @@ impl Connector for RedisConnector {
 pub(crate) async fn call<T, F>(
     slot: &ConnectionSlot,
     limit: Duration,
-    act: impl FnOnce(MultiplexedConnection) -> F,
+    act: impl FnOnce(Commands) -> F,
 ) -> Result<T, Failure>
 where
     F: Future<Output = Result<T, RedisError>>,

@@ -14,11 +14,11 @@ use tokio::{
     task::JoinSet,
 };
 
-use crate::{config::RedisConfig, failure::before};
+use crate::{commands::Commands, config::RedisConfig, failure::before};
 
 /// A connection to one server. Dropping it closes the socket, even while a request is unanswered.
 pub(crate) struct Dialed {
-    pub(crate) commands: MultiplexedConnection,
+    pub(crate) commands: Commands,
     _driver: JoinSet<()>,
 }
 
@@ -29,7 +29,8 @@ impl Dialed {
         let settings = AsyncConnectionConfig::new().set_response_timeout(None);
         let opened =
             MultiplexedConnection::new_with_config(&anonymous, dial(config, at).await?, settings).await;
-        let (commands, driver) = opened.map_err(|error| before(config, &error))?;
+        let (connection, driver) = opened.map_err(|error| before(config, &error))?;
+        let (commands, driver) = Commands::new(connection, driver);
         Ok(Self { commands, _driver: JoinSet::from_iter([driver]) })
     }
 }

@@ -2,11 +2,12 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use redis::{RedisError, aio::MultiplexedConnection};
+use redis::RedisError;
 use simba_backend::{Examination, Finding, Level, Survives, TokenPromise};
 use simba_store::{Deadline, Need, clock_findings, round_trip};
 
 use crate::{
+    commands::Commands,
     config::{RedisConfig, Tokens, Topology},
     connection::{ConnectionSlot, call},
     identity::split,
@@ -69,7 +70,7 @@ impl Facts {
 /// The settings that matter, and what `INFO` says of each for users that may not read settings.
 const SETTINGS: [&str; 4] = ["maxmemory-policy", "appendonly", "appendfsync", "min-replicas-to-write"];
 
-async fn facts(mut connection: MultiplexedConnection) -> Result<Facts, RedisError> {
+async fn facts(mut connection: Commands) -> Result<Facts, RedisError> {
     let text: String = redis::cmd("INFO").query_async(&mut connection).await?;
     let pairs = text.lines().filter_map(|line| line.split_once(':'));
     let mut facts = Facts(pairs.map(|(name, value)| (name.to_owned(), value.trim().to_owned())).collect());

@@ -30,6 +30,7 @@
 
 mod admin;
 mod backend;
+mod commands;
 mod config;
 mod connection;
 mod dial;

@@ -3,14 +3,12 @@
 //! Each new connection asks again, because a failover makes the earlier answer wrong. A Sentinel may be behind, so the caller
 //! checks the role of the server that it names. In a Cluster all keys are in one slot, and every node knows the slot's master.
 
-use redis::{
-    Cmd, RedisConnectionInfo, RedisError, RedisResult, Value,
-    aio::{MultiplexedConnection, PubSub},
-};
+use redis::{Cmd, RedisConnectionInfo, RedisError, RedisResult, Value, aio::PubSub};
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::{Address, Endpoint, Hosts};
 
 use crate::{
+    commands::Commands,
     config::{RedisConfig, Topology},
     dial::{Dialed, dial},
     failure::{before, of_auth},
@@ -48,11 +46,7 @@ fn credentials(config: &RedisConfig, login: Login) -> Option<(Option<&str>, &str
 }
 
 /// Logs in, and selects the database. Both commands go out together.
-async fn log_in(
-    config: &RedisConfig,
-    connection: &mut MultiplexedConnection,
-    login: Login,
-) -> Result<(), Failure> {
+async fn log_in(config: &RedisConfig, connection: &mut Commands, login: Login) -> Result<(), Failure> {
     let Some((user, password)) = credentials(config, login) else {
         return send_login(config, connection, login, None).await;
     };
@@ -69,7 +63,7 @@ async fn log_in(
 
 async fn send_login(
     config: &RedisConfig,
-    connection: &mut MultiplexedConnection,
+    connection: &mut Commands,
     login: Login,
     auth: Option<&Cmd>,
 ) -> Result<(), Failure> {

@@ -1,6 +1,8 @@
 //! The scripts, and how the server runs one.
 
-use redis::{Arg, Cmd, ErrorKind, FromRedisValue, RedisError, ServerErrorKind, aio::MultiplexedConnection};
+use redis::{Arg, Cmd, ErrorKind, FromRedisValue, RedisError, ServerErrorKind};
+
+use crate::commands::Commands;
 
 /// Every script of the store.
 #[derive(Debug)]
@@ -78,7 +80,7 @@ impl Script {
     /// Runs a call. A server that does not know the script has not run it, and gets the whole text.
     pub(crate) async fn run<T: FromRedisValue>(
         &self,
-        mut connection: MultiplexedConnection,
+        mut connection: Commands,
         call: &Cmd,
     ) -> Result<T, RedisError> {
         match call.query_async(&mut connection).await {

@@ -1,7 +1,12 @@
-//! The conformance suite once more, where the same scripts run on other servers.
+//! The conformance suite once more, where the same scripts run on other servers, and a race that needs many attempts.
 
-use std::sync::{Arc, Mutex};
+use std::{
+    net::{Ipv4Addr, TcpStream},
+    sync::{Arc, Mutex},
+    thread,
+};
 
+use simba_backend::FailureKind;
 use simba_services::{Certificates, Cluster, Redis, Sentinels};
 use simba_tck::{
     backend::{judge, judge_only},
@@ -9,7 +14,7 @@ use simba_tck::{
 };
 
 use crate::{
-    rig::{stable_cluster, stable_sentinels},
+    rig::{LEASE, PLENTY, owner, stable_cluster, stable_sentinels, store, wait},
     stage::{Servers, Stage},
 };
 
@@ -80,4 +85,25 @@ fn the_suite_passes_with_tokens_of_the_clock() {
     let of_tokens = |name: &str| ["C4_", "C6_", "C7_", "C13_"].iter().any(|clause| name.starts_with(clause));
     let judged = judge_only(|| Box::new(Stage::new(&server, "?tokens=clock")), of_tokens);
     assert_eq!(failed(&judged), [""; 0], "{judged:#?}");
+}
+
+/// A full server closes each connection at once. About one login in 1,000 is queued at that very moment.
+#[test]
+fn a_command_that_is_queued_while_its_connection_closes_does_not_wait_for_the_timeout() {
+    let server = Redis::start();
+    assert_eq!(server.cli(&["config", "set", "maxclients", "8", "requirepass", "x"]), "OK");
+    let _full: Vec<TcpStream> =
+        (0..12).map(|_| TcpStream::connect((Ipv4Addr::LOCALHOST, server.port())).unwrap()).collect();
+    let url = format!("redis://:x@127.0.0.1:{}/1", server.port());
+    let attempts = || {
+        for _ in 0..1_500 {
+            let failure = wait(store(&url).open(LEASE, &owner(), PLENTY)).unwrap_err();
+            assert!(matches!(failure.kind, FailureKind::Busy | FailureKind::Unreachable), "{failure:?}");
+        }
+    };
+    thread::scope(|threads| {
+        for _ in 0..4 {
+            threads.spawn(attempts);
+        }
+    });
 }
