@@ -16,8 +16,9 @@ use super::{
     journal::Journal,
     progress::Progress,
     request::Requests,
-    runner::{AsyncRuns, BlockingRuns, Check, Plan},
+    runner::Plan,
     tick::Tick,
+    work::{AsyncRuns, BlockingRuns, Check},
 };
 use crate::{
     blocking::block_on,

@@ -59,6 +59,7 @@ mod steer;
 mod stored;
 mod tick;
 mod trigger;
+mod work;
 
 pub use crate::job_status::{State, Status};
 pub use builder::{Schedule, up_to};

@@ -16,18 +16,12 @@
 //! A manual run follows the same order. Its request is taken first, so that no later term runs it again; see `request.rs`. It
 //! claims nothing if that would replace the claim of a run that is due, and no pause holds it.
 
-use simba_backend::{
-    Claim, Claimed, Grant, GuardedClaim, PlannedInstant, RecordKind, RecordQuery, RecordVersion, Repeat,
-    Roughly,
-};
-use simba_core::schedule::{
-    Agenda, Calendar, LastRun, Manner, Pause, RecordedPlan, Run, RunEnd, RunOutcome, Step, Verdict,
-};
+mod ledger;
+
+use simba_backend::{PlannedInstant, Roughly};
+use simba_core::schedule::{Agenda, Calendar, LastRun, Manner, RecordedPlan, Run, RunEnd, RunOutcome, Step};
 use simba_schedule::When;
 use std::{
-    fmt,
-    future::Future,
-    pin::Pin,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -39,15 +33,14 @@ use super::{
     progress::Progress,
     report::Report,
     request::Requests,
-    stored,
     tick::Tick,
+    work::{Check, Runs},
 };
 use crate::{
     client::Simba,
     counters::{Outcome, Timer},
-    driver::{AdminCall, AdminReply, Event, LedgerCall, LedgerReply, Shared},
-    election::{self, Election, Flow, RunGuard, Term, WorkOutput},
-    user_code::{Panic, caught, caught_sync, panic_text},
+    driver::{Event, Shared},
+    election::{self, Election, Flow, RunGuard, Term},
     wait::lock,
 };
 
@@ -72,86 +65,6 @@ pub(super) struct Plan<R> {
     pub(super) in_turn: Arc<election::Runs>,
     pub(super) requests: Arc<Requests>,
     pub(super) runs: R,
-}
-
-/// Returns why this node cannot do the work.
-type Unfit = dyn Fn() -> Option<String> + Send + Sync;
-
-/// The check before each run, if there is one.
-#[derive(Clone, Default)]
-pub(super) struct Check(Option<Arc<Unfit>>);
-
-impl Check {
-    pub(super) fn new<E: fmt::Display>(check: impl Fn() -> Result<(), E> + Send + Sync + 'static) -> Self {
-        let text = move || check().err().map(|error| format!("{error:#}"));
-        Self(Some(Arc::new(move || caught_sync(&text).unwrap_or_else(|panic| Some(panic_text(&panic))))))
-    }
-
-    fn unfit(&self) -> Option<String> {
-        self.0.as_ref().and_then(|check| check())
-    }
-}
-
-impl fmt::Debug for Check {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.0.is_some() { "Check" } else { "None" })
-    }
-}
-
-/// One run under way, with the message if it fails.
-type RunFuture<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send + 'a>>;
-
-/// How a run is begun.
-pub(super) trait Runs: Send + Sync + 'static {
-    fn begin(&self, tick: Tick) -> RunFuture<'_>;
-}
-
-fn judged(result: Result<impl WorkOutput, Panic>) -> Result<(), String> {
-    // Formatting an error is user code too, and may panic.
-    match result.and_then(|output| caught_sync(|| output.into_flow())) {
-        Ok(flow) => flow.map(drop),
-        Err(panic) => Err(panic_text(&panic)),
-    }
-}
-
-pub(super) struct AsyncRuns<S, F> {
-    pub(super) state: S,
-    pub(super) work: F,
-}
-
-impl<S, F, Fut> Runs for AsyncRuns<S, F>
-where
-    S: Clone + Send + Sync + 'static,
-    F: Fn(Tick, S) -> Fut + Send + Sync + 'static,
-    Fut: Future + Send + 'static,
-    Fut::Output: WorkOutput,
-{
-    fn begin(&self, tick: Tick) -> RunFuture<'_> {
-        Box::pin(async move {
-            // Cloning the state and calling the work are user code too, and may panic.
-            match caught_sync(|| (self.work)(tick, self.state.clone())) {
-                Ok(future) => judged(caught(future).await),
-                Err(panic) => Err(panic_text(&panic)),
-            }
-        })
-    }
-}
-
-pub(super) struct BlockingRuns<S, F> {
-    pub(super) state: S,
-    pub(super) work: F,
-}
-
-impl<S, F, O> Runs for BlockingRuns<S, F>
-where
-    S: Clone + Send + Sync + 'static,
-    F: Fn(Tick, S) -> O + Send + Sync + 'static,
-    O: WorkOutput,
-{
-    fn begin(&self, tick: Tick) -> RunFuture<'_> {
-        // The schedule's own thread is the one that polls this.
-        Box::pin(async move { judged(caught_sync(|| (self.work)(tick, self.state.clone()))) })
-    }
 }
 
 /// The term is over, or this schedule has nothing more to do in it.
@@ -429,111 +342,6 @@ impl<R: Runs> Lead<'_, R> {
         self.plan.journal.start(run)
     }
 
-    /// Returns the pause and its version. A store without records has none.
-    async fn read_pause(&self) -> Result<(RecordVersion, Option<Pause>), Over> {
-        let call = || {
-            self.shared.admin(AdminCall::ReadRecords(RecordQuery::one(RecordKind::PAUSE, self.term.name())))
-        };
-        let page = match self.retried(call).await? {
-            AdminReply::Records(Ok(page)) => page,
-            _ => Vec::new(),
-        };
-        let record = page.iter().find(|record| record.name == *self.term.name());
-        Ok((RecordVersion::of(record), stored::pause(record)))
-    }
-
-    async fn learn_pause(&self, agenda: &mut Agenda<When>) -> Result<(), Over> {
-        let asked_at = self.now();
-        let (version, pause) = self.read_pause().await?;
-        agenda.read_pause(version, pause.as_ref(), asked_at, self.now());
-        Ok(())
-    }
-
-    /// Adds to the schedule's record how the run ended. People read it, and no run depends on it: so this tries only once, and no handover
-    /// waits for it.
-    async fn record_end(&self, start: PlannedInstant, end: RunEnd) {
-        if self.term.is_valid()
-            && let Some(mark) = LastRun::mark(&self.plan.when, start, end)
-        {
-            // Without it the record says that the run is over, or was interrupted if it was started manually.
-            drop(self.shared.ledger(LedgerCall::Claim(self.grant(), mark, Repeat::Never)).await);
-        }
-    }
-
-    async fn begin(&self, agenda: &mut Agenda<When>, mark: PlannedInstant) -> Result<(), Over> {
-        if self.claim(agenda, mark).await? {
-            self.finish(mark).await?;
-            agenda.finished(mark);
-        }
-        Ok(())
-    }
-
-    async fn last_claim(&self) -> Result<Option<Claim>, Over> {
-        Ok(match self.ledger(|| LedgerCall::LastClaim(self.term.name().clone())).await? {
-            LedgerReply::LastClaim(last) => last,
-            LedgerReply::Claimed(_) | LedgerReply::PauseChanged | LedgerReply::Finished => None,
-        })
-    }
-
-    /// Whether the instant is this term's to run.
-    async fn claim(&self, agenda: &mut Agenda<When>, planned: PlannedInstant) -> Result<bool, Over> {
-        let call = || LedgerCall::Claim(self.grant(), planned, agenda.repeat());
-        let reply = self.ledger(call).await?;
-        self.judge(agenda, planned, reply).await
-    }
-
-    /// The same for a scheduled run, which a pause prevents. Times before a pause no longer count as `missed`.
-    async fn claim_unless_paused(
-        &self,
-        agenda: &mut Agenda<When>,
-        planned: PlannedInstant,
-        missed: &mut u32,
-    ) -> Result<bool, Over> {
-        let first = agenda.first_unclaimed();
-        while agenda.is_still_due(planned) {
-            let claim = GuardedClaim::new(self.grant(), planned, agenda.repeat(), agenda.pause_version());
-            let reply = self.ledger(|| LedgerCall::ClaimUnlessPaused(claim.clone())).await?;
-            if !matches!(reply, LedgerReply::PauseChanged) {
-                return self.judge(agenda, planned, reply).await;
-            }
-            if agenda.was_granted(planned, self.last_claim().await?) {
-                return self.judge(agenda, planned, LedgerReply::Claimed(Claimed::Granted)).await;
-            }
-            self.learn_pause(agenda).await?;
-            if agenda.first_unclaimed() != first {
-                *missed = 0;
-            }
-            // Only a store that contradicts itself returns the same version again.
-            if agenda.pause_version() == claim.version {
-                self.sleep(self.shared.timing.renew() / 20).await?;
-            }
-        }
-        Ok(false)
-    }
-
-    async fn judge(
-        &self,
-        agenda: &mut Agenda<When>,
-        planned: PlannedInstant,
-        reply: LedgerReply,
-    ) -> Result<bool, Over> {
-        let LedgerReply::Claimed(claimed) = reply else { return Ok(false) };
-        match agenda.claimed(planned, claimed, self.term.is_valid()) {
-            Verdict::Run => Ok(true),
-            Verdict::GoOn => Ok(false),
-            Verdict::Over => {
-                // Some stores do not report what a person has changed: the term would not end, and nothing would run any more.
-                let renew = self.shared.timing.renew();
-                self.sleep(renew * 2).await?;
-                self.held_up(
-                    "the store says that another session holds the lease; stepping down, then retrying"
-                        .into(),
-                );
-                Err(Over(Flow::StepDown(renew)))
-            }
-        }
-    }
-
     /// Waits while a handover is about to end the term, so that it interrupts no run.
     async fn turn(&self) -> Result<RunGuard<'_>, Over> {
         loop {
@@ -589,15 +397,6 @@ impl<R: Runs> Lead<'_, R> {
         Err(Over(Flow::StepDown(failure_streak::pause(self.shared.timing.renew()))))
     }
 
-    /// Marks the run as finished. The next term reports a run without this mark as cut off, or does it again.
-    async fn finish(&self, planned: PlannedInstant) -> Result<(), Over> {
-        self.ledger(|| LedgerCall::Finish(self.grant(), planned)).await.map(drop)
-    }
-
-    fn grant(&self) -> Grant {
-        Grant { name: self.term.name().clone(), token: self.term.token() }
-    }
-
     /// Waits for the next renewal if one is overdue. Where a store promises little, the deadline is always near: one is enough.
     async fn renewed(&self) -> Result<(), Over> {
         let renew = self.shared.timing.renew();
@@ -614,34 +413,6 @@ impl<R: Runs> Lead<'_, R> {
 
     fn still_leads(&self) -> Result<(), Over> {
         if self.term.is_valid() { Ok(()) } else { Err(Over(Flow::Again)) }
-    }
-
-    async fn ledger(&self, call: impl Fn() -> LedgerCall) -> Result<LedgerReply, Over> {
-        self.retried(|| self.shared.ledger(call())).await
-    }
-
-    /// Calls the store until it replies or the term ends. It calls at least once, so that a run that was finished in a handover is
-    /// marked.
-    async fn retried<T, E: fmt::Display, F: Future<Output = Result<T, E>>>(
-        &self,
-        call: impl Fn() -> F,
-    ) -> Result<T, Over> {
-        let renew = self.shared.timing.renew();
-        let mut wait = renew / 20;
-        let mut told = false;
-        loop {
-            match call().await {
-                Ok(reply) => return Ok(reply),
-                Err(failure) => {
-                    // Once in an outage.
-                    if !std::mem::replace(&mut told, true) {
-                        self.held_up(format!("cannot access the schedule's record; retrying: {failure}"));
-                    }
-                    self.sleep(wait).await?;
-                    wait = (wait * 2).min(renew);
-                }
-            }
-        }
     }
 
     fn now(&self) -> PlannedInstant {
