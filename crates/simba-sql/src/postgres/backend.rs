@@ -270,7 +270,7 @@ impl Backend for PostgresBackend {
         let acquired = self.0.searches.acquire(&self.0.leases, (&self.0.names, names), limit, call).await?;
         self.0.awaited.judged(names, &acquired, |name| listener.is_some() && !once.contains(name));
         if waits && has_refusal(&acquired) {
-            // A candidate retries within a renew interval, which is also the limit of its calls. A crowd must not log in for that.
+            // A candidate retries within a renew interval, which is also the limit of its calls. Many candidates must not all log in for that.
             self.0.leases.with_idle(limit, |_| ());
         }
         Ok(acquired)

@@ -68,7 +68,7 @@ fn processes(database: &Database) -> String {
     )
 }
 
-/// A crowd of new candidates would otherwise log in again, and each would wake all listeners.
+/// Many new candidates would otherwise log in again, and each would wake all listeners.
 #[test]
 fn a_watch_begins_without_another_connection() {
     let database = Database::new();

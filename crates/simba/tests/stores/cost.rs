@@ -1,6 +1,6 @@
 //! What a keep-alive costs on the wire: the same for one lease and for hundreds.
 
-use crate::crowd::leads;
+use crate::contenders::leads;
 use crate::machine::{brisk, found, until, wait};
 use crate::observed::Observed;
 use crate::stage::Server;

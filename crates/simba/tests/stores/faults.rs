@@ -3,7 +3,7 @@
 //! In each case every node competes again by itself; no term reads valid past its deadline, nor a lease duration after the
 //! store's last reply; and no name has two valid terms, unless the store has just forgotten one.
 
-use crate::crowd::{Crowd, JOB};
+use crate::contenders::{Contenders, JOB};
 use crate::machine::{brisk, expiring, now, until, wait};
 use crate::stage::Server;
 use crate::support::millis;
@@ -60,10 +60,10 @@ pub(crate) use crate::lost::{
 };
 pub(crate) use {cases, on};
 
-/// A server, a proxy before it, and a crowd that has settled.
+/// A server, a proxy before it, and nodes that have settled.
 pub(crate) struct Scene<S> {
     // The nodes end first, while there is still somebody to close their sessions with.
-    pub(crate) crowd: Crowd,
+    pub(crate) contenders: Contenders,
     pub(crate) proxy: Arc<Proxy>,
     pub(crate) server: S,
 }
@@ -76,14 +76,14 @@ impl<S: Server> Scene<S> {
     pub(crate) fn of(nodes: usize, timing: Timing) -> Self {
         let server = S::start();
         let proxy = Proxy::start(SocketAddr::from((Ipv4Addr::LOCALHOST, server.port()))).unwrap();
-        let crowd = Crowd::of(nodes, &server.url_at(proxy.addr().port()), timing);
-        Self { crowd, proxy: Arc::new(proxy), server }
+        let contenders = Contenders::of(nodes, &server.url_at(proxy.addr().port()), timing);
+        Self { contenders, proxy: Arc::new(proxy), server }
     }
 
     /// Nothing that is sent from now on is answered: every term expires, and a query fails instead of hanging.
     fn without_the_store(&self) {
-        self.crowd.expires();
-        let answer = wait(self.crowd.nodes[0].simba.inspect().limit(millis(300)).who(JOB));
+        self.contenders.expires();
+        let answer = wait(self.contenders.nodes[0].simba.inspect().limit(millis(300)).who(JOB));
         assert!(answer.is_err(), "{answer:?}");
     }
 }
@@ -93,20 +93,20 @@ pub(crate) fn killed_and_started_again_with_its_data<S: Server>() {
     scene.server.process().kill();
     scene.without_the_store();
     scene.server.start_again();
-    scene.crowd.recovers();
+    scene.contenders.recovers();
 }
 
 pub(crate) fn killed_and_started_again_without_its_data<S: Server>() {
     let mut scene = Scene::<S>::start(expiring());
     scene.server.process().kill();
     scene.without_the_store();
-    scene.crowd.witness.loss();
+    scene.contenders.witness.loss();
     // A session may be opened between the start and the loss.
-    scene.crowd.witness.overlap(true);
+    scene.contenders.witness.overlap(true);
     scene.server.start_empty();
     thread::sleep(expiring().lease());
-    scene.crowd.witness.overlap(false);
-    scene.crowd.recovers();
+    scene.contenders.witness.overlap(false);
+    scene.contenders.recovers();
 }
 
 /// Terms may outlast it, if the server is quick: whatever becomes of them, each node contends.
@@ -114,7 +114,7 @@ pub(crate) fn killed_and_started_again_at_once<S: Server>() {
     let mut scene = Scene::<S>::start(expiring());
     scene.server.process().kill();
     scene.server.start_again();
-    scene.crowd.recovers();
+    scene.contenders.recovers();
 }
 
 /// It wakes with calls in its sockets that were given up long ago. And whoever has enough of waiting gets away.
@@ -128,7 +128,7 @@ pub(crate) fn frozen<S: Server>() {
     let close = late.close();
     until("stop and close complete", || stop.is_complete() && close.is_complete());
     scene.server.process().thaw();
-    scene.crowd.recovers();
+    scene.contenders.recovers();
 }
 
 /// The network has forgotten the connections and tells nobody, while new ones work. No term is lost by it; and when what
@@ -136,9 +136,9 @@ pub(crate) fn frozen<S: Server>() {
 pub(crate) fn half_open_connections<S: Server>() {
     let scene = Scene::<S>::start(brisk());
     scene.proxy.freeze();
-    scene.crowd.stays();
+    scene.contenders.stays();
     scene.proxy.thaw();
-    scene.crowd.stays();
+    scene.contenders.stays();
 }
 
 /// As a host behind a load balancer that has died: it takes connections, and that is all.
@@ -148,7 +148,7 @@ pub(crate) fn connections_that_are_never_answered<S: Server>() {
     scene.proxy.reset();
     scene.without_the_store();
     scene.proxy.welcome();
-    scene.crowd.recovers();
+    scene.contenders.recovers();
 }
 
 pub(crate) fn connections_that_are_refused<S: Server>() {
@@ -157,7 +157,7 @@ pub(crate) fn connections_that_are_refused<S: Server>() {
     scene.proxy.reset();
     scene.without_the_store();
     scene.proxy.welcome();
-    scene.crowd.recovers();
+    scene.contenders.recovers();
 }
 
 /// The server does all that it is asked, and nobody hears of it.
@@ -166,7 +166,7 @@ pub(crate) fn replies_that_are_dropped<S: Server>() {
     scene.proxy.drop_silently(Direction::ToClient);
     scene.without_the_store();
     scene.proxy.pass(Direction::ToClient);
-    scene.crowd.recovers();
+    scene.contenders.recovers();
 }
 
 pub(crate) fn calls_that_are_dropped<S: Server>() {
@@ -174,7 +174,7 @@ pub(crate) fn calls_that_are_dropped<S: Server>() {
     scene.proxy.drop_silently(Direction::ToServer);
     scene.without_the_store();
     scene.proxy.pass(Direction::ToServer);
-    scene.crowd.recovers();
+    scene.contenders.recovers();
 }
 
 /// All that was asked during the outage is done after it, all at once.
@@ -183,16 +183,16 @@ pub(crate) fn calls_that_are_held<S: Server>() {
     scene.proxy.hold(Direction::ToServer);
     scene.without_the_store();
     scene.proxy.pass(Direction::ToServer);
-    scene.crowd.recovers();
+    scene.contenders.recovers();
 }
 
 pub(crate) fn connections_that_are_reset<S: Server>() {
     let scene = Scene::<S>::start(brisk());
     for _ in 0..3 {
         scene.proxy.reset();
-        scene.crowd.renews(1);
+        scene.contenders.renews(1);
     }
-    scene.crowd.stays();
+    scene.contenders.stays();
 }
 
 /// A keep-alive over a slow network extends the deadline far enough for a lease of 2 s to reach the next one.
@@ -201,16 +201,16 @@ pub(crate) fn a_way_that_takes_long<S: Server>() {
     for direction in [Direction::ToServer, Direction::ToClient] {
         scene.proxy.delay(direction, S::WAY);
     }
-    scene.crowd.stays();
+    scene.contenders.stays();
     let validity = |timing: Timing| simba::local_validity(timing.lease(), &timing);
     let least = validity(brisk()) + expiring().renew() - validity(expiring());
     let is_enough = |event: &Event| matches!(event, Event::Renewed { remaining, .. } if *remaining > least);
     let from = now();
-    until("enough validity", || scene.crowd.nodes.iter().all(|node| node.count(from, is_enough) >= 2));
+    until("enough validity", || scene.contenders.nodes.iter().all(|node| node.count(from, is_enough) >= 2));
     // A login and a call together may not fit the call's limit.
     scene.proxy.reset();
-    scene.crowd.recovers();
-    scene.crowd.stays();
+    scene.contenders.recovers();
+    scene.contenders.stays();
 }
 
 #[cfg(any(feature = "redis", feature = "postgres", feature = "mysql"))]
@@ -218,7 +218,7 @@ pub(crate) fn connections_that_the_server_cuts<S: crate::stage::Cuts>() {
     let scene = Scene::<S>::start(brisk());
     for _ in 0..3 {
         scene.server.cut_connections();
-        scene.crowd.renews(1);
+        scene.contenders.renews(1);
     }
-    scene.crowd.stays();
+    scene.contenders.stays();
 }

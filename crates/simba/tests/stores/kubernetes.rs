@@ -1,6 +1,6 @@
 //! What operators and a troubled API server do to nodes on Kubernetes.
 
-use crate::crowd::leads;
+use crate::contenders::leads;
 use crate::machine::{brisk, dormant, expiring, found, until, wait};
 use crate::stage::{Server, Stage};
 use crate::support::{LONG, led, secs};

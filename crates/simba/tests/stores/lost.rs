@@ -1,6 +1,6 @@
 //! The reply of an acquire is lost. The node is alone, so that its next call is the acquire, and its session cannot expire.
 
-use crate::crowd::leads;
+use crate::contenders::leads;
 use crate::faults::Scene;
 use crate::machine::{brisk, found, now, until, wait};
 use crate::stage::Server;
@@ -23,7 +23,7 @@ fn lose_an_acquire<S: Server>(scene: &Scene<S>, prefix: &str, how: Reply) -> (St
 
 /// Returns `None` if another call lost its reply instead: a keep-alive, a login, or the ping of a quiet connection.
 fn lose_the_next_reply<S: Server>(scene: &Scene<S>, name: &str, how: Reply) -> Option<Election> {
-    let node = &scene.crowd.nodes[0];
+    let node = &scene.contenders.nodes[0];
     let start = || node.simba.election(name).unwrap().start().unwrap();
     if S::LOOKS_FIRST {
         // Then it is one call, too, and its reply is the one that is lost.
@@ -67,11 +67,11 @@ pub(crate) fn the_lost_reply_of_an_acquire<S: Server>() {
         scene.proxy.release_replies();
         (name, election, term)
     });
-    scene.crowd.renews(2);
+    scene.contenders.renews(2);
     for (name, _, term) in &won {
         assert!(term.is_valid(), "{name}: a late reply changes nothing");
         if direct.capabilities().consecutive_tokens {
-            let failures = scene.crowd.nodes[0].count(from, |event| failure_of(name, event).is_some());
+            let failures = scene.contenders.nodes[0].count(from, |event| failure_of(name, event).is_some());
             let token = term.token().get();
             assert!(token <= failures as u64 + 1, "{name}: token {token} after {failures} failed attempts");
         }
@@ -82,7 +82,7 @@ pub(crate) fn the_lost_reply_of_an_acquire<S: Server>() {
 pub(crate) fn the_lost_reply_of_an_acquire_that_nobody_wants_any_more<S: Server>() {
     let scene = Scene::<S>::of(1, brisk());
     let direct = Inspector::from_url(&scene.server.url()).unwrap();
-    let session = || scene.crowd.nodes[0].simba.snapshot().session.id;
+    let session = || scene.contenders.nodes[0].simba.snapshot().session.id;
     let first = session();
     for (prefix, how) in LOSSES {
         let (name, election) = lose_an_acquire(&scene, prefix, how);

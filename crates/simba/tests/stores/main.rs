@@ -18,9 +18,9 @@ mod support;
     feature = "zookeeper"
 ))]
 mod connections;
+mod contenders;
 #[cfg(any(feature = "redis", feature = "etcd", feature = "postgres", feature = "mysql"))]
 mod cost;
-mod crowd;
 #[cfg(any(
     feature = "redis",
     feature = "etcd",

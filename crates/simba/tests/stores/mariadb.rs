@@ -1,4 +1,4 @@
-//! Crowded locks on MariaDB, which announces no releases.
+//! Contended locks on MariaDB, which announces no releases.
 
 use crate::machine::{steady, wait};
 use crate::support::secs;
@@ -12,20 +12,21 @@ use tokio::task::JoinSet;
 
 fn database() -> (MariaDb, String) {
     let server = MariaDb::start();
-    server.create_database("crowd");
-    let url: String = server.url("crowd");
+    server.create_database("contenders");
+    let url: String = server.url("contenders");
     (server, url)
 }
 
 /// How many clients there are, how long each holds the lock, and how long it waits for it.
 #[derive(Clone, Copy)]
-struct Crowd {
+struct Contenders {
     clients: usize,
     holds: Duration,
     waits: Duration,
 }
 
-const QUICK: Crowd = Crowd { clients: 5, holds: Duration::from_millis(5), waits: Duration::from_secs(12) };
+const QUICK: Contenders =
+    Contenders { clients: 5, holds: Duration::from_millis(5), waits: Duration::from_secs(12) };
 
 /// Whether there are so many rounds in a row, in each of which every client has one turn.
 fn has_fair_rounds(owners: &[usize], clients: usize, rounds: usize) -> bool {
@@ -34,20 +35,20 @@ fn has_fair_rounds(owners: &[usize], clients: usize, rounds: usize) -> bool {
 }
 
 /// Each client takes the lock again and again, until `has_enough` says so for its number and the owners so far.
-async fn compete(url: &str, crowd: Crowd, has_enough: fn(usize, &[usize]) -> bool) {
+async fn compete(url: &str, contenders: Contenders, has_enough: fn(usize, &[usize]) -> bool) {
     let (owners, is_held) = (Arc::<Mutex<Vec<usize>>>::default(), Arc::<AtomicBool>::default());
     let mut clients: JoinSet<()> = JoinSet::new();
-    for number in 0..crowd.clients {
+    for number in 0..contenders.clients {
         let simba = Simba::builder_from_url(url).unwrap().timing(steady()).build().unwrap();
         simba.ready(secs(30)).await.unwrap();
         let (owners, is_held) = (Arc::clone(&owners), Arc::clone(&is_held));
         clients.spawn(async move {
             let lock = simba.lock("job").unwrap();
             while !has_enough(number, &owners.lock().unwrap()) {
-                let held = lock.acquire().wait(crowd.waits).await.unwrap();
+                let held = lock.acquire().wait(contenders.waits).await.unwrap();
                 assert!(!is_held.swap(true, Ordering::SeqCst), "two owners");
                 owners.lock().unwrap().push(number);
-                tokio::time::sleep(crowd.holds).await;
+                tokio::time::sleep(contenders.holds).await;
                 is_held.store(false, Ordering::SeqCst);
                 held.release().await.unwrap();
             }
@@ -58,7 +59,7 @@ async fn compete(url: &str, crowd: Crowd, has_enough: fn(usize, &[usize]) -> boo
 }
 
 #[test]
-fn clients_take_turns_at_a_crowded_lock() {
+fn clients_take_turns_at_a_contended_lock() {
     let (_server, url) = database();
     wait(compete(&url, QUICK, |_, owners| {
         let is_fair: bool = has_fair_rounds(owners, QUICK.clients, 10);
@@ -73,7 +74,7 @@ fn a_stuck_turnstile_keeps_no_client_from_a_free_lock() {
     let (_server, url) = database();
     wait(async {
         let mut person = Conn::from_url(&url).await.unwrap();
-        person.query_drop("do get_lock(concat('simba_', sha2('crowd job', 224)), 0)").await.unwrap();
+        person.query_drop("do get_lock(concat('simba_', sha2('contenders job', 224)), 0)").await.unwrap();
         // The first client goes on until the others have met it.
         compete(
             &url,
@@ -90,8 +91,8 @@ mod thorough {
     /// A round takes 13 s, which is longer than a first wait at the turnstile.
     #[tokio::test]
     async fn clients_keep_their_places_in_a_long_line() {
-        const SLOW: Crowd =
-            Crowd { clients: 26, holds: Duration::from_millis(500), waits: Duration::from_secs(600) };
+        const SLOW: Contenders =
+            Contenders { clients: 26, holds: Duration::from_millis(500), waits: Duration::from_secs(600) };
         let (_server, url) = database();
         compete(&url, SLOW, |_, owners| {
             let is_fair: bool = has_fair_rounds(owners, SLOW.clients, 2);

@@ -1,6 +1,6 @@
 //! What only a Redis server can do to its nodes.
 
-use crate::crowd::Crowd;
+use crate::contenders::Contenders;
 use crate::machine::{brisk, expiring, steady, wait};
 use crate::stage::{Redis, Stage};
 use crate::support::secs;
@@ -11,25 +11,25 @@ use std::net::{Ipv4Addr, SocketAddr};
 #[test]
 fn scripts_that_are_flushed_end_no_term() {
     let server = Redis::start();
-    let crowd = Crowd::start(&server.url(), brisk());
+    let contenders = Contenders::start(&server.url(), brisk());
     for _ in 0..3 {
         assert_eq!(server.0.cli(&["script", "flush"]), "OK");
-        crowd.renews(1);
+        contenders.renews(1);
     }
-    crowd.stays();
+    contenders.stays();
 }
 
 /// Who held a lease learns of it with its next keep-alive; until then another may hold it too, and only the fence helps.
 #[test]
 fn a_server_that_is_emptied_ends_every_session_and_serves_new_ones() {
     let server = Redis::start();
-    let crowd = Crowd::start(&server.url(), brisk());
-    crowd.witness.loss();
-    crowd.witness.overlap(true);
+    let contenders = Contenders::start(&server.url(), brisk());
+    contenders.witness.loss();
+    contenders.witness.overlap(true);
     assert_eq!(server.0.cli(&["flushall"]), "OK");
-    crowd.all_revoked(RevokeReason::SessionExpired);
-    crowd.witness.overlap(false);
-    crowd.recovers();
+    contenders.all_revoked(RevokeReason::SessionExpired);
+    contenders.witness.overlap(false);
+    contenders.recovers();
 }
 
 /// An answer takes a quarter of the lease time, and a new connection needs several of them.

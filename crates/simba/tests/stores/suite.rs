@@ -1,6 +1,6 @@
 //! What users of a client meet on every store.
 
-use crate::crowd::leads;
+use crate::contenders::leads;
 use crate::machine::{brisk, dormant, expiring_slowly, found, now, steady, until, wait};
 use crate::stage::Stage;
 use crate::support::{LONG, led, millis, secs, soon};

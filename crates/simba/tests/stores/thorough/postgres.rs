@@ -1,6 +1,6 @@
 //! What only a PostgreSQL server can do to its nodes.
 
-use crate::crowd::Crowd;
+use crate::contenders::Contenders;
 use crate::machine::expiring;
 use crate::stage::{Postgres, Server, Stage};
 
@@ -14,10 +14,10 @@ fn a_standby_that_is_promoted() {
         primary.port(),
         standby.server().port()
     );
-    let crowd = Crowd::start(&url, expiring());
-    crowd.renews(1);
+    let contenders = Contenders::start(&url, expiring());
+    contenders.renews(1);
     standby.catches_up_with(&primary.0);
     primary.0.kill();
     let _promoted = standby.promote();
-    crowd.recovers();
+    contenders.recovers();
 }

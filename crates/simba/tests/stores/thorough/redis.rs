@@ -1,12 +1,12 @@
 //! What becomes of three nodes when another Redis server takes over.
 
-use crate::crowd::Crowd;
+use crate::contenders::Contenders;
 use crate::machine::{expiring, found, until};
 use crate::stage::{Cluster, Sentinels, Stage};
 
 /// Waits until the replica has the sessions and leases of all nodes. Redis replicates asynchronously.
-fn replicated(crowd: &Crowd, master: &simba_services::Redis) {
-    crowd.renews(1);
+fn replicated(contenders: &Contenders, master: &simba_services::Redis) {
+    contenders.renews(1);
     let offset = |field: &str| {
         let info = master.cli(&["info", "replication"]);
         info.split_once(field)?.1.split(|c: char| !c.is_ascii_digit()).next()?.parse::<u64>().ok()
@@ -18,43 +18,43 @@ fn replicated(crowd: &Crowd, master: &simba_services::Redis) {
 #[test]
 fn a_failover_by_sentinels() {
     let Sentinels(servers) = Sentinels::start();
-    let crowd = Crowd::start(&servers.url(), expiring());
+    let contenders = Contenders::start(&servers.url(), expiring());
     let [master, replica] = servers.servers();
-    replicated(&crowd, master);
+    replicated(&contenders, master);
     master.kill();
     until("the replica is the master", || {
         replica.is_master() && servers.master_port() == Some(replica.port())
     });
-    crowd.recovers();
+    contenders.recovers();
 }
 
 /// The master is only frozen, and wakes as one that believes in itself.
 #[test]
 fn a_failover_by_sentinels_from_a_master_that_comes_back() {
     let Sentinels(servers) = Sentinels::start();
-    let crowd = Crowd::start(&servers.url(), expiring());
+    let contenders = Contenders::start(&servers.url(), expiring());
     let [master, replica] = servers.servers();
-    replicated(&crowd, master);
+    replicated(&contenders, master);
     master.process().freeze();
     until("the replica is the master", || {
         replica.is_master() && servers.master_port() == Some(replica.port())
     });
     master.process().thaw();
-    crowd.recovers();
+    contenders.recovers();
 }
 
 #[test]
 fn a_failover_of_a_cluster() {
     let Cluster(servers) = Cluster::start();
-    let crowd = Crowd::start(&servers.url(), expiring());
+    let contenders = Contenders::start(&servers.url(), expiring());
     let key = "{simba}:s:";
     let master = found("a master", || servers.master_of(key));
-    replicated(&crowd, master);
+    replicated(&contenders, master);
     master.kill();
     until("the slot has a master", || {
         servers.master_of(key).is_some_and(|server| {
             server.port() != master.port() && server.cli(&["cluster", "info"]).contains("cluster_state:ok")
         })
     });
-    crowd.recovers();
+    contenders.recovers();
 }

@@ -1,36 +1,36 @@
 //! What becomes of three nodes while a member of their ZooKeeper ensemble is in trouble.
 
-use crate::crowd::Crowd;
+use crate::contenders::Contenders;
 use crate::machine::{expiring, found, until};
 use crate::stage::{Ensemble, Stage};
 
 #[test]
 fn a_leader_that_is_killed_is_replaced() {
     let Ensemble(mut servers) = Ensemble::start();
-    let crowd = Crowd::start(&servers.url(), expiring());
+    let contenders = Contenders::start(&servers.url(), expiring());
     for _ in 0..2 {
-        crowd.renews(1);
+        contenders.renews(1);
         let leader = found("a leader", || servers.leader());
         servers.servers()[leader].kill();
         until("another one leads", || servers.leader().is_some_and(|other| other != leader));
-        crowd.recovers();
+        contenders.recovers();
         servers.servers_mut()[leader].start_again();
     }
-    crowd.recovers();
+    contenders.recovers();
 }
 
 /// No term is valid without a majority for longer than its lease; with it, everything goes on.
 #[test]
 fn a_majority_that_is_lost_comes_back() {
     let Ensemble(mut servers) = Ensemble::start();
-    let crowd = Crowd::start(&servers.url(), expiring());
+    let contenders = Contenders::start(&servers.url(), expiring());
     for number in [0, 1] {
         servers.servers()[number].kill();
     }
-    crowd.expires();
+    contenders.expires();
     for number in [0, 1] {
         servers.launch(number);
     }
     until("there is a leader", || servers.leader().is_some());
-    crowd.recovers();
+    contenders.recovers();
 }

@@ -68,13 +68,13 @@ pub(crate) fn leads(election: &Election) -> bool {
     matches!(election.leadership(), Leadership::Leader(term) if term.is_valid())
 }
 
-pub(crate) struct Crowd {
+pub(crate) struct Contenders {
     pub(crate) nodes: Vec<Node>,
     pub(crate) witness: Witness,
     timing: Timing,
 }
 
-impl Crowd {
+impl Contenders {
     /// Starts three nodes, and waits until all compete.
     pub(crate) fn start(url: &str, timing: Timing) -> Self {
         Self::of(3, url, timing)
@@ -88,9 +88,9 @@ impl Crowd {
             .enumerate()
             .flat_map(|(number, node)| [&node.job, &node.own].map(|election| (number, election.clone())));
         let witness = Witness::start(timing.lease(), watched.collect());
-        let crowd = Self { nodes, witness, timing };
-        until("the first terms", || crowd.contend(from));
-        crowd
+        let contenders = Self { nodes, witness, timing };
+        until("the first terms", || contenders.contend(from));
+        contenders
     }
 
     fn contend(&self, from: Instant) -> bool {
