@@ -120,13 +120,15 @@ fn a_forced_release_between_two_transactions_of_a_call_is_told() {
 #[test]
 fn a_lease_whose_session_has_no_node_is_taken_over() {
     let server = Shared::new();
-    let node = open(&server.url());
+    let (proxy, url) = server.proxy();
+    let node = open(&url);
     let token = node.take("a", PLENTY).unwrap();
+    // The owner would notice the deletion at its next beat, and close its session, which frees the lease.
+    proxy.hold(Direction::ToServer);
     let id = format!("{:016x}", node.session.get());
     let paths = ["set", "beat", "session"].map(|directory| format!("{}/{directory}/{id}", server.base));
     let client = operator(&server);
     wait(async {
-        // In one step: a beat between two of them would end the session.
         let mut multi = client.new_multi_writer();
         for path in &paths {
             multi.add_delete(path, None).unwrap();
@@ -138,6 +140,7 @@ fn a_lease_whose_session_has_no_node_is_taken_over() {
     let other = open(&server.url());
     let next = other.take("a", PLENTY).unwrap();
     assert!(next > token, "{next} is not above {token}");
+    proxy.pass(Direction::ToServer);
     assert_eq!(node.keep_alive(PLENTY), Ok(KeepAlive::Expired));
     assert_eq!(node.release("a", token, PLENTY).unwrap().step, None);
     assert_eq!(other.owned(PLENTY), Ok(Some(vec![grant("a", next)])));
