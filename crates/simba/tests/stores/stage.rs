@@ -6,6 +6,9 @@ use std::time::Duration;
 
 /// A store that the suite runs on.
 pub(crate) trait Stage: Sized + Send + Sync + 'static {
+    /// Whether cases that run at the same time use one server.
+    const IS_SHARED: bool = true;
+
     fn start() -> Self;
 
     fn url(&self) -> String;
@@ -58,7 +61,7 @@ pub(crate) type Shared<S> = Mutex<Weak<S>>;
 
 pub(crate) fn shared<S: Stage>(place: &Shared<S>) -> Arc<S> {
     let mut place = place.lock().unwrap_or_else(PoisonError::into_inner);
-    place.upgrade().unwrap_or_else(|| {
+    place.upgrade().filter(|_| S::IS_SHARED).unwrap_or_else(|| {
         let started = Arc::new(S::start());
         *place = Arc::downgrade(&started);
         started
@@ -483,6 +486,9 @@ pub(crate) struct Azurite(simba_services::Azurite);
 
 #[cfg(feature = "bucket")]
 impl Stage for Azurite {
+    // It has one thread, so on a busy machine a large case would make the calls of the others time out.
+    const IS_SHARED: bool = false;
+
     fn start() -> Self {
         Self(simba_services::Azurite::start())
     }
