@@ -5,7 +5,6 @@ use std::time::Duration;
 use simba::{
     Event, Simba,
     backend::{Failure, FailureKind},
-    control::location,
 };
 
 use crate::{
@@ -14,9 +13,13 @@ use crate::{
     http, identity, log, lost_data,
     lost_lease::LostLeases,
     output, sd_notify,
+    secret::hide_in_url,
     settings::Settings,
     store, watchdog,
 };
+
+/// How long a process that got no session waits for its client to close.
+const CLOSE_WITHOUT_SESSION: Duration = Duration::from_millis(200);
 
 /// How long to wait for the first session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +113,8 @@ pub(crate) async fn connect_as(
     match connected {
         Ok(()) => Ok(client),
         Err(exit) => {
-            client.close().await;
+            // A close waits up to a renew interval for a pending login. A session from that holds no lease, and expires.
+            tokio::time::timeout(CLOSE_WITHOUT_SESSION, client.close()).await.ok();
             Err(exit)
         }
     }
@@ -298,13 +302,13 @@ fn not_ready(settings: &Settings, waited: Duration, last: Option<Box<Failure>>, 
     let exit = match last {
         None => {
             // No failure names the servers.
-            let text = format!("{} did not respond within {}", location(&settings.url), show(waited));
+            let text = format!("{} did not respond within {}", hide_in_url(&settings.url), show(waited));
             Exit::new(UNAVAILABLE, text)
         }
         last => Exit::from(simba::Error::NotReady { waited, last }),
     };
-    let advice = flag
-        .filter(|_| is_silent)
-        .map_or_else(String::new, |flag| format!("; increase {flag} to wait longer"));
+    let advice = flag.filter(|_| is_silent).map_or_else(String::new, |flag| {
+        format!("; check the URL with `simba doctor`, or increase {flag} to wait longer")
+    });
     Exit { message: exit.message + &advice, ..exit }
 }

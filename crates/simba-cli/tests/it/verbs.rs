@@ -355,6 +355,20 @@ fn exit_codes_pass_through() {
     assert_eq!(stage.run(&["run", "job", "--max-run", "200ms", "--", "sleep", "600"]).code, Some(124));
 }
 
+/// A server is silent like this if it speaks another protocol, or expects no TLS.
+#[test]
+fn a_silent_server_is_named_without_its_password() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let at = silent.local_addr().expect("its address");
+    let url = format!("redis://:hunter2@{at}");
+    let ran =
+        Stage::new().run(&["run", "job", LONG_LEASE, "--url", &url, "--connect-timeout=300ms", "--", "true"]);
+    assert_eq!(ran.code, Some(69), "{ran:?}");
+    let expected =
+        format!("redis://:***@{at} did not respond within 300ms; check the URL with `simba doctor`");
+    assert!(ran.err.contains(&expected), "{ran:?}");
+}
+
 /// One of thirty hosts lacks the program. If it took the lease, the others would leave the night's run to it.
 #[test]
 fn a_host_without_the_program_leaves_the_lease_to_others() {
