@@ -105,6 +105,10 @@ fn start(
 ) -> Result<Election, simba::Error> {
     log::info(format!("standing by for {:?}, {when}", args.name.as_str()));
     let program = keeper.program();
+    // Otherwise a typo would show only at the first scheduled time.
+    if let Err(exit) = program.check() {
+        log::warn(format!("{}; until that is fixed, this host leaves each run to the others", exit.message));
+    }
     let mut schedule = keeper
         .client
         .schedule(args.name.as_str(), when)?

@@ -281,6 +281,14 @@ fn a_host_without_the_command_leaves_each_run_to_another() {
     }
 }
 
+#[test]
+fn a_missing_program_is_reported_long_before_the_first_run() {
+    let stage = Stage::new();
+    let sick = stage.spawn(&["every", "job", "--cron", "0 3 29 2 *", "--", "no-such-backup"]);
+    sick.until_it_says("cannot find the program \"no-such-backup\" in PATH; until that is fixed");
+    sick.end();
+}
+
 /// Only the kernel finds that the interpreter of the interpreter is missing. The planned time was claimed by then.
 #[test]
 fn a_command_that_did_not_start_hands_the_lead_over_at_once() {
