@@ -47,7 +47,7 @@ impl Fields {
         let pattern = if pattern.starts_with('@') { whole(pattern)? } else { pattern };
         let texts: Vec<&str> = pattern.split_whitespace().collect();
         let Ok(texts) = <[&str; 5]>::try_from(texts.as_slice()) else {
-            return Err(format!("found {} fields", texts.len()));
+            return Err(format!("the number of fields is {}", texts.len()));
         };
         let mut fields: [String; 5] = Default::default();
         for ((field, text), read) in FIELDS.iter().zip(texts).zip(&mut fields) {

@@ -40,7 +40,9 @@ fn find(name: &OsStr, check: fn(&Path) -> Result<(), Exit>) -> Result<(), Exit> 
     }
     // Without a PATH the C library looks in its own places.
     let Some(directories) = env::var_os("PATH") else { return Ok(()) };
-    let mut missing = Err(Exit::new(MISSING, format!("cannot find the program {name:?} in PATH")));
+    let advice: &str =
+        if name.as_bytes().contains(&b' ') { "; to run a shell command, use -c instead of --" } else { "" };
+    let mut missing = Err(Exit::new(MISSING, format!("cannot find the program {name:?} in PATH{advice}")));
     for path in env::split_paths(&directories).map(|directory| in_directory(&directory, name)) {
         match check(&path) {
             Ok(()) => return Ok(()),
@@ -189,6 +191,7 @@ mod tests {
             ("/nowhere/backup".into(), Some("No such file")),
             ("/tmp".into(), Some("Is a directory")),
             ("no-such-backup".into(), Some("cannot find the program")),
+            ("echo hi".into(), Some("use -c instead")),
         ] {
             match (Program(program.clone()).check(), fault) {
                 (Ok(()), None) => {}

@@ -314,7 +314,8 @@ impl fmt::Display for NotStarted {
             ),
             None => write!(
                 f,
-                "no process leads the schedule \"{schedule}\", so nothing ran; start its service, then trigger it again"
+                "no process leads the schedule \"{schedule}\", so nothing ran; start its service, or look in its log for why it stepped down, \
+                 then trigger it again"
             ),
             Some(leader) if *is_running => write!(
                 f,
