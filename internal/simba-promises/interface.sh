@@ -29,6 +29,8 @@ describe() {
         cd "$1"
         # Cargo would take the crates of another tree for those of this one.
         cargo clean --quiet --workspace --target-dir "$work/build"
+        # An interrupted run may have left its files.
+        rm -f "$work"/build/doc/simba*.json
         # The JSON format is unstable, and the checker reads that of this compiler.
         export RUSTC_BOOTSTRAP=1 RUSTDOCFLAGS="-Zunstable-options --output-format=json --document-hidden-items --cap-lints=allow"
         cargo doc --quiet --lib --no-deps --target-dir "$work/build" "${@:3}"
