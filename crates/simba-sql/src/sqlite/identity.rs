@@ -41,9 +41,26 @@ fn give(slot: &mut ConnectionSlot, new: StoreId, limit: Limit) -> Result<Identit
         Ok(IdentityState::Unnamed) | Err(_) => {}
         Ok(found) => return Ok(found),
     }
-    slot.write(Create::Yes, Durability::Synced, limit, |tx| {
-        let sql = "insert or ignore into simba_meta (key, value) values ('store', ?1)";
-        tx.execute(sql, [new.to_string()])?;
-        find(tx, Some(new))
-    })
+    slot.write(Create::Yes, Durability::Synced, limit, |tx| insert(tx, new))
+}
+
+/// Another process may have given the identity since this one read that there is none.
+fn insert(tx: &Connection, new: StoreId) -> rusqlite::Result<IdentityState> {
+    let sql = "insert or ignore into simba_meta (key, value) values ('store', ?1)";
+    tx.execute(sql, [new.to_string()])?;
+    find(tx, Some(new))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_identity_stays() {
+        let conn = Connection::open_in_memory().unwrap();
+        conn.execute_batch(include_str!("schema.sql")).unwrap();
+        let [first, second] = [1, 2].map(StoreId::new);
+        assert_eq!(insert(&conn, first).unwrap(), IdentityState::Born(first));
+        assert_eq!(insert(&conn, second).unwrap(), IdentityState::Known(first));
+    }
 }
