@@ -273,12 +273,7 @@ pub(crate) fn many_names_are_taken_and_given_back_in_few_calls(place: &Place) {
     const NAMES: usize = 300;
     let elections: Vec<_> =
         (0..NAMES).map(|n| simba.election(&format!("many-{n}")).unwrap().start().unwrap()).collect();
-    // A slow store may take long for all of them, but it must keep making progress.
-    let count = || elections.iter().filter(|election| leads(election)).count();
-    let mut most = 0;
-    while most < NAMES {
-        most = found("more are led", || Some(count()).filter(|count| *count > most));
-    }
+    until("all are led", || elections.iter().all(leads));
     let held = wait(place.inspector().leases("many-")).unwrap();
     assert_eq!(held.iter().filter(|record| record.held.is_some()).count(), NAMES);
     wait(simba.close());
