@@ -99,7 +99,7 @@ async fn owner_and_rival(
 ) -> Result<(Node, Node, String), String> {
     let b = Node::lasting(&store, "b").await?;
     let mut fault = String::new();
-    // Under load the short session may expire before the race is set up. Then every third attempt doubles its lease time.
+    // Under load the short session may expire before the race is set up. Then every third attempt doubles its lease duration.
     for attempt in 0..if store.exact() { 1 } else { 10 } {
         // With observed expiry, the name of an earlier attempt stays held for each new node.
         let job: String = format!("{job}-{attempt}");
