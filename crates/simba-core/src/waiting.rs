@@ -6,6 +6,7 @@
 //! | the store is slow, or has given the lease to others since the last refusal | near the end of that range |
 //! | the store returned how long the owner's session lives | at its end, if that is sooner |
 //! | the store sends no notifications | after a quarter of the time for which it has known the term, if that is sooner |
+//! | the lease is free, but reserved for another waiter | after the reservation, if that is sooner and no queue is moving |
 //! | a release is announced to all | within the spread, and a spread after the node's last attempt |
 //! | it is notified in a queue, or admitted by a [turnstile](crate::turnstile) | at once |
 //!
@@ -21,6 +22,10 @@
 //!
 //! **Queues.** A refused candidate gets a place, if the store has queues. When it stops waiting it must leave, or the store would notify
 //! it in vain while others wait.
+//!
+//! **Reservations.** The waiter for which a lease is reserved may be dead. The store tells the next one to try after it, but only at the
+//! release: a candidate that joins or starts its watch later hears nothing. So a candidate that finds a reservation retries after it. That
+//! would add load to a busy queue, which needs no such retry. So a client that has recently seen a lease change owners leaves it out.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -144,10 +149,14 @@ impl Engine {
         self.elections.set_phase(slot, Phase::Waiting { at });
     }
 
-    /// A refusal without an owner may mean that the lease is reserved for a dead waiter. Then a single attempt is repeated, and this returns
-    /// `true`.
+    /// A refusal without an expiry may mean that the lease is reserved for a dead waiter.
+    const fn is_reserved(&self, held: &Held) -> bool {
+        self.profile.keeps_queues && held.remaining.is_none()
+    }
+
+    /// Repeats a single attempt that has found a reservation and has no holder to report. Returns `true` in that case.
     pub(crate) fn waits_out_reservation(&mut self, slot: u32, held: &Held) -> bool {
-        let is_reserved = self.profile.keeps_queues && held.holder.is_none() && held.remaining.is_none();
+        let is_reserved = self.is_reserved(held) && held.holder.is_none();
         let waiter = self.waiting.waiters.get_mut(&slot).filter(|w| is_reserved && w.wait == Wait::Once);
         let Some((&pause, waiter)) = waiter.and_then(|w| Some((RECHECKS.get(usize::from(w.rechecks))?, w)))
         else {
@@ -166,6 +175,7 @@ impl Engine {
         notification: Notification,
         round: &mut Round,
     ) {
+        let may_stall = self.is_reserved(held) && self.now >= self.waiting.moves_until;
         let (now, waiting) = (self.now, &mut self.waiting);
         let notifies = self.profile.capabilities.broadcast;
         if notifies && !core::mem::replace(&mut waiting.has_watch, true) {
@@ -174,8 +184,13 @@ impl Engine {
         let polls = waiting.knows_store && !notifies;
         let waiter = waiting.waiters.entry(slot).or_default();
         let has_moved = waiter.term.take_if(|term| term.token != held.token).is_some();
-        let since = waiter.term.get_or_insert(ForeignTerm { token: held.token, since: now }).since;
+        let term = waiter.term.get_or_insert(ForeignTerm { token: held.token, since: now, stalled: None });
+        let (since, stalled) = (term.since, may_stall.then(|| *term.stalled.get_or_insert(now)));
         let is_admitted = waiter.visits.is_admitted(now);
+        if has_moved {
+            // Longer than the normal retry, so that the next refusal extends it.
+            waiting.moves_until = now.saturating_add(self.timing.renew().saturating_mul(2));
+        }
 
         let visit_ends = if has_moved { self.on_overtaken(slot) } else { None };
         let own = visit_ends.unwrap_or_else(|| {
@@ -183,7 +198,8 @@ impl Engine {
             let poll =
                 if is_admitted { ADMITTED_POLL } else { FIRST_POLL.max(now.saturating_since(since) / 4) };
             let poll = if polls { self.poll_at(poll, round) } else { None };
-            [poll, self.aim(held, round)].into_iter().flatten().fold(normal, Instant::min)
+            let recheck = stalled.map(|stalled| self.after_reservation(stalled, round));
+            [poll, recheck, self.aim(held, round)].into_iter().flatten().fold(normal, Instant::min)
         });
         // A notification only brings a candidate forward, however wide the spread is.
         let at = match notification {
@@ -197,6 +213,13 @@ impl Engine {
     /// How much longer an attempt took than on a store without load.
     fn excess(&self, round: &Round) -> Duration {
         round.took.saturating_sub(self.flow.round_trip().saturating_mul(4).saturating_add(SLOW))
+    }
+
+    /// The retry after a reservation. The interval doubles while the lease stays without an owner, as it does behind a locked row.
+    fn after_reservation(&self, stalled: Instant, round: &Round) -> Instant {
+        let relief = self.excess(round).saturating_mul(RELIEF);
+        let least = [self.now.saturating_since(stalled), relief, self.profile.min_poll_interval];
+        self.now.saturating_add(least.into_iter().fold(Turn::NEXT_AFTER, Duration::max))
     }
 
     /// The next poll, after at least `interval`; `None` if only the normal retry is left.

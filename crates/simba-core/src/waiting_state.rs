@@ -69,6 +69,8 @@ pub(crate) struct Waiting {
     /// When the last acquire call went out, and when candidates try that have heard of a release.
     pub(crate) last_attempt: Option<Instant>,
     pub(crate) hinted_at: Option<Instant>,
+    /// Until when the queues count as moving, because a candidate has seen a lease change owners.
+    pub(crate) moves_until: Instant,
 }
 
 #[derive(Debug, Default)]
@@ -86,6 +88,8 @@ pub(crate) struct ForeignTerm {
     pub(crate) token: Option<FencingToken>,
     /// When the candidate first saw it.
     pub(crate) since: Instant,
+    /// When the candidate first found it over, and the lease reserved.
+    pub(crate) stalled: Option<Instant>,
 }
 
 /// The outcome of [`WaitAction::EnterTurnstile`].

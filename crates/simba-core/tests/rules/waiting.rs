@@ -10,6 +10,12 @@ fn notifying() -> Rig {
     Rig::on(&profile, false)
 }
 
+fn queueing() -> Rig {
+    let mut profile = Profile::default();
+    (profile.capabilities.broadcast, profile.keeps_queues) = (true, true);
+    Rig::on(&profile, false)
+}
+
 fn polling() -> Rig {
     Rig::on(&Profile::default(), false)
 }
@@ -36,6 +42,11 @@ fn refuse_with(rig: &mut Rig, held: &Held) -> usize {
 
 fn refuse(rig: &mut Rig, term: u64) -> usize {
     refuse_with(rig, &Held { token: Some(token(term)), ..Held::default() })
+}
+
+/// A refusal with an owner. That of [`refuse`] has none, so on a store with queues it means a reservation.
+fn owned(term: u64) -> Held {
+    Held { token: Some(token(term)), remaining: Some(millis(15_000)), holder: None }
 }
 
 /// The milliseconds until the first candidate's retry.
@@ -226,9 +237,7 @@ fn a_silent_turnstile_leaves_a_lock_time_for_an_attempt() {
 /// The lease may be reserved for a dead waiter.
 #[test]
 fn a_single_attempt_outlasts_a_reservation_before_it_reports_a_refusal() {
-    let mut profile = Profile::default();
-    (profile.capabilities.broadcast, profile.keeps_queues) = (true, true);
-    let mut rig = Rig::on(&profile, false);
+    let mut rig = queueing();
     start(&mut rig, Wait::Once);
     for pause in [10, 140] {
         rig.take();
@@ -244,4 +253,55 @@ fn a_single_attempt_outlasts_a_reservation_before_it_reports_a_refusal() {
     assert_eq!(refusals(&rig), 0);
     refuse(&mut rig, 1);
     assert_eq!(refusals(&rig), 1);
+}
+
+/// A waiter may miss the notification that a silent one is ahead: it has just come, or its watch has just started.
+#[test]
+fn a_waiter_retries_after_a_reservation_and_ever_less_often_if_it_lasts() {
+    for wait in [Wait::Standby, Wait::Lock { until: Instant::MAX }] {
+        let mut rig = queueing();
+        start(&mut rig, wait);
+        refuse_with(&mut rig, &owned(1));
+        assert!(pause(&rig) >= 2_500);
+        // An early attempt neither cancels the retry nor counts as one.
+        for _ in 0..2 {
+            rig.engine.handle_hint(rig.now(), &Hint::Missed);
+            retry(&mut rig);
+            assert_eq!((refuse(&mut rig, 1), pause(&rig)), (1, 110));
+        }
+        let calls = polls(&mut rig, u64::MAX);
+        assert!((6..=8).contains(&calls), "{calls}");
+    }
+}
+
+/// A keyed lock has no token while it is free.
+#[test]
+fn reservations_cause_no_retries_while_the_queue_moves() {
+    let mut rig = queueing();
+    rig.start("job");
+    refuse_with(&mut rig, &owned(1));
+    retry(&mut rig);
+    refuse_with(&mut rig, &Held::default());
+    assert_eq!(pause(&rig), 110);
+    for term in 2..6 {
+        retry(&mut rig);
+        refuse(&mut rig, term);
+        assert!(pause(&rig) >= 2_500, "{}", pause(&rig));
+    }
+    for _ in 0..5 {
+        retry(&mut rig);
+        refuse_with(&mut rig, &owned(6));
+    }
+    retry(&mut rig);
+    refuse(&mut rig, 6);
+    assert_eq!(pause(&rig), 110, "the queue has stood still since");
+}
+
+#[test]
+fn a_slow_store_gets_a_later_retry_after_a_reservation() {
+    let mut rig = queueing();
+    rig.start("job");
+    rig.advance_renewing(150);
+    refuse(&mut rig, 1);
+    assert_eq!(pause(&rig), 800);
 }

@@ -8,6 +8,7 @@ use simba::memory::MemoryBackend;
 use simba::{
     Builder, Error, Event, Leadership, Listener, RevokeReason, SessionStatus, Simba, Term, TermEvent, Timing,
 };
+use simba_backend::{Backend, Owner};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -250,6 +251,22 @@ async fn a_release_that_is_told_is_taken_over_in_milliseconds() {
             soon("stopped", waiter.stop()).await;
         }
     }
+}
+
+/// The release comes before the waiter, so the store tells it nothing.
+#[tokio::test(start_paused = true)]
+async fn a_waiter_that_arrives_during_the_turn_of_a_killed_one_gets_the_lease_after_that_turn() {
+    let lab = Lab::new();
+    let (a, b) = (lab.queueing_node("a"), lab.queueing_node("b"));
+    let holder = a.election("job").unwrap().start().unwrap();
+    led(&holder).await;
+    let owner = Owner { node: a.node().clone(), host: a.node().clone(), pid: 1, version: String::new() };
+    let killed = lab.store.inner.open(secs(600), &owner, secs(1)).await.unwrap().session;
+    lab.store.inner.acquire_or_queue(killed, &[name("job")], &[], secs(1)).await.unwrap();
+    soon("stopped", holder.stop()).await;
+    let waiter = b.election("job").unwrap().start().unwrap();
+    let (term, took) = lab.timed("the takeover", waiter.elected()).await;
+    assert!(term.is_some() && (millis(100)..=millis(110) + b.timing().spread()).contains(&took), "{took:?}");
 }
 
 /// The runtime of a listener is shut down: nobody can be told any more, so the election stops and the lease is free.
