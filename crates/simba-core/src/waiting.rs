@@ -216,10 +216,11 @@ impl Engine {
     }
 
     /// The retry after a reservation. The interval doubles while the lease stays without an owner, as it does behind a locked row.
-    fn after_reservation(&self, stalled: Instant, round: &Round) -> Instant {
+    fn after_reservation(&mut self, stalled: Instant, round: &Round) -> Instant {
         let relief = self.excess(round).saturating_mul(RELIEF);
         let least = [self.now.saturating_since(stalled), relief, self.profile.min_poll_interval];
-        self.now.saturating_add(least.into_iter().fold(Turn::NEXT_AFTER, Duration::max))
+        let interval = least.into_iter().fold(Turn::NEXT_AFTER, Duration::max);
+        self.join_or_draw(self.now.saturating_add(interval), self.timing.spread())
     }
 
     /// The next poll, after at least `interval`; `None` if only the normal retry is left.

@@ -55,6 +55,12 @@ fn pause(rig: &Rig) -> u64 {
     u64::try_from(at.saturating_since(rig.now()).as_millis()).expect("small")
 }
 
+/// The spread is 4 ms.
+#[track_caller]
+fn assert_retries_after(rig: &Rig, ms: u64) {
+    assert!((ms..ms + 4).contains(&pause(rig)), "{}", pause(rig));
+}
+
 fn retry(rig: &mut Rig) {
     rig.advance_renewing(pause(rig) + 1);
 }
@@ -267,7 +273,8 @@ fn a_waiter_retries_after_a_reservation_and_ever_less_often_if_it_lasts() {
         for _ in 0..2 {
             rig.engine.handle_hint(rig.now(), &Hint::Missed);
             retry(&mut rig);
-            assert_eq!((refuse(&mut rig, 1), pause(&rig)), (1, 110));
+            assert_eq!(refuse(&mut rig, 1), 1);
+            assert_retries_after(&rig, 110);
         }
         let calls = polls(&mut rig, u64::MAX);
         assert!((6..=8).contains(&calls), "{calls}");
@@ -282,7 +289,7 @@ fn reservations_cause_no_retries_while_the_queue_moves() {
     refuse_with(&mut rig, &owned(1));
     retry(&mut rig);
     refuse_with(&mut rig, &Held::default());
-    assert_eq!(pause(&rig), 110);
+    assert_retries_after(&rig, 110);
     for term in 2..6 {
         retry(&mut rig);
         refuse(&mut rig, term);
@@ -292,9 +299,10 @@ fn reservations_cause_no_retries_while_the_queue_moves() {
         retry(&mut rig);
         refuse_with(&mut rig, &owned(6));
     }
+    // The queue has stood still since.
     retry(&mut rig);
     refuse(&mut rig, 6);
-    assert_eq!(pause(&rig), 110, "the queue has stood still since");
+    assert_retries_after(&rig, 110);
 }
 
 #[test]
@@ -303,5 +311,5 @@ fn a_slow_store_gets_a_later_retry_after_a_reservation() {
     rig.start("job");
     rig.advance_renewing(150);
     refuse(&mut rig, 1);
-    assert_eq!(pause(&rig), 800);
+    assert_retries_after(&rig, 800);
 }

@@ -266,7 +266,10 @@ async fn a_waiter_that_arrives_during_the_turn_of_a_killed_one_gets_the_lease_af
     soon("stopped", holder.stop()).await;
     let waiter = b.election("job").unwrap().start().unwrap();
     let (term, took) = lab.timed("the takeover", waiter.elected()).await;
-    assert!(term.is_some() && (millis(100)..=millis(110) + b.timing().spread()).contains(&took), "{took:?}");
+    assert!(
+        term.is_some() && (millis(100)..=millis(110) + 2 * b.timing().spread()).contains(&took),
+        "{took:?}"
+    );
 }
 
 /// The runtime of a listener is shut down: nobody can be told any more, so the election stops and the lease is free.
