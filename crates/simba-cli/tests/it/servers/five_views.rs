@@ -20,11 +20,10 @@ struct Fleet {
 }
 
 impl Fleet {
-    fn start(console: Console) -> Self {
+    fn start(console: Console, when: &[&str]) -> Self {
         let host = |node| {
-            let every =
-                ["every", "job", "--every=2s", "--node", node, "--listen=0", LONG_LEASE, "--renew=2s"];
-            console.spawn(&[&every[..], &["-c", "echo >> runs; test -e repaired"]].concat())
+            let every = ["every", "job", "--node", node, "--listen=0", LONG_LEASE, "--renew=2s"];
+            console.spawn(&[&every[..], when, &["-c", "echo >> runs; test -e repaired"]].concat())
         };
         let hosts = vec![host("a"), host("b")];
         until("a leader", || (console.spawn(&["who", "job"]).wait().code == Some(0)).then_some(()));
@@ -84,14 +83,15 @@ impl Fleet {
 }
 
 fn a_job_fails_is_paused_restarts_and_succeeds(console: Console) {
-    let mut fleet = Fleet::start(console);
+    // It fails only once. Hosts that fail again and again take turns, and the views are read one after the other.
+    let mut fleet = Fleet::start(console, &["--after=1h", "--initial-delay=1s"]);
     fleet.until_all_show("failing", true);
 
     fleet.console.expect(&["pause", "job", "--reason", HOSTILE], 0, "paused");
     fleet.until_all_show("paused", true);
     let runs = fleet.console.stage.read("runs");
 
-    let mut fleet = Fleet::start(fleet.stop());
+    let mut fleet = Fleet::start(fleet.stop(), &["--every=2s"]);
     fleet.until_all_show("paused", true);
     let page = get(&address(&fleet.server), "/?job=job", "");
     assert!(
