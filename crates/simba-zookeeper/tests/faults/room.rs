@@ -3,10 +3,13 @@
 
 use std::time::Duration;
 
-use simba_backend::{Acquired, Effect, Failure, FailureKind, Held, LeaseName, Outcome};
+use simba_backend::{
+    Acquired, Effect, Failure, FailureKind, Held, InspectQuery, LeaseName, Outcome, Version,
+};
 use simba_services::ZooKeeper;
+use simba_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
 
-use crate::rig::{Node, PLENTY, again, name, open, wait};
+use crate::rig::{Node, PLENTY, Shared, again, name, open, wait};
 
 /// How many of the longest names fit into a session below `/simba`.
 const ROOM: usize = 6_944;
@@ -76,4 +79,34 @@ fn who_stands_by_for_more_than_it_has_room_for_takes_what_fits() {
     let taken = take(&node, HALF..2 * HALF).unwrap();
     assert_eq!(won(&taken), ROOM - HALF - 1);
     assert_eq!(taken[HALF - 1], Outcome::Held(Held::default()), "there was no room for it");
+}
+
+/// A server takes no request above a megabyte, and ends the connection instead.
+#[test]
+fn the_longest_names_fit_into_a_transaction() {
+    let server = Shared::new();
+    let directory = "p".repeat(124);
+    let url = server.url().replace('?', &format!("/{directory}/{directory}?"));
+    let space = "n".repeat(128).parse::<simba_backend::Namespace>().unwrap();
+    let config = ZooKeeperConfig::from_url(&url).unwrap().namespace(space);
+    let node = Node::open(std::sync::Arc::new(ZooKeeperBackend::new(config).unwrap())).unwrap();
+    let names: Vec<_> = (0..1_001).map(long).collect();
+    let acquired = wait(node.store.acquire(node.session, &names, LIMIT)).unwrap();
+    let Acquired::Judged { step, outcomes } = acquired else { panic!("it lives") };
+    assert_eq!((step.before, step.after), (Version(0), Version(1_001)));
+    let mut grants = Vec::new();
+    for (name, outcome) in names.into_iter().zip(outcomes) {
+        let Outcome::Won { token } = outcome else { panic!("it was free: {outcome:?}") };
+        grants.push(simba_backend::Grant { name, token });
+    }
+    assert_eq!(node.owned(LIMIT).unwrap().map(|owned| owned.len()), Some(1_001));
+    let released = wait(node.store.release(node.session, &grants[..501], LIMIT)).unwrap();
+    assert_eq!(released.step.map(|step| step.after), Some(Version(1_502)));
+    // Of what is left, an eviction frees all.
+    let query = InspectQuery { prefix: String::new(), after: None, limit: 2_000 };
+    let held =
+        |leases: &[simba_backend::LeaseRecord]| leases.iter().filter(|lease| lease.held.is_some()).count();
+    assert_eq!(held(&wait(node.store.inspect(&query, LIMIT)).unwrap().leases), 500);
+    assert_eq!(wait(node.store.evict(node.session, LIMIT)), Ok(true));
+    assert_eq!(held(&wait(node.store.inspect(&query, LIMIT)).unwrap().leases), 0);
 }

@@ -366,36 +366,6 @@ fn a_beat_is_a_transaction() {
     assert_eq!(node.owned(PLENTY), Ok(Some(Vec::new())));
 }
 
-/// A server takes no request above a megabyte, and ends the connection instead.
-#[test]
-fn the_longest_names_fit_into_a_transaction() {
-    let server = Shared::new();
-    let directory = "p".repeat(124);
-    let url = server.url().replace('?', &format!("/{directory}/{directory}?"));
-    let space = "n".repeat(128).parse::<simba_backend::Namespace>().unwrap();
-    let config = ZooKeeperConfig::from_url(&url).unwrap().namespace(space);
-    let node = Node::open(std::sync::Arc::new(ZooKeeperBackend::new(config).unwrap())).unwrap();
-    let names: Vec<_> = (0..1_001).map(|n| name(&format!("{n:0>128}"))).collect();
-    let acquired = wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
-    let Acquired::Judged { step, outcomes } = acquired else { panic!("it lives") };
-    assert_eq!((step.before, step.after), (Version(0), Version(1_001)));
-    let mut grants = Vec::new();
-    for (name, outcome) in names.into_iter().zip(outcomes) {
-        let Outcome::Won { token } = outcome else { panic!("it was free: {outcome:?}") };
-        grants.push(simba_backend::Grant { name, token });
-    }
-    assert_eq!(node.owned(PLENTY).unwrap().map(|owned| owned.len()), Some(1_001));
-    let released = wait(node.store.release(node.session, &grants[..501], PLENTY)).unwrap();
-    assert_eq!(released.step.map(|step| step.after), Some(Version(1_502)));
-    // Of what is left, an eviction frees all.
-    let query = InspectQuery { prefix: String::new(), after: None, limit: 2_000 };
-    let held =
-        |leases: &[simba_backend::LeaseRecord]| leases.iter().filter(|lease| lease.held.is_some()).count();
-    assert_eq!(held(&wait(node.store.inspect(&query, PLENTY)).unwrap().leases), 500);
-    assert_eq!(wait(node.store.evict(node.session, PLENTY)), Ok(true));
-    assert_eq!(held(&wait(node.store.inspect(&query, PLENTY)).unwrap().leases), 0);
-}
-
 /// A look and a transaction, or a transaction alone. And news that are old by then do no harm.
 #[test]
 fn who_hears_that_a_lease_is_free_takes_it_without_a_look() {
