@@ -31,6 +31,7 @@ class BaseClient(ABC):
         node: str | None = None,
         namespace: str | None = None,
         advertise: str | None = None,
+        share_sqlite_file: bool = False,
     ) -> None:
         """Checks the settings. Each process connects on its first use, with a session of its own.
 
@@ -41,11 +42,13 @@ class BaseClient(ABC):
             node: The name that operators see. The default is the host name.
             namespace: Separates these leases from others in the same store.
             advertise: The address that `leader` returns while this client leads.
+            share_sqlite_file: Accepts a SQLite file that holds other tables. Set it only if this process
+                never opens the file itself, because that corrupts it.
         """
         url = url or os.environ.get("SIMBA_URL")
         if not url:
             raise ValueError("no store is given; pass its URL, or set the environment variable SIMBA_URL")
-        self._settings = _native.Settings(url, lease, renew, node, namespace, advertise)
+        self._settings = _native.Settings(url, lease, renew, node, namespace, advertise, share_sqlite_file)
         self._connect: Callable[[], _native.Client] = self._settings.connect
         self._schedules: dict[str, tuple[_native.Schedule, Work]] = {}
 

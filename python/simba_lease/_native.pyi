@@ -83,6 +83,7 @@ class Settings:
         node: str | None,
         namespace: str | None,
         advertise: str | None,
+        share_sqlite_file: bool,
     ) -> Self: ...
     def connect(self) -> Client: ...
 

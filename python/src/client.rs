@@ -33,6 +33,7 @@ impl Settings {
         node: Option<&str>,
         namespace: Option<&str>,
         advertise: Option<String>,
+        share_sqlite_file: bool,
     ) -> PyResult<Self> {
         // It parses the URL, and opens nothing.
         simba::store_schema(&url).map_err(of_client)?;
@@ -40,7 +41,7 @@ impl Settings {
         if let Some(renew) = renew {
             timing = timing.renew(renew.0);
         }
-        let mut options = StoreOptions::default();
+        let mut options = store_options(share_sqlite_file);
         if let Some(namespace) = namespace {
             options = options.namespace(namespace.parse().map_err(invalid)?);
         }
@@ -71,6 +72,22 @@ impl Settings {
         let builder = builder.timing(self.timing).executor(move |task| executor.spawn(task));
         Ok(Client(Local::new(builder.build().map_err(of_client)?)))
     }
+}
+
+/// Python's `sqlite3` is a second copy of SQLite in this process.
+#[cfg(feature = "sqlite")]
+fn store_options(share_sqlite_file: bool) -> StoreOptions {
+    use simba::sqlite::Sharing;
+    StoreOptions::default().sqlite_sharing(if share_sqlite_file {
+        Sharing::OtherProcesses
+    } else {
+        Sharing::Never
+    })
+}
+
+#[cfg(not(feature = "sqlite"))]
+fn store_options(_share_sqlite_file: bool) -> StoreOptions {
+    StoreOptions::default()
 }
 
 /// Runs the library's side of elections, schedules and groups. The last of them may drop it on its own thread.

@@ -53,6 +53,11 @@ fn on_sqlite() {
 }
 
 #[test]
+fn beside_the_sqlite_of_python() {
+    with_sqlite(&["test_sqlite_sharing.py"]);
+}
+
+#[test]
 fn on_postgres() {
     with_postgres(&["test_locks.py", "test_work.py", "test_fencing.py"]);
 }

@@ -19,7 +19,7 @@ use super::{
     failure::unsuitable,
     file::check_file,
     identity,
-    log::refuse_inherited,
+    log::{refuse_inherited, refuse_shared},
     queues::{newest, send_notifications},
     schema,
     statements::{Applied, Statements},
@@ -54,10 +54,11 @@ impl SqliteBackend {
     ///
     /// # Errors
     /// The path cannot be a store: it is a directory, its directory is missing, the file is not a database, it is on a network file system,
-    /// this user lacks permissions, or this process was forked from one that has the file open.
+    /// this user lacks permissions, this process was forked from one that has the file open, or [`SqliteConfig::sharing`] rules it out.
     pub fn new(config: SqliteConfig) -> Result<Self, Failure> {
-        refuse_inherited(config.path())?;
-        check_file(config.path(), config.create)?;
+        refuse_inherited(&config)?;
+        check_file(&config, config.create)?;
+        refuse_shared(&config)?;
         let clock = match &config.clock {
             Some(clock) => clock.clone(),
             None => StoreClock::boot_time()?,

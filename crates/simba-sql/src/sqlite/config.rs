@@ -28,12 +28,30 @@ pub struct SqliteConfig {
     pub(crate) create: bool,
     pub(crate) clock: Option<StoreClock>,
     pub(crate) max_pages: Option<u32>,
+    pub(crate) sharing: Sharing,
+}
+
+/// When the store shares its file with an application.
+///
+/// A process with a second copy of `SQLite`, such as a Python interpreter, corrupts a file that both copies open. There, choose one of the
+/// restrictions for every store of the process.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Sharing {
+    /// The file may hold other tables, and this process may open it through [`rusqlite`].
+    #[default]
+    Always,
+    /// The file may hold other tables. The store refuses it if it notices that this process has opened it in another way.
+    OtherProcesses,
+    /// The store also refuses a file that holds other tables, before it writes to it.
+    Never,
 }
 
 impl SqliteConfig {
     /// The file at `path`. The first session creates the file and its tables. Several processes may do so at once.
     pub fn new(path: impl Into<PathBuf>) -> Self {
-        Self { path: path.into(), namespace: None, create: true, clock: None, max_pages: None }
+        let sharing = Sharing::default();
+        Self { path: path.into(), namespace: None, create: true, clock: None, max_pages: None, sharing }
     }
 
     /// Parses `sqlite:PATH`. It also accepts `sqlite://` before an absolute path, as other tools write it. `%XX` stands for a byte of the
@@ -91,6 +109,12 @@ impl SqliteConfig {
     /// Sets whether the store creates a missing file and missing tables. By default it does.
     pub const fn create(mut self, create: bool) -> Self {
         self.create = create;
+        self
+    }
+
+    /// Sets when the store shares its file with an application. By default it always does.
+    pub const fn sharing(mut self, sharing: Sharing) -> Self {
+        self.sharing = sharing;
         self
     }
 

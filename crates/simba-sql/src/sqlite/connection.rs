@@ -21,6 +21,7 @@ use super::{
     log::{self, FileConnection},
     pauses::Pauses,
     schema,
+    sharing::{holds_table, other_table},
 };
 
 /// Whether a commit is synced to the disk before the store answers.
@@ -80,6 +81,7 @@ impl ConnectionSlot {
             let tx = begin(&open.conn, path, limit)?;
             // Checked again under the lock, for which the call may have waited long.
             check_reached(&config, &open.conn)?;
+            open.conn.check_tables()?;
             let written = match act(&tx) {
                 Ok(result) => tx.commit().map(|()| result).map_err(|e| (at_commit(path, &e), e)),
                 Err(e) => {
@@ -133,7 +135,9 @@ impl ConnectionSlot {
             let create = create == Create::Yes && self.config.create;
             self.open = Some(connect(&self.config, create, limit, &self.stop_at)?);
         }
-        self.open.as_mut().ok_or_else(|| unsuitable("the connection is not open"))
+        let open = self.open.as_mut().ok_or_else(|| unsuitable("the connection is not open"))?;
+        open.conn.check_descriptors()?;
+        Ok(open)
     }
 }
 
@@ -198,7 +202,7 @@ fn connect(
 ) -> Result<OpenConnection, Failure> {
     let config = &given.followed();
     let path = config.path();
-    check_file(path, create)?;
+    check_file(config, create)?;
     let mut flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     if create {
         log::clear(path, limit)?;
@@ -225,8 +229,11 @@ fn set_up(
             path.display()
         )));
     }
-    let mode: String =
-        retry_busy(path, limit, || conn.query_row("pragma journal_mode = wal", [], |row| row.get(0)))?;
+    // The transaction that keeps the file busy may create a table.
+    let mode: String = retry_busy(path, limit, || match other_table(config, conn)? {
+        Some(table) => Ok(Err(holds_table(config, &table))),
+        None => conn.query_row("pragma journal_mode = wal", [], |row| row.get(0)).map(Ok),
+    })??;
     if mode != "wal" {
         return Err(unsuitable(format!(
             "{} cannot use a write-ahead log (its journal mode stays {mode}); put the file on an ordinary local disk",
@@ -234,7 +241,7 @@ fn set_up(
         )));
     }
     set_durability(conn, Durability::Synced).map_err(|e| before(path, &e))?;
-    ensure_schema(conn, path, create, limit)
+    ensure_schema(conn, config, create, limit)
 }
 
 fn configure(conn: &mut Connection, config: &SqliteConfig, stop_at: &Arc<AtomicU64>) -> rusqlite::Result<()> {
@@ -250,12 +257,21 @@ fn configure(conn: &mut Connection, config: &SqliteConfig, stop_at: &Arc<AtomicU
     conn.execute_batch("pragma trusted_schema = off")
 }
 
-fn ensure_schema(conn: &Connection, path: &Path, create: bool, limit: Limit) -> Result<(), Failure> {
+fn ensure_schema(
+    conn: &Connection,
+    config: &SqliteConfig,
+    create: bool,
+    limit: Limit,
+) -> Result<(), Failure> {
+    let path = config.path();
     let fail = |e: rusqlite::Error| before(path, &e);
     let mut found = retry_busy(path, limit, || schema::find(conn))?;
     if found == SchemaState::Missing && create {
         // Another process may create the tables while this one waits for the lock.
         let tx = begin(conn, path, limit)?;
+        if let Some(table) = other_table(config, &tx).map_err(fail)? {
+            return Err(holds_table(config, &table));
+        }
         found = schema::find(&tx).map_err(fail)?;
         if found == SchemaState::Missing {
             tx.execute_batch(schema::sql()).map_err(fail)?;

@@ -20,7 +20,7 @@ pub(crate) fn find_schema(config: &SqliteConfig, limit: Limit) -> Result<SchemaS
     if !config.path().exists() {
         return Ok(SchemaState::Missing);
     }
-    check_file(config.path(), false)?;
+    check_file(config, false)?;
     let find = |conn: &mut Connection| schema::find(conn).map_err(|error| before(config.path(), &error));
     Ok(FileConnection::open(config, OpenFlags::SQLITE_OPEN_READ_ONLY, limit, find)?.1)
 }

@@ -15,6 +15,7 @@ use rustix::fs::{Access, AtFlags, CWD, accessat};
 use simba_backend::Failure;
 
 use super::{
+    config::{Sharing, SqliteConfig},
     failure::{before, denied, unsuitable},
     network::{refuse_lone_mount, refuse_network},
 };
@@ -70,9 +71,14 @@ pub(crate) fn check_access(path: &Path, suffix: &str) -> Result<(), Failure> {
 }
 
 /// Refuses a file that cannot hold leases.
-pub(crate) fn check_file(path: &Path, create: bool) -> Result<(), Failure> {
+pub(crate) fn check_file(config: &SqliteConfig, create: bool) -> Result<(), Failure> {
+    let path = config.path();
     let shown = path.display();
     match path.metadata() {
+        Ok(meta) if config.sharing == Sharing::Always => {
+            check_present(path, &meta).and_then(|()| check_header(path))
+        }
+        // Not even SQLite may close the file before its other users are known.
         Ok(meta) => check_present(path, &meta),
         Err(error) if error.kind() == ErrorKind::NotFound => {
             let directory = match path.parent() {
@@ -115,13 +121,23 @@ fn check_present(path: &Path, meta: &Metadata) -> Result<(), Failure> {
     }
     refuse_network(path)?;
     refuse_lone_mount(path)?;
-    ["", "-wal", "-shm"].into_iter().try_for_each(|suffix| check_access(path, suffix))?;
-    check_header(path)
+    ["", "-wal", "-shm"].into_iter().try_for_each(|suffix| check_access(path, suffix))
 }
 
 /// Reads the first page through `SQLite`: if this process closed a descriptor of its own, the kernel would drop all locks that the
 /// process has on the file.
-fn check_header(path: &Path) -> Result<(), Failure> {
+pub(crate) fn check_header(path: &Path) -> Result<(), Failure> {
+    let read = open_read_only(path, "immutable=1")
+        .and_then(|conn| conn.query_row("pragma schema_version", [], |_| Ok(())));
+    match read {
+        Err(error) if error.sqlite_error_code() == Some(ErrorCode::NotADatabase) => Err(before(path, &error)),
+        // Opening the file finds any other fault, and explains it better.
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+/// Opens the file with a further parameter of `SQLite`'s URIs.
+pub(crate) fn open_read_only(path: &Path, parameter: &str) -> rusqlite::Result<Connection> {
     let mut uri = String::from("file:");
     for &byte in path.as_os_str().as_bytes() {
         if byte.is_ascii_alphanumeric() || b"/._-".contains(&byte) {
@@ -130,14 +146,7 @@ fn check_header(path: &Path) -> Result<(), Failure> {
             uri.push_str(&format!("%{byte:02X}"));
         }
     }
-    uri.push_str("?mode=ro&immutable=1");
     let flags =
         OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let read = Connection::open_with_flags(uri, flags)
-        .and_then(|conn| conn.query_row("pragma schema_version", [], |_| Ok(())));
-    match read {
-        Err(error) if error.sqlite_error_code() == Some(ErrorCode::NotADatabase) => Err(before(path, &error)),
-        // Opening the file finds any other fault, and explains it better.
-        Ok(()) | Err(_) => Ok(()),
-    }
+    Connection::open_with_flags(format!("{uri}?mode=ro&{parameter}"), flags)
 }

@@ -25,10 +25,12 @@ use std::{
     collections::BTreeMap,
     fs::{self, File},
     io::{self, ErrorKind},
+    mem,
     ops::Deref,
     path::Path,
     process,
     sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError, Weak},
+    time::Duration,
 };
 
 use rusqlite::{Connection, OpenFlags, config::DbConfig};
@@ -40,11 +42,12 @@ use simba_backend::{Effect, Failure, FailureKind};
 
 use super::{
     clock::Limit,
-    config::SqliteConfig,
+    config::{Sharing, SqliteConfig},
     failure::{before, denied, timed_out, unsuitable},
-    file::{FileId, beside, identity, open_wake, wake_path},
+    file::{FileId, beside, check_header, identity, open_wake, wake_path},
     gate::{Gate, Inside},
     pauses::Pauses,
+    sharing::{OtherUsers, open_without_locks},
 };
 
 /// The log and its index.
@@ -67,6 +70,7 @@ struct FileUse {
     usage: Mutex<Usage>,
     openers: Arc<Gate>,
     writers: Arc<Gate>,
+    others: OtherUsers,
 }
 
 #[derive(Debug, Default)]
@@ -84,7 +88,7 @@ impl FileUse {
         if let Some(found) = all.get(&file).and_then(Weak::upgrade) {
             return found;
         }
-        let new = Arc::new(Self { process: process::id(), ..Self::default() });
+        let new = Arc::new(Self { process: process::id(), others: OtherUsers::of(file), ..Self::default() });
         all.insert(file, Arc::downgrade(&new));
         new
     }
@@ -95,6 +99,34 @@ impl FileUse {
             Err(TryLockError::Poisoned(usage)) => Some(usage.into_inner()),
             Err(TryLockError::WouldBlock) => None,
         })
+    }
+
+    /// Refuses a file that the store must not share, without disturbing its other users.
+    fn check_unopened(self: &Arc<Self>, config: &SqliteConfig, usage: &Usage) -> Result<(), Failure> {
+        self.others.check_descriptors(config)?;
+        if usage.connections > 0 || config.sharing == Sharing::Always {
+            return Ok(());
+        }
+        if config.sharing == Sharing::Never
+            && let Ok(conn) = open_without_locks(config)
+        {
+            self.others.count_own(config);
+            self.close(config, conn)?;
+        }
+        check_header(config.path())
+    }
+
+    /// Closes a connection. If the store refuses the file, the connection stays open for ever: closing would drop the application's locks.
+    fn close(self: &Arc<Self>, config: &SqliteConfig, conn: Connection) -> Result<(), Failure> {
+        let others: &OtherUsers = &self.others;
+        let checked = others.check_descriptors(config).and_then(|()| others.check_tables(config, &conn));
+        if checked.is_err() {
+            mem::forget((conn, Arc::clone(self)));
+        } else {
+            drop(conn);
+            others.count_own(config);
+        }
+        checked
     }
 }
 
@@ -113,17 +145,32 @@ fn retry_until<T>(path: &Path, limit: Limit, mut attempt: impl FnMut() -> Option
 }
 
 /// Refuses a file that this process has inherited open.
-pub(crate) fn refuse_inherited(path: &Path) -> Result<(), Failure> {
+pub(crate) fn refuse_inherited(config: &SqliteConfig) -> Result<(), Failure> {
+    let path = config.path();
     let all = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
     let file_use = identity(path).and_then(|file| all.get(&file)?.upgrade());
-    if file_use.is_none_or(|file_use| file_use.process == process::id()) {
-        return Ok(());
-    }
+    let Some(file_use) = file_use.filter(|file_use| file_use.process != process::id()) else { return Ok(()) };
+    // The parent may have it open only because it has refused it.
+    file_use.others.verdict(config)?;
     Err(unsuitable(format!(
         "this process was forked from one that has {} open, and SQLite would mistake the parent's locks for its own; use the store only \
          after the fork, start the child with `exec` (in Python, the start method `spawn`), or use a server-based store",
         path.display()
     )))
+}
+
+/// Refuses a file that the store must not share, before the first call. That call reports any other failure.
+pub(crate) fn refuse_shared(config: &SqliteConfig) -> Result<(), Failure> {
+    if config.sharing == Sharing::Always || !config.path().exists() {
+        return Ok(());
+    }
+    let never_wait =
+        |conn: &mut Connection| conn.busy_timeout(Duration::ZERO).map_err(|e| before(config.path(), &e));
+    let (flags, limit) = (OpenFlags::SQLITE_OPEN_READ_WRITE, Limit::after(Duration::from_secs(1)));
+    match FileConnection::open(&config.followed(), flags, limit, never_wait) {
+        Err(failure) if failure.kind == FailureKind::Unsuitable => Err(failure),
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 impl Usage {
@@ -159,23 +206,51 @@ impl FileConnection {
     ) -> Result<(Self, T), Failure> {
         let path = config.path();
         let open = || Connection::open_with_flags(path, flags).map_err(|error| before(path, &error));
+        if config.sharing != Sharing::Always && flags.contains(OpenFlags::SQLITE_OPEN_CREATE) {
+            // Another thread would take a descriptor for the application's. If this fails, SQLite creates the file or says why it cannot.
+            create_empty(path).ok();
+        }
         // A new file has no identity before it is opened, and no older connections.
         let created = if identity(path).is_none() { Some(open()?) } else { None };
         // Read before the file is opened, so that a replacement in between is noticed.
         let file =
             identity(path).ok_or_else(|| unsuitable(format!("{} was deleted again", path.display())))?;
-        refuse_inherited(path)?;
+        refuse_inherited(config)?;
         let file_use = FileUse::of(file);
         let _inside: Option<Inside> = file_use.openers.enter(limit);
         let mut usage = file_use.lock(path, limit)?;
+        if created.is_none() {
+            file_use.check_unopened(config, &usage)?;
+        }
         usage.check(path)?;
         let mut conn = created.map_or_else(open, Ok)?;
-        let found = first(&mut conn)?;
-        usage.check(path)?;
+        file_use.others.count_own(config);
+        let found = first(&mut conn).and_then(|found| {
+            file_use.others.check_tables(config, &conn)?;
+            usage.check(path).map(|()| found)
+        });
+        let found = match found {
+            Ok(found) => found,
+            Err(failure) => return file_use.close(config, conn).and(Err(failure)),
+        };
         let log = usage.log.or_else(|| log_files(path));
         *usage = Usage { connections: usage.connections + 1, log };
         drop(usage);
         Ok((Self { conn: Some(conn), config: config.clone(), file, log, file_use }, found))
+    }
+
+    /// Refuses a file that this process has opened in another way since. It takes no lock on the file.
+    pub(crate) fn check_descriptors(&self) -> Result<(), Failure> {
+        let FileUse { usage, others, .. } = &*self.file_use;
+        match others.is_count_due(&self.config).then(|| usage.try_lock()) {
+            Some(Ok(_usage)) => others.check_descriptors(&self.config),
+            Some(Err(_)) | None => others.verdict(&self.config),
+        }
+    }
+
+    /// Refuses a file that has got other tables since.
+    pub(crate) fn check_tables(&self) -> Result<(), Failure> {
+        self.file_use.others.check_tables(&self.config, self)
     }
 
     /// Waits until no other connection of this process writes to the file, or until the limit.
@@ -216,6 +291,9 @@ impl Drop for FileConnection {
             // This fails only for a closed connection.
             let set = conn.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, has_successor);
             debug_assert!(set.is_ok(), "{set:?}");
+            if self.file_use.close(&self.config, conn).is_err() {
+                return;
+            }
         }
         usage.connections -= 1;
         if usage.connections == 0 {
@@ -224,8 +302,7 @@ impl Drop for FileConnection {
     }
 }
 
-/// Removes the log of a deleted database, and creates the new database. If two processes come at once, the second finds it. It is
-/// created without a descriptor, because closing one would drop the locks that this process has on the file.
+/// Removes the log of a deleted database, and creates the new database. If two processes come at once, the second finds it.
 pub(crate) fn clear(path: &Path, limit: Limit) -> Result<(), Failure> {
     let files = SUFFIXES.map(|suffix| beside(path, suffix));
     let is_left = || identity(path).is_none() && files.iter().any(|file| identity(file).is_some());
@@ -253,9 +330,14 @@ pub(crate) fn clear(path: &Path, limit: Limit) -> Result<(), Failure> {
             Ok(()) | Err(_) => {}
         }
     }
+    create_empty(path).map_err(refused)
+}
+
+/// Creates the database without a descriptor, because closing one would drop the locks that this process has on the file.
+fn create_empty(path: &Path) -> io::Result<()> {
     match mknodat(CWD, path, FileType::RegularFile, Mode::from_raw_mode(0o644), 0) {
-        // Another process found neither the database nor a log, and has created the database.
+        // Another process may have created it.
         Ok(()) | Err(Errno::EXIST) => Ok(()),
-        Err(error) => Err(refused(error.into())),
+        Err(error) => Err(error.into()),
     }
 }

@@ -34,7 +34,8 @@
 //!   new ones, and the tokens of the new file start at 1.
 //! * The store refuses a file with a second hard link, because `SQLite` names its write-ahead log after the path and would have two.
 //! * The process must not open the file in any other way than through this crate's `SQLite`, not even to read it. When a process
-//!   closes any descriptor of a file, the kernel drops all locks that the process has on the file.
+//!   closes any descriptor of a file, the kernel drops all locks that the process has on the file. If the program has a second copy
+//!   of `SQLite`, set [`SqliteConfig::sharing`].
 
 mod admin;
 mod backend;
@@ -56,6 +57,7 @@ mod pauses;
 mod queues;
 mod records;
 pub mod schema;
+mod sharing;
 mod statements;
 mod wakeup;
 mod watch;
@@ -63,5 +65,5 @@ mod worker;
 
 pub use backend::SqliteBackend;
 pub use clock::StoreClock;
-pub use config::{SqliteConfig, UrlError};
+pub use config::{Sharing, SqliteConfig, UrlError};
 pub use rusqlite;

@@ -107,6 +107,10 @@ impl<'a> ReleaseWatch<'a> {
         let inotify = inotify::init(inotify::CreateFlags::CLOEXEC | inotify::CreateFlags::NONBLOCK)
             .map_err(|error| no_watch(&error))?;
         let followed = config.followed();
+        let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+        let newest = |conn: &mut Connection| newest(conn).map_err(|error| no_watch(&error));
+        let (conn, last) = FileConnection::open(&followed, flags, Limit::after(OPENING), newest)?;
+        // Only now, so that a file that is no store gets no wake file.
         let wake: PathBuf = wake_path(followed.path());
         open_wake(followed.path()).map_err(|error| no_watch(&format!("{}: {error}", wake.display())))?;
         let changes = inotify::WatchFlags::MODIFY
@@ -114,9 +118,6 @@ impl<'a> ReleaseWatch<'a> {
             | inotify::WatchFlags::DELETE_SELF
             | inotify::WatchFlags::MOVE_SELF;
         inotify::add_watch(&inotify, &wake, changes).map_err(|error| no_watch(&error))?;
-        let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-        let newest = |conn: &mut Connection| newest(conn).map_err(|error| no_watch(&error));
-        let (conn, last) = FileConnection::open(&followed, flags, Limit::after(OPENING), newest)?;
         // Releases before this moment were not heard.
         sink.send(Hint::Missed);
         Ok(Self { config, names, conn, inotify, sink, last })
@@ -144,6 +145,7 @@ impl<'a> ReleaseWatch<'a> {
                 // The next watch reads the database that is there now.
                 return Ok(());
             }
+            self.conn.check_descriptors()?;
             self.report_releases().map_err(|error| no_watch(&error))?;
         }
     }

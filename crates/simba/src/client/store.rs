@@ -119,7 +119,7 @@ fn sqlite(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBackend>, Erro
         return Err(refuse("a SQLite URL takes no user or host; write sqlite:/absolute/path.db".into()));
     }
     let config = configured!(simba_sql::sqlite::SqliteConfig, url, options, create);
-    Ok(Arc::new(simba_sql::sqlite::SqliteBackend::new(config)?))
+    Ok(Arc::new(simba_sql::sqlite::SqliteBackend::new(config.sharing(options.sqlite_sharing))?))
 }
 
 #[cfg(test)]

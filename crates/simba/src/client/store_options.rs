@@ -16,6 +16,8 @@ pub struct StoreOptions {
     pub(super) namespace: Option<Namespace>,
     pub(super) create: bool,
     pub(super) renewed_url: Option<UrlReader>,
+    #[cfg(feature = "sqlite")]
+    pub(super) sqlite_sharing: crate::sqlite::Sharing,
 }
 
 /// Reads the URL as it is now.
@@ -27,13 +29,19 @@ impl fmt::Debug for StoreOptions {
             .field("namespace", &self.namespace)
             .field("create", &self.create)
             .field("renewed_url", &self.renewed_url.is_some())
-            .finish()
+            .finish_non_exhaustive()
     }
 }
 
 impl Default for StoreOptions {
     fn default() -> Self {
-        Self { namespace: None, create: true, renewed_url: None }
+        Self {
+            namespace: None,
+            create: true,
+            renewed_url: None,
+            #[cfg(feature = "sqlite")]
+            sqlite_sharing: crate::sqlite::Sharing::default(),
+        }
     }
 }
 
@@ -47,6 +55,13 @@ impl StoreOptions {
     /// Whether the first session creates missing tables or a missing file. The default is `true`.
     pub const fn create(mut self, create: bool) -> Self {
         self.create = create;
+        self
+    }
+
+    /// When a SQLite store shares its file with an application. Other stores ignore it.
+    #[cfg(feature = "sqlite")]
+    pub const fn sqlite_sharing(mut self, sharing: crate::sqlite::Sharing) -> Self {
+        self.sqlite_sharing = sharing;
         self
     }
 
