@@ -133,6 +133,11 @@ const POSTGRES_WITHOUT_TLS: &[Row<'_>] = &[
     ("ada", "", "PGGSSENCMODE=require", Both(Refused)),
     ("ada", "", "PGSERVICE=secure", Both(Refused)),
     ("ada", "sslmode=disable", "PGSSLMODE=require", Both(Plain)),
+    ("ada", "", "PGSSLCERT=missing", Both(Plain)),
+    ("ada", "", "PGSSLCERT=missing;PGSSLKEY=missing;PGSSLROOTCERT=missing;PGSSLCRL=missing", Both(Plain)),
+    ("ada", "sslcert=missing&sslkey=missing&sslrootcert=missing&sslcrl=missing", "", Both(Plain)),
+    ("ada", "sslmode=disable&sslcert=other.pem&sslrootcert=missing&sslcrl=other.pem", "", Both(Plain)),
+    ("ada", "sslcert=other.pem", "", Differs(Plain, Refused, "without its key")),
     ("%61da", "", "", Both(Plain)),
     ("eve:ESCAPED", "", "", Both(Plain)),
     ("eve", "", "PGPASSWORD=PASSWORD_TEXT", Both(Plain)),
@@ -161,7 +166,10 @@ const POSTGRES_WITH_TLS: &[Row<'_>] = &[
     ("ada", "sslmode=require", "PGSSLMINPROTOCOLVERSION=TLSv1.3", Differs(Encrypted, Refused, "`TLSv1.3`")),
     ("ada", "sslmode=require&sslrootcert=ca.pem", "", Both(Encrypted)),
     ("ada", "sslmode=require&sslrootcert=other.pem", "", Both(Refused)),
-    ("ada", "sslmode=require&sslrootcert=missing", "", Differs(Encrypted, Refused, "does not exist")),
+    ("ada", "sslmode=require&sslrootcert=missing", "", Both(Encrypted)),
+    ("ada", "sslmode=require", "HOME=other;PGSSLROOTCERT=missing", Both(Encrypted)),
+    ("ada", "sslrootcert=missing", "", Both(Encrypted)),
+    ("ada", "sslmode=verify-full", "PGSSLROOTCERT=missing;SSL_CERT_FILE=ca.pem", Both(Refused)),
     ("ada", "sslmode=prefer&sslrootcert=other.pem", "", Differs(Plain, Refused, "falls back")),
     ("ada", "sslmode=prefer", "PGSSLROOTCERT=other.pem", Differs(Plain, Encrypted, "falls back")),
     ("ada", "sslrootcert=ca.pem", "", Differs(Encrypted, Refused, "`sslrootcert` without")),
@@ -178,7 +186,17 @@ const POSTGRES_WITH_TLS: &[Row<'_>] = &[
     ("ada", "sslmode=verify-ca", "HOME=other;SSL_CERT_FILE=ca.pem", Both(Refused)),
     ("ada", "sslmode=verify-full", "HOME=other;SSL_CERT_FILE=ca.pem", Both(Refused)),
     ("ada", "sslmode=verify-full", "HOME=crl", Differs(Encrypted, Refused, "`root.crl`")),
-    ("ada", "sslmode=verify-full", "HOME=own;PGSSLCRL=missing", Differs(Encrypted, Refused, "`sslcrl`")),
+    ("ada", "sslmode=verify-full", "HOME=own;PGSSLCRL=missing", Both(Encrypted)),
+    ("ada", "sslmode=verify-full&sslcrl=missing", "HOME=crl", Both(Encrypted)),
+    (
+        "ada",
+        "sslmode=require&sslcrl=crl/.postgresql/root.crl",
+        "HOME=own",
+        Differs(Encrypted, Refused, "`sslcrl`"),
+    ),
+    ("ada", "sslmode=require&sslcrl=crl/.postgresql/root.crl", "", Both(Encrypted)),
+    ("ada", "sslmode=verify-full", "HOME=own;PGSSLCRLDIR=missing", Both(Refused)),
+    ("ada", "sslmode=require", "PGSSLCRLDIR=missing", Both(Encrypted)),
     ("eve:ESCAPED", "channel_binding=require", "", Both(Encrypted)),
     ("ada", "sslmode=require", "PGCHANNELBINDING=require", Both(Refused)),
     // `cat` needs a client certificate. It has version 1.
@@ -187,12 +205,16 @@ const POSTGRES_WITH_TLS: &[Row<'_>] = &[
     ("cat", "", "PGSSLCERT=client.pem;PGSSLKEY=client.key", Both(Encrypted)),
     ("cat", "sslcert=client.pem&sslkey=missing", "", Both(Refused)),
     ("cat", "sslcert=client.pem&sslkey=open.key", "", Differs(Refused, Encrypted, "permissions")),
-    (
-        "ada",
-        "sslmode=require&sslcert=missing&sslkey=missing",
-        "",
-        Differs(Encrypted, Refused, "does not exist"),
-    ),
+    ("cat", "sslcert=client.pem", "", Both(Refused)),
+    ("cat", "sslmode=require", "HOME=cat", Both(Encrypted)),
+    ("cat", "sslcert=client.pem", "HOME=cat", Both(Encrypted)),
+    ("cat", "sslmode=require", "HOME=cat;PGSSLCERT=missing", Both(Refused)),
+    ("ada", "sslmode=require&sslcert=missing&sslkey=missing", "", Both(Encrypted)),
+    ("ada", "sslmode=require&sslcert=ca.pem/missing&sslkey=client.key", "", Both(Encrypted)),
+    ("ada", "sslmode=require&sslkey=client.key", "", Both(Encrypted)),
+    ("ada", "sslmode=require", "PGSSLCERT=client.pem;PGSSLKEY=missing", Both(Refused)),
+    ("ada", "", "PGSSLCERT=missing", Both(Encrypted)),
+    ("ada", "sslmode=verify-full", "HOME=own;PGSSLCERT=missing;PGSSLKEY=missing", Both(Encrypted)),
 ];
 
 /// Replaces a file in the server's data directory, as the server's user.
@@ -251,6 +273,8 @@ fn a_postgres_url_means_what_it_means_to_psql() {
     present(&server, &both, &usual);
     both.copy(&client.cert(), "client.pem");
     both.copy(&client.key(), "client.key");
+    both.copy(&client.cert(), "cat/.postgresql/postgresql.crt");
+    both.copy(&client.key(), "cat/.postgresql/postgresql.key");
     both.write("open.key", &both.stage.read("client.key"), 0o644);
     for (home, ca) in [("own", "ca.pem"), ("other", "other.pem"), ("crl", "ca.pem")] {
         both.copy(&both.stage.path(ca), &format!("{home}/.postgresql/root.crt"));

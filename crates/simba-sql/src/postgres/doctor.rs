@@ -222,7 +222,7 @@ fn connections(facts: &Facts) -> Vec<Finding> {
 }
 
 fn encryption(config: &PostgresConfig, is_encrypted: bool) -> Option<Finding> {
-    let text = match config.tls.check {
+    let text = match config.tls.in_effect().1 {
         _ if config.hosts.iter().all(is_socket) => return None,
         _ if !config.encrypts() && !is_encrypted => "the connection is not encrypted",
         CertificateCheck::Nothing => {

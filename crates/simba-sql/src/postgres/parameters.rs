@@ -14,6 +14,7 @@ use std::{
 use form_urlencoded::{Serializer, byte_serialize};
 use simba_store::{
     Address, CertificateCheck, SIGNS_OF_LIFE, StoreKind, StoreUrl, Tls, TlsFiles, TlsParameters, UrlError,
+    is_missing,
 };
 use tokio_postgres::config::{ChannelBinding, Config, Host, SslMode};
 
@@ -28,7 +29,7 @@ const TLS: TlsParameters =
 const DRIVERS: [&str; 4] = ["application_name", "connect_timeout", "dbname", "options"];
 
 /// Further parameters that are used.
-const USED: [&str; 14] = [
+const USED: [&str; 16] = [
     "broadcast",
     "channel_binding",
     "host",
@@ -38,6 +39,8 @@ const USED: [&str; 14] = [
     "port",
     "ssl",
     "sslcert",
+    "sslcrl",
+    "sslcrldir",
     "sslkey",
     "sslmode",
     "sslrootcert",
@@ -59,14 +62,13 @@ const IDLE: [&str; 10] = [
     "tcp_user_timeout",
 ];
 
-const NO_CRL: &str = "remove it: Simba does not read certificate revocation lists";
 const NO_KERBEROS: &str = "Kerberos is not supported; use a password or a certificate";
 const SEARCH_PATH: &str = "write options=-csearch_path%3DSCHEMA instead";
 const VERIFY: &str = "remove it, and authenticate the server with sslmode=verify-full";
 
 /// Parameters of which Simba honours only some values or none: the name, the environment variable if it can ask for security, those
 /// values, and what to do about the others.
-const LIMITED: [(&str, &str, &[&str], &str); 17] = [
+const LIMITED: [(&str, &str, &[&str], &str); 15] = [
     ("currentSchema", "", &[], SEARCH_PATH),
     ("gssdelegation", "", &[], NO_KERBEROS),
     ("gssencmode", "PGGSSENCMODE", &["disable", "prefer"], VERIFY),
@@ -79,8 +81,6 @@ const LIMITED: [(&str, &str, &[&str], &str); 17] = [
     ("service", "", &[], "write its host, port, user and database into the URL"),
     ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION", &["TLSv1", "TLSv1.1", "TLSv1.2"], "use TLSv1.2"),
     ("sslcertmode", "PGSSLCERTMODE", &["allow", "disable"], VERIFY),
-    ("sslcrl", "PGSSLCRL", &[], NO_CRL),
-    ("sslcrldir", "PGSSLCRLDIR", &[], NO_CRL),
     (
         "sslnegotiation",
         "",
@@ -330,7 +330,9 @@ fn tls(given: &Given<'_>, hosts: &[Address], server: &mut Config) -> Result<(Tls
     let has_certificate = given.either("sslcert", "PGSSLCERT").is_some();
     let mode = match ssl_mode(given)? {
         None | Some("verify-full") if is_system => "verify-full",
-        None | Some("disable") if given.get("sslrootcert").is_some() => {
+        None | Some("disable")
+            if given.get("sslrootcert").is_some_and(|ca| is_system || !is_missing(ca.as_ref())) =>
+        {
             return Err(KIND.refuse("sslrootcert needs sslmode=verify-full"));
         }
         Some(mode) if is_system && mode != "disable" => {
@@ -342,9 +344,9 @@ fn tls(given: &Given<'_>, hosts: &[Address], server: &mut Config) -> Result<(Tls
         None if named.is_some() || has_certificate || binding == ChannelBinding::Require => "prefer",
         None => "allow",
     };
+    // libpq never encrypts a socket.
+    let mode = if hosts.iter().all(is_socket) { "disable" } else { mode };
     let (encryption, check) = match mode {
-        // libpq never encrypts a socket.
-        _ if hosts.iter().all(is_socket) => (SslMode::Disable, CertificateCheck::Nothing),
         "disable" | "allow" => (SslMode::Disable, CertificateCheck::Nothing),
         "prefer" => (SslMode::Prefer, CertificateCheck::Nothing),
         "require" => (SslMode::Require, CertificateCheck::Nothing),
@@ -353,26 +355,42 @@ fn tls(given: &Given<'_>, hosts: &[Address], server: &mut Config) -> Result<(Tls
     };
     server.ssl_mode(encryption).channel_binding(binding);
     let ca = match encryption {
-        _ if is_system => None,
+        _ if is_system || mode == "disable" => None,
         SslMode::Require => given.file("sslrootcert", "PGSSLROOTCERT", "root.crt"),
         // The environment's CA may be that of another server. libpq then connects without TLS, so it protects nothing.
         _ => given.get("sslrootcert").map(PathBuf::from),
     };
-    if ca.is_some() && given.usual_file("root.crl").is_some() {
-        return Err(KIND.refuse(format!("~/.postgresql/root.crl is not supported: {NO_CRL}")));
+    let has_ca = ca.as_deref().is_some_and(|ca| !is_missing(ca));
+    if (has_ca || check != CertificateCheck::Nothing)
+        && let Some(source) = revocation_list(given, has_ca)
+    {
+        let why = "remove it: Simba does not read certificate revocation lists";
+        return Err(KIND.refuse(format!("{source} is not supported: {why}")));
     }
-    Ok((Tls::new(TlsFiles { ca, identity: identity(given)? }, check, TLS), mode == "allow"))
+    let identity = identity(given).filter(|_| mode != "disable");
+    Ok((Tls::with_optional_files(TlsFiles { ca, identity }, check, TLS), mode == "allow"))
 }
 
-/// The client certificate and its key.
-fn identity(given: &Given<'_>) -> Result<Option<(PathBuf, PathBuf)>, UrlError> {
-    let cert = given.file("sslcert", "PGSSLCERT", "postgresql.crt");
-    match (cert, given.file("sslkey", "PGSSLKEY", "postgresql.key")) {
-        _ if given.either("sslcertmode", "PGSSLCERTMODE").as_deref() == Some("disable") => Ok(None),
-        (Some(cert), Some(key)) => Ok(Some((cert, key))),
-        (None, _) if given.get("sslkey").is_none() => Ok(None),
-        _ => Err(KIND.refuse("sslcert and sslkey must be set together: one of them is missing")),
+/// The setting or file from which libpq takes a revocation list when it verifies the server. It ignores a missing file.
+fn revocation_list(given: &Given<'_>, has_ca: bool) -> Option<&'static str> {
+    let source = |name, variable| if given.get(name).is_some() { name } else { variable };
+    match (given.either("sslcrl", "PGSSLCRL"), given.either("sslcrldir", "PGSSLCRLDIR")) {
+        (_, Some(_)) => Some(source("sslcrldir", "PGSSLCRLDIR")),
+        (Some(file), None) => (!is_missing(file.as_ref())).then(|| source("sslcrl", "PGSSLCRL")),
+        (None, None) => given.usual_file("root.crl").filter(|_| has_ca).map(|_| "~/.postgresql/root.crl"),
     }
+}
+
+/// The client certificate and its key. libpq ignores a key without a certificate.
+fn identity(given: &Given<'_>) -> Option<(PathBuf, PathBuf)> {
+    if given.either("sslcertmode", "PGSSLCERTMODE").as_deref() == Some("disable") {
+        return None;
+    }
+    let cert = given.file("sslcert", "PGSSLCERT", "postgresql.crt")?;
+    let usual_key = || {
+        Path::new(&given.variable("HOME").unwrap_or_else(|| "~".into())).join(".postgresql/postgresql.key")
+    };
+    Some((cert, given.either("sslkey", "PGSSLKEY").map_or_else(usual_key, PathBuf::from)))
 }
 
 #[cfg(test)]
@@ -478,14 +496,17 @@ mod tests {
             ("requirepeer", "PGREQUIREPEER", "postgres"),
             ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION", "TLSv1.3"),
             ("sslcertmode", "PGSSLCERTMODE", "require"),
-            ("sslcrl", "PGSSLCRL", "/crl"),
-            ("sslcrldir", "PGSSLCRLDIR", "/crl"),
             ("service", "PGSERVICE", "app"),
         ] {
             let error = with(&[], &format!("postgres://app@h?{parameter}={value}")).unwrap_err();
             assert!(error.contains(parameter), "{error}");
             let error = with(&[(variable, value)], "postgres://app@h").unwrap_err();
             assert!(error.contains(variable), "{error}");
+        }
+        for (parameter, variable) in [("sslcrl", "PGSSLCRL"), ("sslcrldir", "PGSSLCRLDIR")] {
+            let url = "postgres://app@h?sslmode=verify-full";
+            assert!(with(&[], &format!("{url}&{parameter}=/")).unwrap_err().contains(parameter));
+            assert!(with(&[(variable, "/")], url).unwrap_err().contains(variable));
         }
         assert!(with(&[("PGSERVICE", "app")], "postgres://app@h?sslmode=require").is_ok());
         let private =
@@ -504,9 +525,8 @@ mod tests {
             ("postgres://a:hun#ter2@h/x", "%23"),
             ("postgres://a:hunter2@h?pool=3", "\"pool\" is not known"),
             ("postgres://a:hunter2@h?sslmode=strict", "verify-full"),
-            ("postgres://a:hunter2@h?sslrootcert=/x", "sslmode=verify-full"),
+            ("postgres://a:hunter2@h?sslrootcert=/", "sslmode=verify-full"),
             ("postgres://a:hunter2@h?sslmode=require&sslrootcert=system", "sslmode=verify-full"),
-            ("postgres://a:hunter2@h?sslmode=require&sslcert=/x", "sslkey"),
             ("postgres://a:hunter2@h?broadcast=1", "on or off"),
             ("postgres://a:hunter2@h?connect_timeout=x", "a number for connect_timeout"),
             ("postgres://a:hunter2@h?service=app", "write its host"),

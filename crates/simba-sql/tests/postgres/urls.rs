@@ -74,6 +74,20 @@ fn each_mode_of_tls_checks_what_it_checks_for_psql() {
 }
 
 #[test]
+fn a_missing_ca_file_is_verified_from_its_arrival_even_while_it_is_replaced() {
+    let (certificates, others) = (Certificates::new(), Certificates::new());
+    let server = Postgres::start_with_tls(&certificates);
+    let directory = tempfile::tempdir().expect("a directory");
+    let ca = directory.path().join("ca.pem");
+    let store = store(&format!("{}?sslmode=require&sslrootcert={}", server.url("postgres"), ca.display()));
+    fs::copy(others.ca(), &ca).expect("a file of ours");
+    Node::open(store.clone()).expect_err("another CA");
+    fs::remove_file(&ca).expect("a file of ours");
+    let failure = Node::open(store).expect_err("still the other CA");
+    assert!(failure.message.contains("sslrootcert=FILE"), "{failure}");
+}
+
+#[test]
 fn a_login_may_be_a_certificate_or_a_line_of_the_password_file() {
     let certificates = Certificates::for_hosts(&["ada"]);
     let directory = tempfile::tempdir().expect("a directory");
@@ -103,6 +117,13 @@ fn a_login_may_be_a_certificate_or_a_line_of_the_password_file() {
     assert!(node(&url("ada", &identity)).take("a", PLENTY).is_ok());
     let failure = Node::open(store(&url("ada", "?sslmode=require"))).expect_err("no certificate");
     assert_eq!(failure.kind, FailureKind::Denied, "{failure}");
+
+    // A missing certificate may come later.
+    let late = directory.path().join("late.pem");
+    let early = store(&url("ada", &identity.replace(&cert, &late.display().to_string())));
+    assert_eq!(Node::open(early.clone()).expect_err("no certificate yet").kind, FailureKind::Denied);
+    fs::copy(&cert, &late).expect("a file of ours");
+    Node::open(early).expect("a login with the certificate");
 
     // A URL that asks for no TLS leads to a server that demands it, as with psql.
     assert!(node(&url("eve", "")).take("c", PLENTY).is_ok());

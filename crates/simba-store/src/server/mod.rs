@@ -38,4 +38,4 @@ pub use steps::Steps;
 pub use store_url::{
     Address, CertificateCheck, Password, StoreKind, StoreKind as Kind, StoreUrl, TlsFiles, UrlError,
 };
-pub use tls::{LoadedTls, Tls, TlsParameters, cryptography, tls_error};
+pub use tls::{LoadedTls, Tls, TlsParameters, cryptography, is_missing, tls_error};

@@ -48,6 +48,8 @@ pub struct Tls {
     /// What the client verifies.
     pub check: CertificateCheck,
     parameters: TlsParameters,
+    /// What the client verifies without the CA file, if files may be missing.
+    fallback: Option<CertificateCheck>,
     last: Arc<Mutex<Option<Arc<LoadedTls>>>>,
 }
 
@@ -74,7 +76,28 @@ impl Tls {
     #[must_use]
     pub fn new(files: TlsFiles, check: CertificateCheck, parameters: TlsParameters) -> Self {
         let check = if files.ca.is_some() { check.max(CertificateCheck::Authority) } else { check };
-        Self { files, check, parameters, last: Arc::default() }
+        Self { files, check, parameters, fallback: None, last: Arc::default() }
+    }
+
+    /// Like [`new`](Self::new), with libpq's rules for a file that does not exist: the client goes without its certificate, and without
+    /// the CA unless `check` needs one. A file that has been used once stays required.
+    #[must_use]
+    pub fn with_optional_files(files: TlsFiles, check: CertificateCheck, parameters: TlsParameters) -> Self {
+        Self { fallback: Some(check), ..Self::new(files, check, parameters) }
+    }
+
+    /// The files that a new connection uses, and what it verifies.
+    #[must_use]
+    pub fn in_effect(&self) -> (TlsFiles, CertificateCheck) {
+        let Some(fallback) = self.fallback else { return (self.files.clone(), self.check) };
+        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let needs_ca =
+            fallback != CertificateCheck::Nothing || last.as_ref().is_some_and(|last| !last.cas.is_empty());
+        let needs_identity = last.is_some_and(|last| last.identity.is_some());
+        let ca = self.files.ca.clone().filter(|ca| needs_ca || !is_missing(ca));
+        let identity = self.files.identity.clone().filter(|(cert, _)| needs_identity || !is_missing(cert));
+        let check = if ca.is_some() { self.check } else { fallback };
+        (TlsFiles { ca, identity }, check)
     }
 
     /// Reads the files. Call it for each connection, so that renewed files take effect. While a file is being replaced and cannot be
@@ -93,7 +116,8 @@ impl Tls {
 
     fn read(&self) -> Result<LoadedTls, String> {
         let [ca, cert, key] = self.parameters.files;
-        let cas = match (&self.files.ca, self.check) {
+        let (files, check) = self.in_effect();
+        let cas = match (&files.ca, check) {
             (Some(path), _) => parse_file(ca, path, certificates)?.0,
             (None, CertificateCheck::Nothing) => Vec::new(),
             (None, CertificateCheck::Identity) => system_cas(),
@@ -105,13 +129,13 @@ impl Tls {
                 ));
             }
         };
-        let verifier = Arc::new(Verifier::new(self.check, &cas));
+        let verifier = Arc::new(Verifier::new(check, &cas));
         let builder = ClientConfig::builder_with_provider(Arc::new(cryptography()))
             .with_safe_default_protocol_versions()
             .map_err(|error| format!("cannot set up TLS: {error}"))?
             .dangerous()
             .with_custom_certificate_verifier(verifier.clone());
-        let Some((cert_path, key_path)) = &self.files.identity else {
+        let Some((cert_path, key_path)) = &files.identity else {
             return Ok(LoadedTls {
                 client: builder.with_no_client_auth().into(),
                 verifier,
@@ -135,6 +159,13 @@ impl LoadedTls {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         TlsConnector::from(Arc::clone(&self.client)).connect(name, stream).await
     }
+}
+
+/// Whether a file is known not to exist. One that this user cannot reach may exist.
+#[must_use]
+pub fn is_missing(path: &Path) -> bool {
+    path.metadata()
+        .is_err_and(|error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory))
 }
 
 type Parsed<T> = Result<T, Box<dyn Error>>;
