@@ -10,7 +10,7 @@ use simba::{
 use crate::{
     duration::show,
     exit::{Exit, UNAVAILABLE},
-    http, identity, log, lost_data,
+    http, identity, library_log, log, lost_data,
     lost_lease::LostLeases,
     output, sd_notify,
     secret::hide_in_url,
@@ -20,6 +20,33 @@ use crate::{
 
 /// How long a process that got no session waits for its client to close.
 const CLOSE_WITHOUT_SESSION: Duration = Duration::from_millis(200);
+
+/// The events that the CLI reports in its own words: here, in the modules that `connect_as` calls, or as the result of a command. The
+/// library's warnings about them would be duplicates.
+pub(crate) const REPORTED: &[&str] = &[
+    "GroupHeldUp",
+    "HistoryNotSaved",
+    "LockedOut",
+    "NotAdvertised",
+    "OpenFailed",
+    "PatternCaution",
+    "PatternsDiffer",
+    "ReleaseFailed",
+    "RunAbandoned",
+    "RunCutOff",
+    "RunFinished",
+    "ScheduleHeldUp",
+    "SessionSuspended",
+    "Stalled",
+    "StoreChanged",
+    "TermLost",
+    "TokenNotRaised",
+    "TokenRaised",
+    "TokenRegressed",
+    "Undrainable",
+    "WatchEnded",
+    "WorkFailed",
+];
 
 /// How long to wait for the first session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,14 +101,14 @@ pub(crate) async fn connect_as(
     }
     builder = builder.drainable(drainable == Drainable::Yes);
     // A short run on a host without a directory for sockets is no reason for a mail by cron.
-    let is_service = patience == Patience::Endless || log::style().verbose;
+    let is_service = patience == Patience::Endless || log::style().verbose || log::style().json;
     // One function, since each has a thread of its own.
     let (mut outage, mut held_up) = (Outage::default(), String::new());
     let mut lost = LostLeases::default();
     let mut warned_of_watch: bool = false;
     builder = builder.on_event(move |event| {
         if log::style().verbose {
-            log::warn(format!("{event:?}"));
+            log::notice(format!("{event:?}"));
         }
         identity::report_change(event);
         lost_data::tell(event);
@@ -96,7 +123,7 @@ pub(crate) async fn connect_as(
                 log::warn(format!("`simba step-down` and `simba drain` cannot reach this process: {why}"));
             }
             Event::WatchEnded { failure, .. }
-                if is_service && is_lasting(failure) && !std::mem::replace(&mut warned_of_watch, true) =>
+                if is_lasting(failure) && !std::mem::replace(&mut warned_of_watch, true) =>
             {
                 log::warn(format!(
                     "cannot subscribe to lease releases, so a handover may take up to one renew interval: {failure}"
@@ -105,7 +132,7 @@ pub(crate) async fn connect_as(
             _ => {}
         }
     });
-    let client = builder.build()?;
+    let client = library_log::follow(|| builder.build())?;
     watchdog::follow(&client);
     http::follow(&client);
     let connected = session(&client, settings, patience).await;
@@ -128,7 +155,7 @@ fn report_outage(outage: &mut Outage, event: &Event) {
         }
         Some(OutageChange::Ends(text)) => {
             sd_notify::trouble(None);
-            log::warn(text);
+            log::notice(text);
         }
         None => {}
     }
@@ -161,6 +188,8 @@ fn report_incident(held_up: &mut String, event: &Event) {
             name.as_str(),
             output::instant(*planned),
         )),
+        Event::GroupHeldUp { why, .. } => log::warn(why),
+        Event::Lagged(lost) => log::warn(format!("skipped {lost} events, which may include warnings")),
         Event::HistoryNotSaved { name, why } => {
             log::warn(format!("cannot write the history of {:?}; its runs continue: {why}", name.as_str()));
         }

@@ -31,7 +31,7 @@ pub(crate) fn report(found: &Identity) {
 
 fn report_new(found: &Identity) {
     if let IdentityState::Born(_) = found.state {
-        log::warn(birth(&found.place));
+        log::notice(birth(&found.place));
     }
 }
 

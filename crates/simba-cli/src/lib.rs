@@ -13,7 +13,7 @@
 //! | `screen` | the screen of `simba top` |
 //! | `http` | the HTTP server and authentication for the web UI, health checks and metrics |
 //! | `demo` | `simba demo`, its nodes, and the checker that the tests share |
-//! | `log`, `output`, `panics` | messages on standard error, data on standard output |
+//! | `log`, `library_log`, `output`, `panics` | messages on standard error, data on standard output |
 
 mod address;
 mod args;
@@ -29,6 +29,7 @@ mod http;
 mod identity;
 mod keeper;
 mod key;
+mod library_log;
 mod log;
 mod lost_data;
 mod lost_lease;
@@ -80,7 +81,10 @@ fn run(version: &'static str) -> ExitCode {
     };
     let Cli { global, .. } = &cli;
     log::set(Style { json: global.log_format == Format::Json, quiet: global.quiet, verbose: global.verbose });
-    dispatch(cli).and_then(output::complete).unwrap_or_else(|exit| {
+    library_log::begin();
+    let result = dispatch(cli).and_then(output::complete);
+    library_log::finish();
+    result.unwrap_or_else(|exit| {
         if !exit.message.is_empty() {
             log::error(&exit.message, exit.code);
         }

@@ -8,7 +8,7 @@ use std::{
     fmt::Display,
     io::{self, Write},
     sync::{
-        OnceLock,
+        Mutex, OnceLock, PoisonError,
         atomic::{AtomicU64, Ordering},
         mpsc::{Receiver, SyncSender, sync_channel},
     },
@@ -57,15 +57,25 @@ pub(crate) fn format_flags() -> &'static [&'static str] {
     if style().json { &["--log-format", "json"] } else { &[] }
 }
 
-/// Prints a message even with `--quiet`. In JSON both kinds of messages have the level `info`.
+/// Prints a message of this level, even with `--quiet`.
+pub(crate) fn at(level: &'static str, text: impl Display) {
+    write(render(level, &hide_in_text(&text.to_string()), None));
+}
+
+/// Prints that something is wrong. Operators alert on these messages.
 pub(crate) fn warn(text: impl Display) {
-    write(render("info", &hide_in_text(&text.to_string()), None));
+    at("warning", text);
+}
+
+/// Prints a message that needs no alert, even with `--quiet`.
+pub(crate) fn notice(text: impl Display) {
+    at("info", text);
 }
 
 /// Prints a message unless `--quiet`.
 pub(crate) fn info(text: impl Display) {
     if !style().quiet {
-        warn(text);
+        notice(text);
     }
 }
 
@@ -73,7 +83,7 @@ pub(crate) fn info(text: impl Display) {
 pub(crate) fn detail(text: impl Display) {
     let Style { json, verbose, .. } = style();
     if verbose {
-        warn(text);
+        notice(text);
     } else if json {
         info(text);
     }
@@ -155,8 +165,32 @@ enum Entry {
 
 static LOG: OnceLock<Option<SyncSender<Entry>>> = OnceLock::new();
 static LOST: AtomicU64 = AtomicU64::new(0);
+/// The messages since [`hold`].
+static HELD: Mutex<Option<Vec<String>>> = Mutex::new(None);
+
+/// Keeps messages back until [`resume`]. They would damage a screen on the same terminal, and vanish with it.
+pub(crate) fn hold() {
+    HELD.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default();
+}
+
+/// Prints the messages that were kept back.
+pub(crate) fn resume() {
+    take_held().into_iter().for_each(write);
+}
+
+pub(crate) fn take_held() -> Vec<String> {
+    HELD.lock().unwrap_or_else(PoisonError::into_inner).take().unwrap_or_default()
+}
 
 fn write(text: String) {
+    if let Some(held) = &mut *HELD.lock().unwrap_or_else(PoisonError::into_inner) {
+        if held.len() < QUEUE {
+            held.push(text);
+        } else {
+            LOST.fetch_add(1, Ordering::Relaxed);
+        }
+        return;
+    }
     let log = LOG.get_or_init(|| {
         let (sender, entries) = sync_channel(QUEUE);
         let thread = thread::Builder::new().name("simba-log".to_owned());
@@ -190,7 +224,7 @@ fn write_all(entries: &Receiver<Entry>) {
         let lost = LOST.swap(0, Ordering::Relaxed);
         if lost > 0 {
             let text = format!("dropped {lost} log messages because standard error was blocked");
-            drop(io::stderr().write_all(render("info", &text, None).as_bytes()));
+            drop(io::stderr().write_all(render("warning", &text, None).as_bytes()));
         }
     }
 }

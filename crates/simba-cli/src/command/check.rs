@@ -36,7 +36,7 @@ fn ask(socket: Option<OsString>, min: Duration) -> Result<ExitCode, Exit> {
         return Err(Exit::new(LOST, text));
     }
     if log::style().verbose {
-        log::warn(format!("the lease is valid for {}", show(left)));
+        log::notice(format!("the lease is valid for {}", show(left)));
     }
     Ok(ExitCode::SUCCESS)
 }

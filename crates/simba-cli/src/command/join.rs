@@ -6,7 +6,7 @@ use std::{process::ExitCode, rc::Rc, time::Duration};
 
 use rustix::process::Signal;
 use simba::{
-    Event, Interrupt,
+    Interrupt,
     group::{GroupTask, NameTooLong, Partition, groups},
 };
 use tokio::{
@@ -149,7 +149,6 @@ async fn stand_by(
     absences: &mut Absences,
 ) -> Result<LeaveReason, Exit> {
     let (relay, _) = broadcast::channel::<Caught>(64);
-    let mut events = keeper.client.events();
     let mut commands: JoinSet<(Outcome, Duration)> = JoinSet::new();
     let mut leaving: Option<LeaveReason> = None;
     ready("a member of the group");
@@ -193,11 +192,6 @@ async fn stand_by(
                 commands.spawn_local(run(Rc::clone(keeper), partition, signals, done));
             }
             exit = keeper.locked_out(), if commands.is_empty() => return Err(exit),
-            Some(event) = events.next() => {
-                if let Event::GroupHeldUp { why, .. } = event {
-                    log::info(why);
-                }
-            }
         }
     }
 }

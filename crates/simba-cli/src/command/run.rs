@@ -353,7 +353,7 @@ async fn hold(term: &Term, left: Duration, progress_timeout: Option<Duration>, s
     }
     if log::style().verbose {
         let name = term.name().as_str();
-        log::warn(format!("the command has exited; holding {name:?} for another {}", show(left)));
+        log::notice(format!("the command has exited; holding {name:?} for another {}", show(left)));
     }
     let report_progress = async {
         loop {

@@ -125,6 +125,9 @@ impl Drop for Terminal {
 
 fn enter() -> io::Result<()> {
     enable_raw_mode()?;
+    if io::stderr().is_terminal() {
+        log::hold();
+    }
     execute!(io::stdout(), EnterAlternateScreen, Hide, DisableLineWrap).inspect_err(|_| give_back())
 }
 
@@ -132,6 +135,7 @@ fn give_back() {
     // The terminal may have gone.
     execute!(io::stdout(), EnableLineWrap, Show, LeaveAlternateScreen).ok();
     disable_raw_mode().ok();
+    log::resume();
 }
 
 fn meaning(key: KeyEvent) -> Option<Input> {

@@ -103,6 +103,7 @@ struct Log {
 }
 
 impl Log {
+    /// A warning has the name of its event, so that a program that reports the event itself can leave it out.
     fn write(&mut self, Entry { event, is_routine }: &Entry) {
         let node = &*self.node;
         match event {
@@ -111,7 +112,7 @@ impl Log {
             }
             Event::StoreChanged { place, before, id } => {
                 warn!(
-                    node, %place, %before, %id,
+                    name: "StoreChanged", node, %place, %before, %id,
                     "the store's identity changed, so it was emptied or replaced; nodes that still use the old store may own the same leases"
                 );
             }
@@ -124,20 +125,23 @@ impl Log {
             }
             Event::OpenFailed { failure, retry_in } => {
                 self.warned = true;
-                warn!(node, %failure, ?retry_in, "cannot open a session; retrying");
+                warn!(name: "OpenFailed", node, %failure, ?retry_in, "cannot open a session; retrying");
             }
             Event::LockedOut { failure, lasted } => {
-                error!(node, %failure, ?lasted, "the store denies this node access; it cannot lead until its credentials or privileges are fixed");
+                error!(
+                    name: "LockedOut", node, %failure, ?lasted,
+                    "the store denies this node access; it cannot lead until its credentials or privileges are fixed"
+                );
             }
             Event::SessionLeaseShortened { session, requested, granted, period } => {
                 warn!(
-                    node, %session, ?requested, ?granted, ?period,
+                    name: "SessionLeaseShortened", node, %session, ?requested, ?granted, ?period,
                     "the store grants a shorter lease duration than requested; renewing more often"
                 );
             }
             Event::SessionSuspended { session, failure } => {
                 if !std::mem::replace(&mut self.warned, true) {
-                    warn!(node, %session, %failure, "a keep-alive failed; terms stay valid until the deadline");
+                    warn!(name: "SessionSuspended", node, %session, %failure, "a keep-alive failed; terms stay valid until the deadline");
                 }
             }
             Event::SessionResumed { session } => {
@@ -154,7 +158,7 @@ impl Log {
                     SessionEnd::Expired => "the store ended the session (expiry or eviction)",
                     SessionEnd::DeadlinePassed | SessionEnd::Closed => "no renewal succeeded in time",
                 };
-                warn!(node, %session, "{why}; opening a new session");
+                warn!(name: "SessionEnded", node, %session, "{why}; opening a new session");
             }
             Event::Elected { name, token } if *is_routine => {
                 debug!(node, lease = %name, %token, "elected");
@@ -169,13 +173,16 @@ impl Log {
             }
             Event::Revoked { name, token, reason } => info!(node, lease = %name, %token, %reason, "revoked"),
             Event::TermLost { name, token, loss } => {
-                warn!(node, lease = %name, %token, reason = %loss.reason, "lost the lease: {loss}");
+                warn!(name: "TermLost", node, lease = %name, %token, reason = %loss.reason, "lost the lease: {loss}");
             }
             Event::Stalled { name, token, idle } => {
-                warn!(node, lease = %name, %token, ?idle, "the work reported no progress within its timeout; stepping down");
+                warn!(
+                    name: "Stalled", node, lease = %name, %token, ?idle,
+                    "the work reported no progress within its timeout; stepping down"
+                );
             }
             Event::NotAdvertised { name, why } => {
-                warn!(node, lease = %name, %why, "cannot publish this node's address; retrying");
+                warn!(name: "NotAdvertised", node, lease = %name, %why, "cannot publish this node's address; retrying");
             }
             Event::Refused { name, held } => {
                 let holder = held.holder.as_ref().map(tracing::field::display);
@@ -185,20 +192,20 @@ impl Log {
                 debug!(node, names = names.len(), %failure, "could not acquire the leases; retrying");
             }
             Event::ReleaseFailed { failure } => {
-                warn!(node, %failure, "could not release a lease; retrying until the session ends");
+                warn!(name: "ReleaseFailed", node, %failure, "could not release a lease; retrying until the session ends");
             }
             Event::TokenRegressed { name, seen, given } => {
                 error!(
-                    node, lease = %name, %seen, %given,
+                    name: "TokenRegressed", node, lease = %name, %seen, %given,
                     "the store issued a lower token than this node has already seen, so it has lost data; raising the token"
                 );
             }
             Event::TokenRaised { name, token } => {
-                warn!(node, lease = %name, %token, "raised the token of the lease; the next term gets a higher one");
+                warn!(name: "TokenRaised", node, lease = %name, %token, "raised the token of the lease; the next term gets a higher one");
             }
             Event::TokenNotRaised { name, seen, failure } => {
                 error!(
-                    node, lease = %name, %seen, %failure,
+                    name: "TokenNotRaised", node, lease = %name, %seen, %failure,
                     "could not raise the token of the lease; retrying; to raise it manually, run: simba tokens raise {name} --above {seen}"
                 );
             }
@@ -209,14 +216,14 @@ impl Log {
                 info!(node, ?left, "this host is drained; handing over all leases and acquiring no new ones")
             }
             Event::Undrainable { why } => {
-                warn!(node, %why, "`simba drain` and `simba step-down` cannot reach this process; retrying");
+                warn!(name: "Undrainable", node, %why, "`simba drain` and `simba step-down` cannot reach this process; retrying");
             }
             Event::WorkStarted { name, token } => debug!(node, lease = %name, %token, "work started"),
             Event::WorkFinished { name, token, interrupted } => {
                 debug!(node, lease = %name, %token, interrupted, "work finished");
             }
             Event::WorkFailed { name, token, error, failures } => {
-                warn!(node, lease = %name, %token, %error, failures, "work failed");
+                warn!(name: "WorkFailed", node, lease = %name, %token, %error, failures, "work failed");
             }
             Event::RunStarted { name, token, planned, missed } => {
                 debug!(node, lease = %name, %token, ?planned, missed, "run started");
@@ -225,48 +232,61 @@ impl Log {
                 debug!(node, lease = %name, %token, ?planned, "run finished");
             }
             Event::RunFinished { name, token, planned, error: Some(error) } => {
-                warn!(node, lease = %name, %token, ?planned, %error, "run did not succeed; the schedule continues");
+                warn!(name: "RunFinished", node, lease = %name, %token, ?planned, %error, "run did not succeed; the schedule continues");
             }
             Event::RunCutOff { name, planned } => {
-                warn!(node, lease = %name, ?planned, "an earlier run did not finish, or could not record its result; it will not run again");
+                warn!(
+                    name: "RunCutOff", node, lease = %name, ?planned,
+                    "an earlier run did not finish, or could not record its result; it will not run again"
+                );
             }
             Event::RunAbandoned { name, planned, restarts } => {
-                warn!(node, lease = %name, ?planned, restarts, "an interrupted run has reached the restart limit; it will not run again");
+                warn!(
+                    name: "RunAbandoned", node, lease = %name, ?planned, restarts,
+                    "an interrupted run has reached the restart limit; it will not run again"
+                );
             }
             Event::HistoryNotSaved { name, why } => {
-                warn!(node, lease = %name, %why, "cannot write the run history; retrying");
+                warn!(name: "HistoryNotSaved", node, lease = %name, %why, "cannot write the run history; retrying");
             }
             Event::ScheduleHeldUp { name, why } => {
-                warn!(node, lease = %name, %why, "the schedule cannot continue for now")
+                warn!(name: "ScheduleHeldUp", node, lease = %name, %why, "the schedule cannot continue for now")
             }
             Event::PatternsDiffer { name, leader, theirs, ours } => {
                 let leader = leader.as_ref().map(tracing::field::display);
                 warn!(
-                    node, lease = %name, leader, %theirs, %ours,
+                    name: "PatternsDiffer", node, lease = %name, leader, %theirs, %ours,
                     "the leader uses a different schedule for this job, and the leader's applies; configure the same schedule on all nodes"
                 );
             }
-            Event::PatternCaution { name, what } => warn!(node, lease = %name, "{what}"),
+            Event::PatternCaution { name, what } => {
+                warn!(name: "PatternCaution", node, lease = %name, "{what}")
+            }
             Event::GroupHeldUp { name, why } => {
-                warn!(node, group = %name, %why, "the group member cannot continue for now")
+                warn!(name: "GroupHeldUp", node, group = %name, %why, "the group member cannot continue for now")
             }
             Event::ListenerPanicked { name, error } => {
-                error!(node, lease = %name, %error, "a listener panicked");
+                error!(name: "ListenerPanicked", node, lease = %name, %error, "a listener panicked");
             }
             Event::DeliveryRefused { name, token } => {
-                warn!(node, lease = %name, %token, "gave up a term: the runtime of its listener or work has shut down");
+                warn!(
+                    name: "DeliveryRefused", node, lease = %name, %token,
+                    "gave up a term: the runtime of its listener or work has shut down"
+                );
             }
             Event::WatchEnded { failure, .. }
                 if matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable)
                     && !std::mem::replace(&mut self.warned_of_watch, true) =>
             {
-                warn!(node, %failure, "cannot listen for releases, so a handover may take up to one renew interval");
+                warn!(name: "WatchEnded", node, %failure, "cannot listen for releases, so a handover may take up to one renew interval");
             }
             Event::WatchEnded { failure, retry_in } => {
                 debug!(node, %failure, ?retry_in, "release notifications stopped; polling until they resume");
             }
-            Event::EngineFailed { error } => error!(node, %error, "the engine failed"),
-            Event::Lagged(lost) => warn!(node, lost, "dropped events because logging cannot keep up"),
+            Event::EngineFailed { error } => error!(name: "EngineFailed", node, %error, "the engine failed"),
+            Event::Lagged(lost) => {
+                warn!(name: "Lagged", node, lost, "dropped events because logging cannot keep up")
+            }
         }
     }
 }

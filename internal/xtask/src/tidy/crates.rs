@@ -180,6 +180,7 @@ const TABLE: &[Allowed] = &[
             "signal-hook",
             "nix",
             "tempfile",
+            "tracing",
             "unicode-width",
         ],
     },

@@ -1,0 +1,111 @@
+//! Passes the warnings and errors that Simba's crates write to `tracing` on to the log of this process.
+//!
+//! All of them pass, except for the events that the CLI reports in its own words. So a new warning needs no change here.
+
+use std::{
+    fmt::{self, Write},
+    sync::{
+        Mutex, PoisonError,
+        mpsc::{Receiver, Sender, channel},
+    },
+    time::Duration,
+};
+
+use tracing::{
+    Event, Level, Metadata, Subscriber,
+    field::{Field, Visit},
+    span, subscriber,
+};
+
+use crate::{client::REPORTED, log};
+
+/// How long the exit waits for the last events of a client. One that was not closed has no last event.
+const PATIENCE: Duration = Duration::from_millis(200);
+
+/// Each is disconnected when the events of its client have been logged.
+static CLIENTS: Mutex<Vec<Receiver<()>>> = Mutex::new(Vec::new());
+
+/// Begins to pass the warnings on, unless the program that embeds the CLI has a subscriber.
+pub(crate) fn begin() {
+    subscriber::set_global_default(Forward { _in_use: None }).ok();
+}
+
+/// Builds a client for whose events [`finish`] waits. The threads that read them keep the subscriber of their builder until they exit.
+pub(crate) fn follow<T>(build: impl FnOnce() -> T) -> T {
+    let (in_use, finished) = channel();
+    CLIENTS.lock().unwrap_or_else(PoisonError::into_inner).push(finished);
+    subscriber::with_default(Forward { _in_use: Some(in_use) }, build)
+}
+
+/// Waits until the events of closed clients have been logged. A short command would exit before its last warning.
+pub(crate) fn finish() {
+    for finished in CLIENTS.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
+        finished.recv_timeout(PATIENCE).ok();
+    }
+}
+
+struct Forward {
+    _in_use: Option<Sender<()>>,
+}
+
+impl Subscriber for Forward {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        // The drivers' own logs may show secrets.
+        let is_ours = metadata.is_event() && metadata.target().starts_with("simba");
+        is_ours && *metadata.level() <= Level::WARN && !REPORTED.contains(&metadata.name())
+    }
+
+    fn event(&self, event: &Event<'_>) {
+        let mut text = Text::default();
+        event.record(&mut text);
+        let level = if *event.metadata().level() == Level::ERROR { "error" } else { "warning" };
+        log::at(level, text.message + &text.fields);
+    }
+
+    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
+        span::Id::from_u64(1)
+    }
+    fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
+    fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
+    fn enter(&self, _: &span::Id) {}
+    fn exit(&self, _: &span::Id) {}
+}
+
+#[derive(Default)]
+struct Text {
+    message: String,
+    fields: String,
+}
+
+impl Visit for Text {
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        match field.name() {
+            "message" => write!(self.message, "{value:?}"),
+            // This process has only one.
+            "node" => Ok(()),
+            name => write!(self.fields, "; {name} {value:?}"),
+        }
+        .unwrap_or_default();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_warning_passes_without_its_password_and_waits_while_the_screen_is_up() {
+        log::hold();
+        subscriber::with_default(Forward { _in_use: None }, || {
+            let url = "redis://ada:s3cret@cache/1";
+            tracing::warn!(target: "simba_new_store", node = "a", %url, "probe: slow");
+            tracing::error!(target: "simba::new", "probe: broken");
+            tracing::info!(target: "simba::new", "probe: no warning");
+            tracing::warn!(target: "driver", "probe: not ours");
+            tracing::warn!(name: "TermLost", target: "simba::client::log", "probe: reported by the CLI");
+        });
+        let mut held = log::take_held();
+        held.retain(|line| line.contains("probe: "));
+        assert_eq!(held, ["simba: probe: slow; url redis://ada:***@cache/1\n", "simba: probe: broken\n"]);
+    }
+}
