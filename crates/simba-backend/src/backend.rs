@@ -3,9 +3,9 @@
 use crate::{
     Acquired, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken, Forced,
     ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection,
-    KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion,
-    RecordWrite, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
-    record::unsupported,
+    KeepAlive, LeaseName, MissingAdditions, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery,
+    RecordVersion, RecordWrite, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile,
+    Version, record::unsupported,
 };
 use alloc::sync::Arc;
 use core::{fmt, future::Future, time::Duration};
@@ -316,6 +316,18 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     fn check_schema(&self, limit: Duration) -> impl Future<Output = Result<SchemaState, Failure>> + Send {
         let _unused = limit;
         core::future::ready(Ok(SchemaState::NotNeeded))
+    }
+
+    /// Checks whether this user can use the optional parts of a schema that is [present](SchemaState::Present). Changes nothing.
+    ///
+    /// # Errors
+    /// A [`Failure`].
+    fn check_additions(
+        &self,
+        limit: Duration,
+    ) -> impl Future<Output = Result<MissingAdditions, Failure>> + Send {
+        let _unused = limit;
+        core::future::ready(Ok(MissingAdditions::new()))
     }
 
     /// Creates the tables if they are missing. Many processes may do so at once.

@@ -34,6 +34,7 @@ macro_rules! with_calls {
             claim_unless(session: $crate::SessionId, claim: &$a $crate::GuardedClaim) -> $crate::IfRecords<Option<$crate::Claimed>>
                 = Ok($crate::record::unsupported());
             check_schema() -> $crate::SchemaState;
+            check_additions() -> $crate::MissingAdditions = Ok($crate::MissingAdditions::new());
             apply_schema() -> ();
             identify(new: Option<$crate::StoreId>) -> $crate::Identity = Ok($crate::Identity::default());
         }

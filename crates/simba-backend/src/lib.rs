@@ -117,7 +117,7 @@ pub use reply::{
     Acquired, Forced, Grant, Held, HeldRecord, InspectQuery, Inspection, KeepAlive, LeaseRecord, Opened,
     Outcome, Owned, Released, Version, VersionStep,
 };
-pub use schema::{Schema, SchemaState};
+pub use schema::{MissingAdditions, Schema, SchemaState};
 pub use session::{Owner, SessionId, SessionIdError};
 pub use token::{FencingToken, TokenError};
 pub use turnstile::{Admission, SharedTurnstile, Turnstile};

@@ -1,6 +1,8 @@
 //! The tables of a store that needs some.
 
-use alloc::string::String;
+use alloc::{string::String, vec::Vec};
+
+use crate::Finding;
 
 /// The statements that create a store's tables and grant access to them, for applying them manually.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,3 +27,6 @@ pub enum SchemaState {
     /// It has damaged tables or those of another version, described here.
     Other(String),
 }
+
+/// A finding for each optional part of the schema that is missing, or on which the user lacks privileges.
+pub type MissingAdditions = Vec<Finding>;

@@ -368,10 +368,10 @@ impl Backend for EtcdBackend {
     /// etcd has no tables, only permissions.
     fn schema(&self) -> Option<Schema> {
         let grants = format!(
-            "# A user with only the permissions that leases need; etcdctl asks for its password.\n\
-             etcdctl role add simba\n\
+            "# A user with only the permissions that leases need; etcdctl asks for the password of a new one.\n\
+             etcdctl role get simba >/dev/null 2>&1 || etcdctl role add simba\n\
              etcdctl role grant-permission simba --prefix=true readwrite {}\n\
-             etcdctl user add simba\n\
+             etcdctl user get simba >/dev/null 2>&1 || etcdctl user add simba\n\
              etcdctl user grant-role simba simba\n",
             self.config().prefix
         );

@@ -413,9 +413,12 @@ impl Backend for RedisBackend {
 
     /// Redis has no tables. The grants are for servers with users.
     fn schema(&self) -> Option<Schema> {
+        // The SHA-256 of the placeholder. Redis refuses to remove a password that is not there, so the command adds it first.
+        const UNSET: &str = "0be64ae89ddd24e225434de95d501711339baeee18f009ba9b4369af27d30d60";
         let grants = format!(
-            "# A user with exactly the permissions that Simba needs. Choose the password yourself.\n\
-             ACL SETUSER simba on >PASSWORD resetkeys ~{prefix}* resetchannels &{prefix}* -@all \
+            "# A user with exactly the permissions that Simba needs. An existing user keeps its passwords.\n\
+             # For a new user, replace the placeholder after the > sign. The hashes keep the placeholder from becoming a password.\n\
+             ACL SETUSER simba on #{UNSET} >PASSWORD !{UNSET} resetkeys ~{prefix}* resetchannels &{prefix}* -@all \
              +eval +evalsha +time +hset +hsetnx +hget +hmget +hexists +hkeys +hlen +hdel +hincrby \
              +zadd +zrangebylex +zrem +unlink +pexpire +publish +subscribe +unsubscribe +ping +role +select \
              +cluster|slots +cluster|keyslot +info +config|get\n",

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Failure, FailureKind, IfRecords, NoRecords};
+use simba_backend::{Failure, FailureKind, Finding, IfRecords, Level, MissingAdditions, NoRecords};
 use simba_store::{Deadline, Slot};
 
 use crate::blockers::Dialect;
@@ -20,6 +20,8 @@ pub(crate) struct Addition {
     pub(crate) feature: &'static str,
     /// Selects a row of text if the addition has this version or a later one, and the user may use it.
     pub(crate) find: &'static str,
+    /// Statements that change nothing. One of them selects a row, or is denied, if the user lacks a privilege that `find` does not check.
+    pub(crate) probes: &'static [&'static str],
     /// Installs or upgrades it. It can be repeated, and records the version last.
     pub(crate) sql: &'static str,
 }
@@ -32,6 +34,9 @@ pub(crate) trait Installer: Dialect {
         addition: &Addition,
         limit: Duration,
     ) -> impl Future<Output = Result<(), Failure>> + Send;
+
+    /// Whether this user could install additions.
+    fn may_install(slot: &Slot<Self>, deadline: Deadline) -> impl Future<Output = bool> + Send;
 }
 
 /// An addition, and whether a backend has found it.
@@ -127,9 +132,62 @@ pub(crate) async fn apply<D: Installer>(
     deadline: Deadline,
 ) -> Result<(), Failure> {
     for addition in additions {
-        if !find_or_install(slot, addition, true, deadline.left()).await? {
+        let is_found = find_or_install(slot, addition, true, deadline.left()).await?;
+        if !is_found || lacks_privileges(slot, addition, deadline).await? {
             tracing::warn!("{}", advice(slot, addition));
         }
     }
     Ok(())
+}
+
+/// Finds the additions that this user cannot use, or not yet.
+pub(crate) async fn check<D: Installer>(
+    slot: &Slot<D>,
+    additions: &[&Addition],
+    deadline: Deadline,
+) -> Result<MissingAdditions, Failure> {
+    let mut findings = Vec::new();
+    for addition in additions {
+        let feature = addition.feature;
+        let is_found = find_or_install(slot, addition, false, deadline.left()).await?;
+        if !is_found && D::may_install(slot, deadline).await {
+            let advice = "run `simba schema apply`, or their first use by this user installs them";
+            findings.push(Finding::new(Level::Note, format!("{feature} are not installed yet"), advice));
+        } else if !is_found || lacks_privileges(slot, addition, deadline).await? {
+            let text = format!(
+                "{feature} are unavailable: they are not installed, or this user lacks privileges on them"
+            );
+            let advice = "run `simba schema apply` as the owner of the tables, then the statements of `simba schema grants`";
+            findings.push(Finding::new(Level::Warn, text, advice));
+        }
+    }
+    Ok(findings)
+}
+
+/// As [`check`], for the doctor.
+pub(crate) async fn examine<D: Installer>(
+    slot: &Slot<D>,
+    additions: &[&Addition],
+    deadline: Deadline,
+) -> Vec<Finding> {
+    check(slot, additions, deadline).await.unwrap_or_else(|failure| {
+        vec![Finding::new(Level::Warn, format!("cannot check the additions to the schema: {failure}"), "")]
+    })
+}
+
+async fn lacks_privileges<D: Installer>(
+    slot: &Slot<D>,
+    addition: &Addition,
+    deadline: Deadline,
+) -> Result<bool, Failure> {
+    for probe in addition.probes {
+        match D::query(slot, (*probe).to_owned(), deadline.left()).await {
+            Ok(rows) if !rows.is_empty() => return Ok(true),
+            Err(failure) if failure.kind == FailureKind::Denied => return Ok(true),
+            // A probe may be invalid on purpose, so that it does not run.
+            Err(failure) if failure.kind != FailureKind::Unsuitable => return Err(failure),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Ok(false)
 }

@@ -312,7 +312,7 @@ impl Backend for ZooKeeperBackend {
         };
         let grants = format!(
             "{login}\
-             # Simba creates all other nodes below it with the same ACL. Leave out nodes above it that exist.\n\
+             # Simba creates all other nodes below it with the same ACL. A node that exists stays as it is.\n\
              {above}"
         );
         Some(Schema { version: 1, sql: "# ZooKeeper needs no tables.\n".to_owned(), grants: Some(grants) })

@@ -55,10 +55,7 @@ pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> 
     let Examination { findings, tokens } = examined;
     match format {
         Format::Json => {
-            let list: Vec<_> = findings
-                .iter()
-                .map(|f| serde_json::json!({ "level": word(f.level), "text": f.text, "advice": f.advice }))
-                .collect();
+            let list: Vec<_> = findings.iter().map(finding_json).collect();
             let tokens = tokens.as_ref().map(|promise| {
                 let TokenPromise { survives, reason, advice } = promise;
                 serde_json::json!({ "survives": grade(*survives), "reason": reason, "advice": advice })
@@ -150,6 +147,10 @@ async fn trial(store: &dyn DynBackend, settings: &Settings, is_absent: bool) -> 
             "no process can acquire a lease until the store accepts sessions from this user",
         ),
     }
+}
+
+pub(super) fn finding_json(finding: &Finding) -> serde_json::Value {
+    serde_json::json!({ "level": word(finding.level), "text": finding.text, "advice": finding.advice })
 }
 
 const fn word(level: Level) -> &'static str {

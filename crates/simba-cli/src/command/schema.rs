@@ -5,10 +5,10 @@ use std::{process::ExitCode, sync::Arc};
 use serde::Serialize;
 use simba::{
     Inspector,
-    backend::{DynBackend, Schema, SchemaState},
+    backend::{DynBackend, Finding, Level, Schema, SchemaState},
 };
 
-use super::confirm::Confirm;
+use super::{confirm::Confirm, doctor::finding_json};
 use crate::{
     args::SchemaCommand,
     exit::{Exit, NO},
@@ -29,7 +29,13 @@ pub(crate) fn schema(
     let Some(schema) = simba::store_schema(&settings.url)? else {
         log::info("this store has no tables");
         if matches!(what, SchemaCommand::Check) && format == Format::Json {
-            output::json(&StateJson { v: 1, state: "not_needed", found: None, needed: None });
+            output::json(&StateJson {
+                v: 1,
+                state: "not_needed",
+                found: None,
+                needed: None,
+                findings: Vec::new(),
+            });
         }
         return Ok(ExitCode::SUCCESS);
     };
@@ -110,13 +116,28 @@ struct StateJson<'a> {
     state: &'a str,
     found: Option<&'a str>,
     needed: Option<u32>,
+    /// The additions that this user cannot use.
+    findings: Vec<serde_json::Value>,
 }
 
 fn check(settings: &Settings, schema: &Schema, format: Format) -> Result<ExitCode, Exit> {
     let needed = schema.version;
     let store = store::open(settings, Open::Existing)?;
-    let state =
-        block_on(async { store.check_schema(settings.connect_timeout).await.map_err(|f| Exit::from(&f)) })?;
+    let (state, missing) = block_on(async {
+        let state = store.check_schema(settings.connect_timeout).await.map_err(|f| Exit::from(&f))?;
+        if state != SchemaState::Present {
+            return Ok((state, Vec::new()));
+        }
+        let missing = store.check_additions(settings.connect_timeout).await.unwrap_or_else(|failure| {
+            vec![Finding::new(Level::Warn, "cannot check the additions to the schema", failure.message)]
+        });
+        Ok((state, missing))
+    })?;
+    // Named leases work without them, so the exit code stays 0.
+    for Finding { level, text, advice } in &missing {
+        let print = if *level == Level::Warn { log::warn } else { log::info };
+        print(format!("{text}; {advice}"));
+    }
     let (word, found) = match &state {
         SchemaState::Present => ("present", None),
         SchemaState::NotNeeded => ("not_needed", None),
@@ -124,10 +145,12 @@ fn check(settings: &Settings, schema: &Schema, format: Format) -> Result<ExitCod
         SchemaState::Other(found) => ("other", Some(found.as_str())),
     };
     if format == Format::Json {
-        output::json(&StateJson { v: 1, state: word, found, needed: Some(needed) });
+        let findings = missing.iter().map(finding_json).collect();
+        output::json(&StateJson { v: 1, state: word, found, needed: Some(needed), findings });
     }
     let text = match &state {
-        SchemaState::Present => format!("present, version {needed}"),
+        SchemaState::Present if missing.is_empty() => format!("present, version {needed}"),
+        SchemaState::Present => format!("present, version {needed}, without some additions"),
         SchemaState::NotNeeded => "this store has no tables".to_owned(),
         SchemaState::Missing => {
             return Err(Exit::new(NO, "the tables are missing; create them with `simba schema apply`"));

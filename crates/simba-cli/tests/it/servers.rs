@@ -3,7 +3,9 @@
 mod blocked;
 mod five_views;
 mod redis_silence;
+mod upgrades;
 mod waiters;
+mod warnings;
 
 use std::fs;
 
@@ -499,7 +501,8 @@ mod on_zookeeper {
             Running::of(stage.simba(&args).env("SIMBA_URL", server.url())).wait()
         };
         let ran = run(&["--", "sleep", "3"]);
-        assert_eq!((ran.code, ran.err.lines().count()), (Some(0), 1), "only that the store is new: {ran:?}");
+        assert_eq!((ran.code, ran.err.lines().count()), (Some(0), 2), "the new store and the grant: {ran:?}");
+        assert!(ran.err.contains("grants a shorter lease duration than requested"), "{ran:?}");
         let ran = run(&["--kill-after", "20s", "--", "sleep", "1"]);
         assert_eq!(ran.code, Some(0), "{ran:?}");
         assert!(ran.err.contains("too short for --kill-after 20s"), "{ran:?}");

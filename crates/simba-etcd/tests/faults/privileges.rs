@@ -11,7 +11,8 @@ pub(crate) fn guarded(server: &Etcd) {
     server.try_ctl(&["user", "add", "root:rootpass"]).unwrap();
     server.try_ctl(&["user", "grant-role", "root", "root"]).unwrap();
     for line in schema.lines().filter(|line| !line.starts_with('#')) {
-        let line = line.replace("user add simba", "user add simba:hunter2");
+        // The server is new, so each check before `||` would fail.
+        let line = line.rsplit("|| ").next().unwrap().replace("user add simba", "user add simba:hunter2");
         let words: Vec<&str> = line.split_whitespace().skip(1).collect();
         server.try_ctl(&words).unwrap();
     }

@@ -7,7 +7,7 @@ use simba_store::{Deadline, Stays};
 
 use super::{
     connection::{Access, ConnectionSlot, MysqlConnector, run},
-    schema,
+    doctor, schema,
 };
 use crate::{
     additions::{Addition, Installer},
@@ -23,16 +23,28 @@ pub(crate) const KEYED: Addition = Addition {
     find: "select value from simba_meta where name = 'keyed_locks' and (select count(*) from information_schema.routines \
            where routine_schema = database() \
            and routine_name in ('simba_keyed_acquire', 'simba_keyed_release', 'simba_keyed_sweep')) = 3",
+    // The server checks the privileges of a statement when it prepares it, and those of a call before it counts the arguments.
+    probes: &[
+        "prepare simba_probe from 'delete from simba_lease'; deallocate prepare simba_probe",
+        "call simba_keyed_acquire()",
+        "call simba_keyed_release()",
+        "call simba_keyed_sweep()",
+    ],
     sql: include_str!("keyed.sql"),
 };
 
 /// A user sees only the tables on which it has a privilege.
 pub(crate) const RECORDS: Addition = Addition {
-    feature: "records",
+    feature: "run history and pauses",
     find: "select value from simba_meta where name = 'records' \
            and exists (select 1 from information_schema.columns where table_schema = database() and table_name = 'simba_record' \
                and privileges like '%select%') \
            and exists (select 1 from information_schema.routines where routine_schema = database() and routine_name = 'simba_if_record')",
+    probes: &[
+        "prepare simba_probe from 'insert into simba_record (version) values (1) on duplicate key update version = 1'; \
+         deallocate prepare simba_probe",
+        "call simba_if_record()",
+    ],
     sql: include_str!("records.sql"),
 };
 
@@ -56,5 +68,9 @@ impl Installer for MysqlConnector {
                 .await?;
         }
         Ok(())
+    }
+
+    async fn may_install(slot: &ConnectionSlot, deadline: Deadline) -> bool {
+        doctor::may_create(slot, deadline).await
     }
 }

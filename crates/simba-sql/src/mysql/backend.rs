@@ -332,6 +332,10 @@ impl Backend for MysqlBackend {
         identity::find_schema(&self.0.admin, limit).await
     }
 
+    async fn check_additions(&self, limit: Duration) -> Result<simba_backend::MissingAdditions, Failure> {
+        crate::additions::check(&self.0.admin, additions::ALL, Deadline::after(limit)).await
+    }
+
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
         // A connection that has seen the tables does not look again.
         let new = ConnectionSlot::new(&self.0.connector, Stays::Briefly);

@@ -12,7 +12,7 @@ use super::{
     schema,
 };
 use crate::{
-    blockers,
+    additions, blockers,
     server::{Facts, examine_schema, examine_unborn, reachable, unread_settings},
 };
 
@@ -46,13 +46,14 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
             Finding::new(Level::Note, text, "grant this user the privileges that `simba schema grants` lists")
         }
     });
+    findings.extend(additions::examine(slot, super::additions::ALL, deadline).await);
     findings.extend(blockers::examine(slot, deadline).await);
     findings.extend(split(slot.connector(), Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
 }
 
 /// Whether a session could create the tables and procedures. Preparing a statement checks its privileges, and changes nothing.
-async fn may_create(slot: &ConnectionSlot, deadline: Deadline) -> bool {
+pub(super) async fn may_create(slot: &ConnectionSlot, deadline: Deadline) -> bool {
     let ask = "prepare simba_probe from 'create table simba_probe (a int)'; deallocate prepare simba_probe; \
                select if(@@global.read_only in ('0', 'OFF'), 'writable', ''); show grants";
     let results = run(slot, ask.to_owned(), Access::Server, deadline.left()).await.unwrap_or_default();

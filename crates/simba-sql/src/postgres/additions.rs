@@ -3,26 +3,47 @@
 use std::time::Duration;
 
 use simba_backend::Failure;
+use simba_store::Deadline;
 
 use super::connection::{ConnectionSlot, PostgresConnector, call};
-use crate::additions::{Addition, Installer};
+use crate::{
+    additions::{Addition, Installer},
+    blockers::Dialect,
+};
 
 /// All that `simba schema apply` installs. `schema.rs` lists their statements and grants too.
-pub(crate) const ALL: &[&Addition] = &[&KEYED, &RECORDS];
+pub(crate) const ALL: &[&Addition] = &[&KEYED, &RECORDS, &QUEUES];
+
+/// Each connection looks for them, in `tables.rs`.
+const QUEUES: Addition = Addition {
+    feature: "wait queues",
+    find: "select value from simba_meta where key = 'queues' and to_regclass('simba_queue') is not null",
+    probes: &[
+        "select p from unnest(array['select', 'insert', 'update', 'delete']) p where not has_table_privilege('simba_queue', p)",
+        "select '' from pg_proc where proname ~ '^simba_(queue_|call|join|leave|steady|lasts|listens|expire|reap|take_rel|release_own)' \
+         and pg_function_is_visible(oid) and not has_function_privilege(oid, 'execute')",
+    ],
+    sql: super::schema::queues(),
+};
 
 pub(crate) const KEYED: Addition = Addition {
     feature: "keyed locks",
     find: "select value from simba_meta where key = 'keyed_locks' \
            and has_sequence_privilege(to_regclass('simba_keyed_token'), 'usage') \
            and has_function_privilege(to_regproc('simba_keyed_acquire'), 'execute')",
+    probes: &["select '' from pg_proc where proname ~ '^simba_keyed_' \
+               and pg_function_is_visible(oid) and not has_function_privilege(oid, 'execute')"],
     sql: include_str!("keyed.sql"),
 };
 
 /// A role that may only read them still obeys a pause.
 pub(crate) const RECORDS: Addition = Addition {
-    feature: "records",
+    feature: "run history and pauses",
     find: "select value from simba_meta where key = 'records' and has_table_privilege(to_regclass('simba_record'), 'select') \
            and has_function_privilege(to_regproc('simba_lock_record'), 'execute')",
+    probes: &[
+        "select p from unnest(array['insert', 'update']) p where not has_table_privilege('simba_record', p)",
+    ],
     sql: include_str!("records.sql"),
 };
 
@@ -40,5 +61,11 @@ impl Installer for PostgresConnector {
             addition.find, addition.sql
         );
         call(slot, false, limit, |client| async move { client.batch_execute(&sql).await }).await
+    }
+
+    async fn may_install(slot: &ConnectionSlot, deadline: Deadline) -> bool {
+        let ask = "select '' from pg_class where oid = 'simba_meta'::regclass \
+                   and pg_has_role(relowner, 'usage') and has_schema_privilege(relnamespace, 'create')";
+        Self::query(slot, ask.to_owned(), deadline.left()).await.is_ok_and(|rows| !rows.is_empty())
     }
 }

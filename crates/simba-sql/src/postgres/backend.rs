@@ -506,6 +506,10 @@ impl Backend for PostgresBackend {
         find_schema(&self.0.connector.logins, limit).await
     }
 
+    async fn check_additions(&self, limit: Duration) -> Result<simba_backend::MissingAdditions, Failure> {
+        crate::additions::check(&self.0.admin, additions::ALL, Deadline::after(limit)).await
+    }
+
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
         let deadline = Deadline::after(limit);
         connection::call(&self.0.admin, true, limit, |client| async move {

@@ -18,7 +18,7 @@ use super::{
     watch::LISTEN,
 };
 use crate::{
-    blockers,
+    additions, blockers,
     server::{Facts, examine_schema, examine_unborn, reachable, unread_settings},
 };
 
@@ -51,6 +51,7 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
         Ok(facts) => findings.extend(judge(facts, releases, config)),
         Err(failure) => findings.push(unread_settings(failure)),
     }
+    findings.extend(additions::examine(slot, super::additions::ALL, deadline).await);
     findings.extend(blockers::examine(slot, deadline).await);
     findings.extend(split(&slot.connector().logins, Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
@@ -114,7 +115,7 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
         Finding::ok("the server is the primary and accepts writes")
     });
     findings.push(if facts.is("privileges", "true") {
-        Finding::ok("the user has the privileges that Simba needs")
+        Finding::ok("the user has the privileges that leases need")
     } else {
         Finding::fail(
             "the user lacks privileges on the tables",
@@ -167,14 +168,7 @@ async fn releases(slot: &ConnectionSlot, deadline: Deadline) -> Finding {
         );
     }
     match hears_releases(slot, deadline).await {
-        Ok(true) if slot.connector().keeps_queues() => {
-            Finding::ok("waiting nodes are notified of releases immediately")
-        }
-        Ok(true) => Finding::new(
-            Level::Note,
-            "the wait queues are missing or this user may not use them, so all waiting nodes retry after each release",
-            "run `simba schema apply` as the owner of the tables",
-        ),
+        Ok(true) => Finding::ok("waiting nodes are notified of releases immediately"),
         Ok(false) => Finding::new(
             Level::Warn,
             "the connection goes through a pooler, so waiting nodes are not notified of releases",

@@ -17,8 +17,12 @@ const SQL: &str = concat!(
 /// The functions run with the privileges of the calling role.
 const GRANTS: &str = "\
 -- A role with exactly the privileges that Simba needs. If the tables are in another schema than public, write its name for public, and
--- run: alter role simba set search_path = SCHEMA.
-create role simba login; -- set a password with: \\password simba
+-- run: alter role simba set search_path = SCHEMA. An existing role keeps its password.
+do $$ begin
+    create role simba login; -- set a password with: \\password simba
+exception when duplicate_object or insufficient_privilege then
+    if sqlstate = '42501' and to_regrole('simba') is null then raise; end if;
+end $$;
 grant usage on schema public to simba;
 grant select, insert on simba_meta to simba;
 grant select, insert, update, delete on simba_session to simba;

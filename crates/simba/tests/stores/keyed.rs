@@ -203,7 +203,7 @@ fn roles_and_fenced_transactions_on_mariadb() {
     let grants = simba::store_schema(&url).unwrap().unwrap().grants.unwrap();
     let grants = grants
         .replace(" simba;", " app;")
-        .replace("user simba ", "user app ")
+        .replace("exists simba ", "exists app ")
         .replace("choose the password yourself", "app");
     let (keyed, base): (Vec<_>, Vec<_>) = grants.lines().partition(|line| line.contains("keyed"));
     wait(async {
