@@ -4,7 +4,7 @@ use serde_json::Value;
 use simba::{
     FencingToken,
     postgres::{
-        fence::check_lease,
+        fence::{LeaseCheck, check_lease},
         tokio_postgres::{NoTls, connect},
     },
 };
@@ -27,7 +27,7 @@ fn on_redis_an_outage_and_a_lost_lease_are_one_warning_each() {
     let leader = console.spawn(&["lead", "job", "--lease=3s", "--log-format=json", "--", "sleep", "600"]);
     leader.until_it_says("with token");
     server.process().freeze();
-    leader.until_it_says("lost a lease");
+    leader.until_it_says("no longer leading");
     leader.until_it_says("opening a new session");
     server.process().thaw();
     leader.until_it_says("reachable again");
@@ -35,13 +35,13 @@ fn on_redis_an_outage_and_a_lost_lease_are_one_warning_each() {
     // On a busy machine there may be further outages.
     let first = &log[..log.find("reachable again").and_then(|at| log[..at].rfind('\n')).expect("lines")];
     assert_eq!(levels(first, "cannot renew the session"), ["warning"], "{log}");
-    for part in ["lost a lease", "opening a new session"] {
+    for part in ["lost", "opening a new session"] {
         assert_eq!(levels(&log, part)[0], "warning", "{log}");
     }
     for part in ["with token", "reachable again", "created a new store"] {
         assert_eq!(levels(&log, part)[0], "info", "{log}");
     }
-    for duplicate in ["a keep-alive failed", "lost the lease: ", "cannot open a session"] {
+    for duplicate in ["a keep-alive failed", "cannot open a session; retrying"] {
         assert!(!log.contains(duplicate), "{log}");
     }
     assert!(!log.contains("canary"), "{log}");
@@ -74,15 +74,22 @@ fn on_postgres_each_command_that_terminates_a_connection_says_so_once() {
         ("taken", "run taken --wait=80s --quiet --log-format=json -- echo {}"),
     ] {
         let mut console = Console::at(server.url("postgres"));
-        let _owner = console.holder(name);
+        let owner = console.holder(name);
         let (mut client, wire) = runtime.block_on(connect(&console.url, NoTls)).expect("the server");
         runtime.spawn(wire);
         let paused = runtime.block_on(client.transaction()).expect("a transaction");
         let lease = name.parse().expect("a name");
-        runtime.block_on(check_lease(&paused, None, &lease, FencingToken::FIRST)).expect("an answer");
+        let checked = runtime.block_on(check_lease(&paused, None, &lease, FencingToken::FIRST));
+        assert_eq!(checked.expect("an answer"), LeaseCheck::Owned);
         assert_eq!(server.sql("postgres", "delete from simba_session"), "");
         let ran = console.run(&line.split(' ').collect::<Vec<_>>());
         assert!(ran.code == Some(0) && ran.json().is_object(), "{ran:?}");
         assert_eq!(levels(&ran.err, "terminated the connection"), ["warning"], "{ran:?}");
+        let lost = console.ends(owner).err;
+        assert_eq!(
+            ["lost a lease: ", "lost the lease: "].map(|part| lost.matches(part).count()),
+            [1, 0],
+            "{lost}"
+        );
     }
 }
