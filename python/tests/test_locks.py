@@ -1,5 +1,6 @@
 import asyncio
 import os
+import re
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -7,7 +8,7 @@ from contextlib import ExitStack, suppress
 from itertools import count
 
 import pytest
-from conftest import PATIENCE, TIMING
+from conftest import PATIENCE, TIMING, until
 
 import simba_lease as simba
 
@@ -73,6 +74,24 @@ def test_a_semaphore_admits_its_slots_and_refuses_another_count(connect, name):
             pass
     with b.semaphore(name, 2, wait=0) as permit:
         assert permit.is_valid
+
+
+def test_a_waiter_outlasts_a_raise_and_warns_once(connect, command, name, caplog):
+    a, b = connect("a"), connect("b")
+
+    def wait():
+        with b.semaphore(name, 1, wait=PATIENCE) as permit:
+            return permit.slot
+
+    with ThreadPoolExecutor() as pool:
+        with a.semaphore(name, 1):
+            waiter = pool.submit(wait)
+            until(lambda: re.search(r'acquire_duration_seconds_count{outcome="refused"} [1-9]', b.metrics()))
+            command("resize", name, "--slots", "2")
+        assert waiter.result() == 0
+    assert until(lambda: caplog.text.count("was raised from 1 to 2 slots")) == 1
+    with pytest.raises(simba.SimbaError, match="resize"):
+        wait()
 
 
 def test_a_loss_ends_a_sleep_and_the_block_raises(connect, revoke, name):

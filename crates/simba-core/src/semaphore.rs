@@ -12,9 +12,12 @@
 //! Each slot is a lease, and the count is a record in the store. A task tries one slot at a time. Only when it has seen every slot held
 //! does it ask for all of them, and it keeps the first that it wins.
 //!
-//! After the win it reads the count again, and *then* lists the slots. The slot becomes a permit if the count is the task's own, and fewer
+//! After the win it reads the count again, and *then* lists the slots. The slot becomes a permit if the task accepts the count, and fewer
 //! others than that are held. Of all permits that exist at one time, the one whose slot was won last has seen the others. So they are
 //! never more than the count that it read.
+//!
+//! A task accepts its own count. Once it has read that, it also accepts a higher one: the count was raised during its wait, and all its
+//! slots still exist. It keeps to those, because its work may depend on the number of the slot.
 //!
 //! A listing without removed slots stays true until the next resize, because a later winner of such a slot reads the new count. So most
 //! permits need no listing.
@@ -96,6 +99,8 @@ pub enum Step {
 pub struct Search {
     slots: u32,
     waits: bool,
+    /// Whether the task's own count was in force during its wait.
+    has_agreed: bool,
     untried: Vec<u32>,
     won: Option<u32>,
     count: Count,
@@ -108,7 +113,23 @@ impl Search {
     #[must_use]
     pub fn new(slots: u32, waits: bool, drained: Option<Count>, seed: u64) -> Self {
         let (untried, count) = ((0..slots).collect(), Count::default());
-        Self { slots, waits, untried, won: None, count, drained, rng: Rng::new(seed) }
+        Self { slots, waits, has_agreed: false, untried, won: None, count, drained, rng: Rng::new(seed) }
+    }
+
+    /// Begins again with [`Step::Read`], as a part of the same wait.
+    pub fn restart(&mut self) {
+        (self.untried, self.won) = ((0..self.slots).collect(), None);
+    }
+
+    /// Declares that the wait began under the task's own count, which an earlier search has read.
+    pub const fn agree(&mut self) {
+        self.has_agreed = true;
+    }
+
+    /// Whether the task may go on under this recorded count.
+    pub const fn accepts(&mut self, count: Count) -> bool {
+        self.has_agreed |= count.value == self.slots;
+        self.has_agreed && count.value >= self.slots
     }
 
     /// A count under which no removed slot is a permit any more.
@@ -125,8 +146,10 @@ impl Search {
     /// Takes the recorded count.
     pub fn read(&mut self, count: Count) -> Step {
         self.count = count;
+        if !self.accepts(count) {
+            return Step::Refuse(count.value);
+        }
         match self.won {
-            _ if count.value != self.slots => Step::Refuse(count.value),
             None => self.try_one(&[]),
             Some(_) if count.version == 1 || self.drained == Some(count) => Step::Admit,
             Some(_) => Step::List,
@@ -136,11 +159,11 @@ impl Search {
     /// Takes the held slots, in ascending order.
     pub fn listed(&mut self, held: &[u32]) -> Step {
         let Some(won) = self.won else { return self.try_one(held) };
-        if held.iter().all(|slot| *slot < self.slots) {
+        if held.iter().all(|slot| *slot < self.count.value) {
             self.drained = Some(self.count);
         }
         let others = held.iter().filter(|slot| **slot != won).count();
-        if others < self.slots as usize { Step::Admit } else { Step::Full }
+        if others < self.count.value as usize { Step::Admit } else { Step::Full }
     }
 
     /// Takes the slot that the task has won, if any.

@@ -94,6 +94,27 @@ pub struct Family {
     pub longest: Option<Duration>,
 }
 
+/// Returns the families in a result of [`Inspector::leases`] for the prefix [`LeaseName::KEYED`], sorted by name.
+#[must_use]
+pub fn families(records: &[LeaseRecord]) -> Vec<Family> {
+    let mut families: BTreeMap<&str, (Family, BTreeSet<SessionId>)> = BTreeMap::new();
+    for record in records {
+        let Some(name) = record.name.family() else { continue };
+        let (family, sessions) = families.entry(name).or_default();
+        if let Some(held) = &record.held {
+            family.held += 1;
+            family.longest = family.longest.max(Some(held.held_for));
+            sessions.insert(held.session);
+        }
+    }
+    let named = |(name, (family, sessions)): (&str, (Family, BTreeSet<SessionId>))| Family {
+        name: name.to_owned(),
+        sessions: sessions.len(),
+        ..family
+    };
+    families.into_iter().map(named).collect()
+}
+
 /// Keyed locks, which [`leases`](Self::leases) omits.
 impl Inspector {
     /// Returns every family that was ever used, sorted by name. The cost depends only on the number of keys that are held.
@@ -104,23 +125,24 @@ impl Inspector {
     /// # Cancel safety
     /// As for [`page`](Self::page).
     pub async fn families(&self) -> Result<Vec<Family>, Error> {
-        let records = self.leases(LeaseName::KEYED).await?;
-        let mut families: BTreeMap<&str, (Family, BTreeSet<SessionId>)> = BTreeMap::new();
-        for record in &records {
-            let Some(name) = record.name.family() else { continue };
-            let (family, sessions) = families.entry(name).or_default();
-            if let Some(held) = &record.held {
-                family.held += 1;
-                family.longest = family.longest.max(Some(held.held_for));
-                sessions.insert(held.session);
-            }
+        Ok(families(&self.leases(LeaseName::KEYED).await?))
+    }
+
+    /// Like [`leases`](Self::leases), followed by the keyed locks that are held. A keyed lock matches if its name or its family begins
+    /// with `prefix`.
+    ///
+    /// # Errors
+    /// As for [`page`](Self::page).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn leases_and_keys(&self, prefix: &str) -> Result<Vec<LeaseRecord>, Error> {
+        let mut all = self.leases(prefix).await?;
+        if !prefix.starts_with(LeaseName::KEYED) {
+            all.extend(self.leases(&[LeaseName::KEYED, prefix].concat()).await?);
         }
-        let named = |(name, (family, sessions)): (&str, (Family, BTreeSet<SessionId>))| Family {
-            name: name.to_owned(),
-            sessions: sessions.len(),
-            ..family
-        };
-        Ok(families.into_iter().map(named).collect())
+        all.retain(|record| record.held.is_some() || !record.name.is_keyed());
+        Ok(all)
     }
 
     /// Returns the locks of a family that are held. [`LeaseName::key`] shows their keys.

@@ -5,8 +5,8 @@
 //!
 //! | rule | what must hold |
 //! |---|---|
-//! | limit | a search that began after the last resize does not make the permits exceed the count |
-//! | count | a task gets a permit only if its count was in force after it had won its slot |
+//! | limit | a slot that was won after the last resize does not make the permits exceed the count |
+//! | count | a task gets a permit only if its count was in force during its search, and one at least as high after it had won its slot |
 //! | room | if as many tasks as there are slots try at once, each gets a permit |
 
 use std::{sync::Arc, time::Duration};
@@ -29,6 +29,8 @@ pub struct Permits {
     pub yielded: u32,
     /// Tasks that were refused for their count.
     pub refused: u32,
+    /// Permits that were granted under a higher count than the task's own.
+    pub raised: u32,
 }
 
 struct Task {
@@ -182,17 +184,20 @@ impl Site {
             Step::Admit if task.has_permit => Step::Admit,
             Step::Admit => {
                 let since = task.won.and_then(|version| counts.get(usize::try_from(version).ok()? - 1..));
-                if !since.is_some_and(|since| since.contains(&task.slots)) {
+                let has_agreed =
+                    counts.iter().zip(1..).any(|(count, at)| at >= task.begun && *count == task.slots);
+                if !has_agreed || !since.is_some_and(|since| since.iter().any(|count| *count >= task.slots)) {
                     return Err((
                         "count",
                         format!("a task with {} slots got a permit under {since:?}", task.slots),
                     ));
                 }
-                if task.begun == count.version && permits >= count.value as usize {
+                if task.won == Some(count.version) && permits >= count.value as usize {
                     return Err(("limit", format!("a permit was added to {permits}, with {count:?}")));
                 }
                 task.has_permit = true;
                 sum.granted += 1;
+                sum.raised += u32::from(since.is_some_and(|since| !since.contains(&task.slots)));
                 Step::Admit
             }
             Step::Full => {

@@ -10,6 +10,7 @@ fn a_semaphore_keeps_its_limit_through_resizes() {
         sum.granted += one.granted;
         sum.yielded += one.yielded;
         sum.refused += one.refused;
+        sum.raised += one.raised;
     }
-    assert!(sum.granted > 2_000 && sum.yielded > 200 && sum.refused > 2_000, "{sum:?}");
+    assert!(sum.granted > 2_000 && sum.yielded > 200 && sum.refused > 2_000 && sum.raised > 100, "{sum:?}");
 }

@@ -12,7 +12,7 @@ use tokio::{
 use super::{
     location::Location,
     mark::drained,
-    wire::{Health, Patience, Reply, Request, State, millis},
+    wire::{Health, Patience, Reply, Request, State, is_slot_of, millis},
 };
 use crate::{
     driver::{AdminCall, AtWork, Event, Events, Input, Pause, Registration, Shared},
@@ -167,18 +167,26 @@ impl Asked {
                 "the group assigns its partitions; use `simba drain` to make this member leave".to_owned(),
             );
         }
-        let Some(wanted) = registrations.into_iter().find(|(of, _)| of.as_str() == name) else {
+        let is_lease = registrations.iter().any(|(of, _)| of.as_str() == name);
+        let concerns =
+            |of: &LeaseName| if is_lease { of.as_str() == name } else { is_slot_of(of.as_str(), name) };
+        let mut wanted: Vec<_> = registrations.into_iter().filter(|(of, _)| concerns(of)).collect();
+        if wanted.is_empty() && !self.client.permits().contains_key(name) {
             return Reply::NotMine;
-        };
+        }
         // A candidate goes on competing after a step-down: it is to take over.
-        let Some(token) = wanted.1.token() else { return Reply::DoesNotLead { name: name.to_owned() } };
-        if wanted.1.is_task() {
+        wanted.retain(|(_, registration)| registration.token().is_some());
+        let Some(token) = wanted.first().and_then(|(_, registration)| registration.token()) else {
+            return Reply::DoesNotLead { name: name.to_owned() };
+        };
+        if wanted.iter().any(|(_, registration)| registration.is_task()) {
             return cannot(ends_by_itself());
         }
-        let mut handovers = [Handover::begin(wanted, Pause::For(cooldown), patience.wait_ms.is_some())];
+        let begin = |one| Handover::begin(one, Pause::For(cooldown), patience.wait_ms.is_some());
+        let mut handovers: Vec<_> = wanted.into_iter().map(begin).collect();
         within(patience.limit(), self.all_ended(&mut handovers, patience)).await;
         let kept = self.kept(&handovers, patience);
-        self.reply(name.to_owned(), Some(token), kept, |of| of.as_str() == name).await
+        self.reply(name.to_owned(), Some(token), kept, concerns).await
     }
 
     /// Waits until no lock is held and no other work that ends by itself is left, then takes no more of it. Until then it may take
@@ -332,9 +340,11 @@ impl Asked {
             (Ok(Ok(Ok(_))), _) => Some("it has no session with the store, or cannot renew it".to_owned()),
         };
         let store = self.location.as_ref().map_or_else(String::new, Location::hash);
-        let name = list(registrations.iter().map(|(name, _)| name));
-        let leases = registrations.iter().take(MOST_LEASES).map(|(name, _)| name.to_string()).collect();
-        let mut health = Health::new(leases, name, store, state, trouble);
+        let (permits, names) = (self.client.permits(), || registrations.iter().map(|(name, _)| name));
+        // Between two acquires a semaphore has no slot among the registrations.
+        let resting = permits.keys().filter(|of| !names().any(|name| is_slot_of(name.as_str(), of.as_str())));
+        let leases = permits.keys().chain(names()).take(MOST_LEASES).map(ToString::to_string).collect();
+        let mut health = Health::new(leases, list(resting.chain(names())), store, state, trouble);
         health.drained_ms = self.client.drained().map(millis);
         health
     }

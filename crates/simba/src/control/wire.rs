@@ -1,7 +1,8 @@
 //! What goes over a socket. Processes of other versions read it: fields may be added, and none changes or goes.
 
 use serde::{Deserialize, Serialize};
-use simba_backend::Namespace;
+use simba_backend::{LeaseName, Namespace};
+use simba_core::semaphore::slot_of;
 use std::time::Duration;
 
 use super::location::Location;
@@ -140,11 +141,17 @@ impl Health {
         self.store.is_empty() || self.store == Location::new(url, namespace).hash()
     }
 
-    /// Whether the client has an election, lock, schedule or group of this name.
+    /// Whether the client has an election, lock, schedule, group, semaphore or family of keyed locks of this name.
     #[must_use]
     pub fn concerns(&self, name: &str) -> bool {
-        self.name == name || self.leases.iter().any(|lease| lease == name)
+        let is_key = |lease| LeaseName::stored(lease).is_ok_and(|lease| lease.family() == Some(name));
+        self.name == name
+            || self.leases.iter().any(|lease| lease == name || is_slot_of(lease, name) || is_key(lease))
     }
+}
+
+pub(super) fn is_slot_of(lease: &str, semaphore: &str) -> bool {
+    slot_of(lease).is_some_and(|(of, _)| of == semaphore)
 }
 
 /// What a client does.

@@ -61,7 +61,7 @@ pub(crate) enum Use {
 impl Use {
     pub(super) fn of_lock(name: &LeaseName, kind: LockKind) -> Self {
         // Only a name with a colon can be the slot of a group's member, and few have any.
-        let is_slot = || name.as_str().contains(':') && slot_of(name.as_str()).is_some();
+        let is_slot = || name.as_str().contains(':') && !name.is_keyed() && slot_of(name.as_str()).is_some();
         match kind {
             LockKind::Preemptible => Self::Election,
             LockKind::Task if !is_slot() => Self::Lock,

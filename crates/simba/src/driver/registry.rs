@@ -1,11 +1,12 @@
 //! The names that a client uses: those of its elections, schedules and groups, and those in its table of locks.
 
 use simba_backend::{FencingToken, LeaseName};
+use simba_core::semaphore::slot_of;
 use std::{
-    collections::hash_map::Entry,
+    collections::{BTreeMap, hash_map::Entry},
     future::Future,
     pin::Pin,
-    sync::{Arc, atomic::Ordering},
+    sync::{Arc, Weak, atomic::Ordering},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -53,6 +54,25 @@ impl Shared {
                     name.clone(),
                     Arc::new(RegisteredLock { shared: Arc::clone(self), id, name, kind }),
                 ));
+            }
+        }
+        all
+    }
+
+    /// Lists a semaphore in [`permits`](Self::permits) until this name is dropped.
+    pub(crate) fn stand_by(&self, semaphore: &Arc<LeaseName>) {
+        let (new, mut standbys) = (Arc::downgrade(semaphore), lock(&self.standbys));
+        standbys.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&new));
+        standbys.push(new);
+    }
+
+    /// The preemptible semaphores in use, each with the number of slots that this client holds.
+    pub(crate) fn permits(self: &Arc<Self>) -> BTreeMap<LeaseName, u32> {
+        let mut all: BTreeMap<LeaseName, u32> =
+            lock(&self.standbys).iter().filter_map(Weak::upgrade).map(|name| ((*name).clone(), 0)).collect();
+        for (name, registration) in if all.is_empty() { Vec::new() } else { self.registrations() } {
+            if let Some(held) = slot_of(name.as_str()).and_then(|(semaphore, _)| all.get_mut(semaphore)) {
+                *held += u32::from(registration.token().is_some());
             }
         }
         all

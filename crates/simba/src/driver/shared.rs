@@ -61,6 +61,8 @@ pub(crate) struct Shared {
     pub(crate) locks: Locks,
     /// The waiting tasks of each semaphore, whose type belongs to a higher layer.
     pub(crate) semaphores: Mutex<HashMap<SemaphoreKey, Weak<dyn Any + Send + Sync>>>,
+    /// The preemptible semaphores in use.
+    pub(super) standbys: Mutex<Vec<Weak<LeaseName>>>,
     pub(crate) counters: Counters,
     pub(crate) renewals: Renewals,
     pub(crate) ended: EndedTerms,

@@ -121,6 +121,7 @@ impl Driver {
             at_close: Mutex::default(),
             locks: Locks::default(),
             semaphores: Mutex::default(),
+            standbys: Mutex::default(),
             counters: Counters::default(),
             renewals: Renewals::default(),
             ended: EndedTerms::default(),

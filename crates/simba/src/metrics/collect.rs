@@ -29,6 +29,7 @@ struct InUse {
     leaders: BTreeMap<LeaseName, bool>,
     schedules: BTreeMap<LeaseName, Schedule>,
     groups: BTreeMap<LeaseName, Partitions>,
+    permits: BTreeMap<LeaseName, u32>,
     locks_held: u32,
 }
 
@@ -45,7 +46,7 @@ struct Partitions {
 
 impl InUse {
     fn read(client: &Arc<Shared>) -> Self {
-        let mut found = Self::default();
+        let mut found = Self { permits: client.permits(), ..Self::default() };
         for (name, registration) in client.registrations() {
             let leads = registration.token().is_some();
             match registration.used_as() {
@@ -134,6 +135,13 @@ impl InUse {
                 name: "simba_partitions_owned",
                 help: "Number of the group's partitions that this node owns.",
                 samples: groups(|group| group.owned),
+            },
+            Family {
+                name: "simba_permits_held",
+                help: "Number of the preemptible semaphore's slots that this node holds; 0 on a standby.",
+                samples: Samples::Gauges(
+                    self.permits.iter().map(|(name, held)| (named(name), f64::from(*held))).collect(),
+                ),
             },
             Family {
                 name: "simba_locks_held",

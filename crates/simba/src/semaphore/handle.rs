@@ -3,6 +3,7 @@
 use simba_backend::LeaseName;
 use simba_core::semaphore::{MAX_SLOTS, record_name, slot_name};
 use std::{
+    collections::BTreeMap,
     future::{Future, IntoFuture},
     ops::Deref,
     pin::Pin,
@@ -58,8 +59,15 @@ impl Simba {
             return Err(Error::Slots { given: slots, most: MAX_SLOTS });
         }
         LeaseName::new(&slot_name(name.as_str(), slots - 1))?;
-        let (client, drained) = (self.clone(), Arc::default());
-        Ok(Semaphore(Slots { client, name, count: slots, is_preemptible: false, drained }))
+        let (client, listed, (drained, seen)) = (self.clone(), Arc::new(name.clone()), Default::default());
+        Ok(Semaphore(Slots { client, name, count: slots, is_preemptible: false, drained, seen, listed }))
+    }
+
+    /// Returns the [preemptible](Semaphore::preemptible) semaphores for which this client competes, each with the number of slots that it
+    /// holds. A semaphore is listed from its first [`acquire`](Semaphore::acquire) until you drop its handle.
+    #[must_use]
+    pub fn permits(&self) -> BTreeMap<LeaseName, u32> {
+        self.shared().permits()
     }
 }
 
@@ -78,6 +86,8 @@ impl Semaphore {
 
     /// Lets a [drain](crate::Builder::drainable) or a step-down revoke the permit, instead of waiting for its release. Use it for work
     /// that never finishes by itself, and drop the permit when its term is [revoked](Term::revoked).
+    ///
+    /// All acquires of such a handle count as one wait, so they continue after a [resize](Self::resize) to more slots.
     pub const fn preemptible(mut self) -> Self {
         self.0.is_preemptible = true;
         self
@@ -114,7 +124,8 @@ impl Semaphore {
 
     /// Records this handle's number of slots in the store, and returns the previous number.
     ///
-    /// Existing permits stay valid. From now on only nodes with the new number get a permit, and only while fewer than that are held.
+    /// Existing permits stay valid. From now on only nodes with the new number get a permit, and only while fewer than that are held. The
+    /// exception is a wait that began before a raise: it logs a warning, and continues for the slots that it knows.
     ///
     /// # Errors
     /// [`LockError::TimedOut`] if another resize takes longer than a lease. [`LockError::Lost`], [`LockError::Simba`].
@@ -129,7 +140,7 @@ impl Semaphore {
 /// Acquires a permit when you await it; see [`Semaphore::acquire`].
 ///
 /// # Errors
-/// [`Error::SlotsDiffer`], also if the semaphore is resized during the wait. Otherwise as for a [lock](crate::Acquire).
+/// [`Error::SlotsDiffer`], also if the semaphore shrinks during the wait. Otherwise as for a [lock](crate::Acquire).
 ///
 /// # Cancel safety
 /// Dropping the future leaves all queues. If it has just won a slot, the client releases it in the background.

@@ -26,7 +26,7 @@ pub struct SemaphoreRecord {
 /// Returns the semaphore and the slot, if the lease is a slot.
 #[must_use]
 pub fn slot_of(lease: &LeaseName) -> Option<(&str, u32)> {
-    semaphore::slot_of(lease.as_str())
+    semaphore::slot_of(lease.as_str()).filter(|_| !lease.is_keyed())
 }
 
 /// Whether the lease only records the number of a semaphore's slots.
@@ -36,7 +36,7 @@ pub fn is_record(lease: &LeaseName) -> bool {
 }
 
 fn recorded_by(lease: &LeaseName) -> Option<&str> {
-    lease.as_str().strip_suffix(&record_name(""))
+    lease.as_str().strip_suffix(&record_name("")).filter(|_| !lease.is_keyed())
 }
 
 pub(super) fn holders(name: &str, leases: &[LeaseRecord]) -> BTreeMap<u32, LeaseRecord> {

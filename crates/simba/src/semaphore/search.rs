@@ -9,11 +9,14 @@ use simba_core::{
 use std::{
     future::pending,
     hash::{BuildHasher, RandomState},
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
-use super::{record::holders, waiters::Waiter};
+use super::{
+    record::holders,
+    waiters::{Seen, Waiter},
+};
 use crate::{
     client::Simba,
     count,
@@ -38,6 +41,10 @@ pub(super) struct Slots {
     pub(super) is_preemptible: bool,
     /// See [`Search::drained`].
     pub(super) drained: Arc<Mutex<Option<Count>>>,
+    /// All acquires of a preemptible handle are one wait, which has seen this.
+    pub(super) seen: Arc<Seen>,
+    /// The client lists a preemptible semaphore while this exists, also between two acquires.
+    pub(super) listed: Arc<LeaseName>,
 }
 
 /// Why a task has no permit yet.
@@ -64,7 +71,10 @@ impl Slots {
     pub(super) async fn try_acquire(&self) -> Result<Option<Won>, LockError> {
         let (begun, mut search, mut obstacle) = (self.client.now(), self.search(false), Obstacle::NoReply);
         match self
-            .within(Some(self.client.timing().lease() * 3), self.run(&mut search, None, &mut obstacle))
+            .within(
+                Some(self.client.timing().lease() * 3),
+                self.run(&mut search, None, &self.seen, &mut obstacle),
+            )
             .await
         {
             Some(Ok(won)) => Ok(won),
@@ -77,16 +87,22 @@ impl Slots {
         let (shared, begun, mut obstacle) = (self.client.shared(), self.client.now(), Obstacle::NoReply);
         let wait = shared.counters.wait(&shared.clock, begun);
         let searches = async {
+            let (mut search, mut seen) =
+                (self.search(true), self.is_preemptible.then(|| Arc::clone(&self.seen)));
             loop {
                 shared.check()?;
-                let mut search = self.search(true);
+                if self.is_preemptible {
+                    shared.stand_by(&self.listed);
+                }
                 let waiter = Waiter::new(shared, (self.name.clone(), self.count, self.is_preemptible));
-                obstacle = match self.run(&mut search, Some(waiter), &mut obstacle).await {
+                let seen = seen.get_or_insert_with(|| waiter.seen());
+                obstacle = match self.run(&mut search, Some(waiter), seen, &mut obstacle).await {
                     Ok(Some(won)) => return Ok::<_, LockError>(won),
                     Ok(None) => Obstacle::Full,
                     Err(error) => Obstacle::of(error)?,
                 };
                 shared.rest(search.pause(shared.timing.renew())).await;
+                search.restart();
             }
         };
         let Some(won) = self.within(limit, searches).await.transpose()? else {
@@ -114,18 +130,28 @@ impl Slots {
         &self,
         search: &mut Search,
         mut waiter: Option<Waiter>,
+        seen: &Seen,
         obstacle: &mut Obstacle,
     ) -> Result<Option<Won>, LockError> {
         if let Some(waiter) = &mut waiter {
             if waiter.is_behind_others() {
                 *obstacle = Obstacle::Full;
             }
+            // A task in the queue cannot read the count, so it relies on those ahead of it.
+            let inherits = waiter.must_queue() && seen.raised.load(Relaxed) <= seen.own.load(Relaxed);
             waiter.enter().await;
+            if (inherits || self.is_preemptible) && seen.own.load(Relaxed) > 0 {
+                search.agree();
+            }
         }
         let (mut step, mut won): (Step, Option<Won>) = (Step::Read, None);
         loop {
             step = match step {
-                Step::Read => search.read(self.read().await?),
+                Step::Read => {
+                    let count = self.read().await?;
+                    self.accepts(search, seen, count);
+                    search.read(count)
+                }
                 Step::List => search.listed(&self.list().await?),
                 Step::Try(_) if waiter.as_ref().is_some_and(Waiter::is_behind_others) => Step::Wait,
                 Step::Try(slots) => {
@@ -138,7 +164,7 @@ impl Slots {
                     won = tokio::select! {
                         biased;
                         first = waiter.first_free(|slot| self.lock(slot)) => Some(first?),
-                        recorded = self.resized() => return Err(self.differs(recorded)),
+                        recorded = self.resized(search, seen) => return Err(self.differs(recorded)),
                     };
                     search.tried(won.as_ref().map(|(slot, _)| *slot))
                 }
@@ -190,11 +216,26 @@ impl Slots {
         Ok(None)
     }
 
-    /// Returns the new count after a resize. Otherwise a waiter would learn of it only when a slot is free.
-    async fn resized(&self) -> u32 {
+    /// Returns whether the search goes on under this count. The first task that goes on after a raise logs it.
+    fn accepts(&self, search: &mut Search, seen: &Seen, count: Count) -> bool {
+        let (accepts, name, own, Count { version, value }) =
+            (search.accepts(count), &self.name, self.count, count);
+        if value == own {
+            seen.own.fetch_max(version, Relaxed);
+        } else if accepts && seen.raised.fetch_max(version, Relaxed) < version {
+            tracing::warn!(
+                "the semaphore \"{name}\" was raised from {own} to {value} slots; this node continues with the first {own}; \
+                 configure {value} slots to use the others"
+            );
+        }
+        accepts
+    }
+
+    /// Returns the new count after a resize that stops the search. Otherwise a waiter would learn of it only when a slot is free.
+    async fn resized(&self, search: &mut Search, seen: &Seen) -> u32 {
         while self.client.shared().check().is_ok() {
             self.client.shared().rest(self.client.timing().lease()).await;
-            if let Some(count) = self.read().await.ok().filter(|count| count.value != self.count) {
+            if let Some(count) = self.read().await.ok().filter(|count| !self.accepts(search, seen, *count)) {
                 return count.value;
             }
         }

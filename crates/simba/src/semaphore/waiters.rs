@@ -4,7 +4,11 @@
 //! acquires with their places in the store's queues. The last task drops them, which leaves the queues.
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use std::{any::Any, future::IntoFuture, sync::Arc};
+use std::{
+    any::Any,
+    future::IntoFuture,
+    sync::{Arc, atomic::AtomicU64},
+};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 
 use crate::{
@@ -20,6 +24,16 @@ struct Waiters {
     /// More searches at once than there are slots would only load the store.
     searches: Arc<Semaphore>,
     pending: Mutex<Pending>,
+    seen: Arc<Seen>,
+}
+
+/// The latest versions of the count that some tasks have read, or 0.
+#[derive(Debug, Default)]
+pub(super) struct Seen {
+    /// With their own number of slots.
+    pub(super) own: AtomicU64,
+    /// With a higher number, under which they have continued.
+    pub(super) raised: AtomicU64,
 }
 
 struct Pending {
@@ -41,11 +55,26 @@ impl Waiter {
             let pending =
                 Mutex::new(Pending { acquires: FuturesUnordered::new(), missing: (0..key.1).collect() });
             let searches = Arc::new(Semaphore::new(key.1 as usize));
-            let all = Arc::new(Waiters { shared: Arc::clone(shared), key: key.clone(), searches, pending });
+            let all = Arc::new(Waiters {
+                shared: Arc::clone(shared),
+                key: key.clone(),
+                searches,
+                pending,
+                seen: Arc::default(),
+            });
             table.insert(key, Arc::downgrade(&(Arc::clone(&all) as Arc<dyn Any + Send + Sync>)));
             all
         });
         Self { all, search: None }
+    }
+
+    pub(super) fn seen(&self) -> Arc<Seen> {
+        Arc::clone(&self.all.seen)
+    }
+
+    /// Whether this task has to wait before it may search.
+    pub(super) fn must_queue(&self) -> bool {
+        self.all.searches.available_permits() == 0
     }
 
     /// Waits until this task may search.

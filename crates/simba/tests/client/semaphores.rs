@@ -170,6 +170,63 @@ async fn after_a_shrink_removed_slots_count_until_they_are_released() {
     assert!(new.try_acquire().await.unwrap().is_some());
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_wait_outlasts_a_raise_and_a_new_one_is_refused() {
+    // The waiters notice the raise when they win a slot, or while they wait.
+    for pause in [millis(1), secs(60)] {
+        let lab = Lab::new();
+        let permits = fill(&api(&lab.queueing_node("holder"), 2)).await;
+        let (simba, mut tasks) = (lab.queueing_node("old"), Vec::new());
+        // Only two of them search at once, so the others have not read the count.
+        for _ in 0..5 {
+            tasks.push(waiter(&lab, &api(&simba, 2)).await);
+        }
+        let new = api(&lab.queueing_node("new"), 3);
+        new.resize().await.unwrap();
+        lab.run_for(pause).await;
+        let _third = new.try_acquire().await.unwrap().expect("the new slot");
+        let differs = LockError::Simba(Error::SlotsDiffer { name: name("api"), given: 2, recorded: 3 });
+        assert_eq!(api(&simba, 2).try_acquire().await.unwrap_err(), differs);
+        assert_eq!(api(&lab.node("late"), 2).acquire().await.unwrap_err(), differs);
+        assert!(tasks.iter().all(|task| !task.is_finished()), "three permits are held");
+        drop(permits);
+        for task in tasks {
+            assert!(lab.run("a permit", task).await.unwrap().unwrap().slot() < 2);
+        }
+        assert_eq!(api(&simba, 2).acquire().await.unwrap_err(), differs);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiter_that_outlasts_a_raise_counts_removed_slots() {
+    let lab = Lab::new();
+    let mut permits = fill(&api(&lab.queueing_node("holder"), 4)).await;
+    let one = api(&lab.queueing_node("waiter"), 1);
+    one.resize().await.unwrap();
+    let task = waiter(&lab, &one).await;
+    api(&lab.node("operator"), 3).resize().await.unwrap();
+    permits.remove(0).release().await.unwrap();
+    lab.run_for(secs(60)).await;
+    assert!(!task.is_finished(), "slots 1 to 3 are three permits");
+    permits.remove(0).release().await.unwrap();
+    assert_eq!(lab.run("a permit", task).await.unwrap().unwrap().slot(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_preemptible_handle_competes_between_its_acquires_and_after_a_raise() {
+    let lab = Lab::new();
+    let simba = lab.node("a");
+    let service = api(&simba, 1).preemptible();
+    let permit = service.acquire().await.unwrap();
+    assert!(simba.metrics().contains("simba_permits_held{name=\"api\"} 1\n"));
+    api(&lab.node("operator"), 2).resize().await.unwrap();
+    permit.release().await.unwrap();
+    assert_eq!(simba.permits(), [(name("api"), 0)].into());
+    service.acquire().await.unwrap().release().await.unwrap();
+    drop(service);
+    assert!(simba.permits().is_empty());
+}
+
 #[test]
 fn a_semaphore_needs_no_runtime_and_is_independent_of_the_lock_with_its_name() {
     let simba = real_node();
