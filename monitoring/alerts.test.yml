@@ -39,6 +39,30 @@ tests:
               description: "Its processes are down, or cannot be scraped. If you removed them deliberately, this alert resolves within an hour."
       - {eval_time: 80m, alertname: SimbaNoCandidate}
 
+  - name: the holder of a semaphore changes its slot, later stands by, and then stops
+    interval: 15s
+    input_series:
+      - {series: 'simba_leader{job="shop", instance="a", name="crawler.s:0"}', values: '1x20 stale'}
+      - {series: 'simba_leader{job="shop", instance="a", name="crawler.s:1"}', values: '0x20 1x60 0x20 stale'}
+      - {series: 'simba_permits_held{job="shop", instance="a", name="crawler"}', values: '1x81 0x20 stale'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: SimbaNoLeader}
+      - {eval_time: 18m, alertname: SimbaNoCandidate}
+      - eval_time: 24m
+        alertname: SimbaNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop, name: crawler}
+            exp_annotations:
+              summary: "crawler has no leader"
+              description: "Its processes are running, but none is the leader. Run `simba who crawler`, and `simba doctor` if no session is live."
+      - eval_time: 35m
+        alertname: SimbaNoCandidate
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop, name: crawler}
+            exp_annotations:
+              summary: "No process competes for crawler any more"
+              description: "Its processes are down, or cannot be scraped. If you removed them deliberately, this alert resolves within an hour."
+
   - name: two leaders on two stores
     interval: 15s
     input_series:

@@ -7,8 +7,9 @@ groups:
   - name: simba
     rules:
       - alert: SimbaNoLeader
+        # A semaphore counts as a whole, because it may have more slots than processes.
         expr: |
-          max by (job, name) (simba_leader) == 0
+          max by (job, name) ({__name__=~"simba_leader|simba_permits_held", name!~".+[.]s:[0-9]+"}) == 0
           unless on (job, name) {__name__=~"simba_(store_)?job_state", state="paused"} == 1
         for: 1m
         labels: {severity: critical}
@@ -19,8 +20,8 @@ groups:
       - alert: SimbaNoCandidate
         # Jobs and groups that `simba serve` knows have alerts of their own, which `simba pause` and `simba retire` resolve.
         expr: |
-          group by (job, name) (last_over_time({__name__=~"simba_leader|simba_partitions"}[1h]))
-          unless on (job, name) group by (job, name) ({__name__=~"simba_leader|simba_partitions"})
+          group by (job, name) (last_over_time({__name__=~"simba_leader|simba_partitions|simba_permits_held", name!~".+[.]s:[0-9]+"}[1h]))
+          unless on (job, name) group by (job, name) ({__name__=~"simba_leader|simba_partitions|simba_permits_held"})
           unless on (job, name) last_over_time({__name__=~"simba_store_job_state|simba_store_group_partitions"}[1h])
           unless on (job, name) last_over_time(simba_job_state{state="paused"}[1h]) == 1
         for: 5m

@@ -9,21 +9,22 @@ use std::{
 };
 
 use axum::{
-    extract::{Path, State},
-    http::{HeaderMap, StatusCode, header},
+    extract::State,
+    http::{HeaderMap, StatusCode, Uri, header},
     response::{IntoResponse, Response, Sse, sse::Event},
 };
 use futures_core::Stream;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
-use simba::{LeaseName, LeaseRecord, Snapshot};
+use simba::Snapshot;
 use tokio::{sync::mpsc, time::timeout};
 
 use crate::{
     App,
     journal::{Journal, Level, Note},
     scan::Scan,
-    view::{Group, Job, Lease, Node, is_idle, millis, sessions},
+    url_name,
+    view::{self, Family, Group, Job, Lease, Node, Semaphore, is_idle, millis, sessions},
 };
 
 /// How long the store may take for an answer.
@@ -63,19 +64,25 @@ async fn from_store(app: &App, read: impl FnOnce(&Scan) -> Value) -> Response {
 }
 
 pub(crate) async fn leases(State(app): State<App>) -> Response {
-    let lease = |record: &LeaseRecord| Lease::new(&record.name, Some(record));
-    let families = |scan: &Scan| scan.families.iter().map(crate::view::Family::from).collect::<Vec<_>>();
-    from_store(&app, |scan| json!({ "leases": scan.leases.iter().map(lease).collect::<Vec<_>>(), "families": families(scan) })).await
+    let all = |scan: &Scan| {
+        let families: Vec<_> = scan.families.iter().map(Family::from).collect();
+        let semaphores: Vec<_> = scan.semaphores.iter().map(Semaphore::from).collect();
+        let [leases, keys] = [false, true].map(|are_keyed| view::leases(&scan.leases, are_keyed));
+        json!({ "leases": leases, "keys": keys, "families": families, "semaphores": semaphores })
+    };
+    from_store(&app, all).await
 }
 
-pub(crate) async fn lease(State(app): State<App>, Path(name): Path<String>) -> Response {
-    let name = match LeaseName::new(&name) {
+pub(crate) async fn lease(State(app): State<App>, uri: Uri) -> Response {
+    let name = match url_name::in_path(uri.path(), |_| false) {
         Ok(name) => name,
         Err(error) => return fault(StatusCode::BAD_REQUEST, &error.to_string()),
     };
     let lease = |scan: &Scan| {
-        let address = scan.addresses.get(&name).map(ToString::to_string);
-        json!(Lease { address, ..Lease::new(&name, scan.lease(name.as_str())) })
+        let name = url_name::in_path(uri.path(), |name| scan.lease(name).is_some()).unwrap_or(name);
+        let (address, text) = (scan.addresses.get(&name).map(ToString::to_string), name.as_str());
+        let lease = Lease::new(&name, scan.lease(text)).with_semaphore(scan.semaphore(text));
+        json!(Lease { address, keys: view::leases(scan.keys(text), true), ..lease })
     };
     from_store(&app, lease).await
 }

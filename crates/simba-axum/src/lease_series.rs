@@ -22,8 +22,11 @@ pub(crate) fn lease_series<'a>(scan: &'a Scan, terms: &Terms) -> (Vec<&'a LeaseR
         let is_partition = name.rsplit_once('.').is_some_and(|(group, _)| groups.contains(group));
         record.held.is_some() || jobs.contains(name) || is_partition || terms.is_election(name)
     };
-    let (mut shown, free): (Vec<_>, Vec<_>) =
-        scan.leases.iter().filter(|record| !is_idle(&record.name)).partition(is_certain);
+    let (mut shown, free): (Vec<_>, Vec<_>) = scan
+        .leases
+        .iter()
+        .filter(|record| !is_idle(&record.name) && !record.name.is_keyed())
+        .partition(is_certain);
     let rarest = rarest(&free.iter().map(|record| record.name.as_str()).collect::<Vec<_>>());
     shown.extend(rarest.iter().map(|index| free[*index]));
     shown.sort_by_key(|record| &record.name);

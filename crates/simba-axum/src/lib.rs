@@ -26,9 +26,9 @@
 //! | `/metrics` | [metrics of this node](simba::Simba::metrics) for Prometheus |
 //! | `/healthz` | 200 while the client is running, even if the store is down; 503 if it is closed or hung |
 //! | `/readyz` | 200 if this node's last renewal succeeded, even on a standby; 503 otherwise |
-//! | `/leader/NAME` | 200 while this node leads, 503 while it does not, 404 if it has no election with this name |
+//! | `/leader/NAME` | 200 while this node leads or holds a permit, 503 while it does not, 404 if it does not compete for this name |
 //! | `/api/v1/snapshot` | this node's session and the state of each election |
-//! | `/api/v1/leases`, `/api/v1/leases/NAME` | the leases of the whole store |
+//! | `/api/v1/leases`, `/api/v1/leases/NAME` | the leases, semaphores and keyed locks of the whole store |
 //! | `/api/v1/nodes`, `groups`, `jobs` | processes, partition groups and schedules of the whole store |
 //! | `POST /api/v1/jobs/NAME/run`, `pause`, `resume` | actions; 403 without an [`Operator`] |
 //! | `/api/v1/events` | the events as a stream ([server-sent events](https://html.spec.whatwg.org/multipage/server-sent-events.html)) |
@@ -53,6 +53,7 @@ mod page;
 mod probes;
 mod scan;
 mod store;
+mod url_name;
 pub mod view;
 
 use std::sync::{Arc, Weak};

@@ -103,6 +103,10 @@ fn of_store(scan: Option<&Scan>, is_up: bool, terms: &Terms) -> String {
     gauge("simba_store_leases_omitted", "Number of free leases omitted to limit cardinality.", one(omitted));
     let keys = scan.families.iter().map(|family| (name(&family.name), family.held as f64));
     gauge("simba_store_keyed_locks_held", "Number of keyed locks held in the family.", keys.collect());
+    let slots = scan.semaphores.iter().map(|one| (name(&one.name), f64::from(one.slots)));
+    gauge("simba_store_semaphore_slots", "Number of slots of the semaphore.", slots.collect());
+    let permits = scan.semaphores.iter().map(|one| (name(&one.name), one.holders.len() as f64));
+    gauge("simba_store_permits_held", "Number of the semaphore's slots that are held.", permits.collect());
     let held =
         held.into_iter().map(|record| (name(&record.name), f64::from(u8::from(record.held.is_some()))));
     gauge("simba_store_lease_held", "Whether the lease is held: 1 or 0.", held.collect());

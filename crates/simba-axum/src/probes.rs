@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use axum::{
     Router,
-    extract::{Path, State},
-    http::StatusCode,
+    extract::State,
+    http::{StatusCode, Uri},
     response::{IntoResponse, Response},
     routing::{get, options},
 };
-use simba::{Role, SessionStatus, Simba, Snapshot};
+use simba::{Role, SessionStatus, Simba, Snapshot, semaphore::slot_of};
 use tokio::time::timeout;
 
-use crate::App;
+use crate::{App, url_name};
 
 /// How long the engine may take for an answer: less than a usual probe waits.
 const PATIENCE: Duration = Duration::from_millis(900);
@@ -50,21 +50,29 @@ async fn readiness(State(app): State<App>) -> Response {
 }
 
 /// Whether this node leads.
-async fn leader(State(app): State<App>, Path(name): Path<String>) -> Response {
+async fn leader(State(app): State<App>, uri: Uri) -> Response {
     let Some(simba) = &app.node else {
         let text = "this server only monitors the store and is never a leader; query the node itself, started with `simba lead --listen`\n";
         return (StatusCode::NOT_FOUND, text).into_response();
     };
-    match leads(simba, &name) {
+    match leads(simba, uri.path()) {
         Some(true) => "leading\n".into_response(),
         Some(false) => no("not leading"),
         None => (StatusCode::NOT_FOUND, "this node has no election with this name\n").into_response(),
     }
 }
 
-fn leads(simba: &Simba, name: &str) -> Option<bool> {
+/// An election has precedence over a semaphore with the same name.
+fn leads(simba: &Simba, path: &str) -> Option<bool> {
     let snapshot = simba.snapshot();
-    snapshot.election(name).map(|election| election.role == Role::Leader && has_session(&snapshot))
+    let name = url_name::in_path(path, |name| snapshot.election(name).is_some()).ok()?;
+    let slots =
+        snapshot.elections.iter().filter(|one| slot_of(&one.name).is_some_and(|(of, _)| of == name.as_str()));
+    let leads = match snapshot.election(name.as_str()) {
+        Some(election) => Some(election.role == Role::Leader),
+        None => slots.map(|slot| slot.role == Role::Leader).max(),
+    };
+    Some(leads.or_else(|| simba.permits().contains_key(&name).then_some(false))? && has_session(&snapshot))
 }
 
 /// Whether the session's deadline lies ahead, by the clock. After a freeze the engine may not have seen yet that it has passed.

@@ -10,7 +10,7 @@ use simba::{
     Inspector, Instant, LeaseName, LeaseRecord, PlannedInstant,
     clock::{BootClock, Clock},
     group::GroupRecord,
-    keyed::Family,
+    keyed::{self, Family},
     presence::{DrainedNode, drained},
     schedule::ScheduleRecord,
     semaphore::{SemaphoreRecord, slot_of},
@@ -27,7 +27,7 @@ pub(crate) struct Scan {
     /// When the scan began. So the data are no older than they seem.
     pub(crate) at: Instant,
     pub(crate) now: PlannedInstant,
-    /// Sorted by name.
+    /// Sorted by name, so the keyed locks that are held come last.
     pub(crate) leases: Vec<LeaseRecord>,
     pub(crate) groups: Vec<GroupRecord>,
     pub(crate) jobs: Vec<ScheduleRecord>,
@@ -51,9 +51,11 @@ impl Scan {
         scan.jobs = store.schedules("").await?;
         scan.groups = store.groups(&scan.leases).await?;
         scan.semaphores = store.semaphores(&scan.leases).await?;
-        scan.families = store.families().await?;
         scan.addresses = store.addresses(&scan.leases).await?;
         scan.drained = drained(store, &scan.leases).await?;
+        let keyed = store.leases(LeaseName::KEYED).await?;
+        scan.families = keyed::families(&keyed);
+        scan.leases.extend(keyed.into_iter().filter(|record| record.held.is_some()));
         Ok(scan)
     }
 
@@ -65,6 +67,17 @@ impl Scan {
         self.leases.binary_search_by(|lease| lease.name.as_str().cmp(name)).ok().map(|at| &self.leases[at])
     }
 
+    pub(crate) fn semaphore(&self, name: &str) -> Option<&SemaphoreRecord> {
+        self.semaphores.iter().find(|semaphore| semaphore.name == name)
+    }
+
+    /// The keyed locks that are held in a family.
+    pub(crate) fn keys(&self, family: &str) -> &[LeaseRecord] {
+        let prefix = format!("{}{family}=", LeaseName::KEYED);
+        let rest = &self.leases[self.leases.partition_point(|lease| *lease.name.as_str() < *prefix)..];
+        &rest[..rest.partition_point(|lease| lease.name.as_str().starts_with(&prefix))]
+    }
+
     pub(crate) fn drained_until(&self, node: &str) -> Option<PlannedInstant> {
         self.drained
             .iter()
@@ -73,21 +86,21 @@ impl Scan {
             .max()
     }
 
-    /// Whether a lease stands for itself: it is not internal, not a partition and not a permit.
-    pub(crate) fn is_plain(&self, name: &LeaseName) -> bool {
+    /// Whether a lease stands for itself: it is not internal, not a partition and not a free slot of a semaphore.
+    pub(crate) fn is_plain(&self, LeaseRecord { name, held, .. }: &LeaseRecord) -> bool {
         let is_partition = name.as_str().rsplit_once('.').is_some_and(|(group, text)| {
             let index = text.parse::<u32>().ok().filter(|index| index.to_string() == text);
             index.is_some_and(|index| {
                 self.groups.iter().any(|known| known.name == group && index < known.partitions)
             })
         });
-        let is_permit =
-            slot_of(name).is_some_and(|(name, _)| self.semaphores.iter().any(|known| known.name == name));
-        !(is_idle(name) || is_slot(name) || is_partition || is_permit)
+        let is_free_slot =
+            held.is_none() && slot_of(name).is_some_and(|(name, _)| self.semaphore(name).is_some());
+        !(is_idle(name) || is_slot(name) || is_partition || is_free_slot)
     }
 
     pub(crate) fn plain_leases(&self) -> Vec<&LeaseRecord> {
-        self.leases.iter().filter(|lease| self.is_plain(&lease.name)).collect()
+        self.leases.iter().filter(|lease| self.is_plain(lease)).collect()
     }
 
     /// Tells elections from locks, which look alike in the store. A service such as `simba lead` holds the lease, or its owner advertises

@@ -8,11 +8,10 @@ use jiff::Timestamp;
 use serde::Serialize;
 use simba::{
     HeldRecord, LeaseName, LeaseRecord, PlannedInstant,
+    backend::NameError,
     group::GroupRecord,
     schedule::{self, LastRun, OtherPattern, Pause, RunEnd, RunOutcome, ScheduleRecord, When, is_note},
 };
-
-pub(crate) use simba::group::is_note as is_slot;
 
 /// Each service that runs `simba lead`, `every` or `join` holds one of the leases `simba.node:1`, `simba.node:2` and so on, so that it is
 /// listed even as a standby.
@@ -22,9 +21,29 @@ pub const PLACES: &str = simba::presence::PREFIX;
 #[must_use]
 pub fn is_idle(lease: &LeaseName) -> bool {
     let place = lease.as_str().strip_prefix(PLACES);
-    is_note(lease)
+    (is_note(lease) && !lease.is_keyed())
         || simba::semaphore::is_record(lease)
         || place.is_some_and(|number| number.parse::<u32>().is_ok())
+}
+
+/// Whether this lease is bookkeeping of a group. A key may look like it.
+pub(crate) fn is_slot(lease: &LeaseName) -> bool {
+    simba::group::is_note(lease) && !lease.is_keyed()
+}
+
+/// Parses a name as listings print it: that of a lease, or `~FAMILY=KEY` for a keyed lock.
+///
+/// # Errors
+/// [`NameError`] for any other text.
+pub fn listed_name(text: &str) -> Result<LeaseName, NameError> {
+    if text.contains('=') { LeaseName::stored(text) } else { LeaseName::new(text) }
+}
+
+/// Returns the keyed locks among these records, or the other leases.
+#[must_use]
+pub fn leases(records: &[LeaseRecord], are_keyed: bool) -> Vec<Lease> {
+    let wanted = records.iter().filter(|record| record.name.is_keyed() == are_keyed);
+    wanted.map(|record| Lease::new(&record.name, Some(record))).collect()
 }
 
 /// Whole milliseconds.
@@ -89,7 +108,7 @@ pub struct Lease {
     pub v: u8,
     /// Its name.
     pub name: String,
-    /// `held` or `free`. For a name that only a [semaphore](Self::semaphore) has, `held` if any slot is.
+    /// `held` or `free`. It is also `held` if a slot of the [semaphore](Self::semaphore) is.
     pub state: &'static str,
     /// The token of the current term, or of the last one. `None` if the lease was never held.
     pub token: Option<String>,
@@ -107,9 +126,12 @@ pub struct Lease {
     /// The address that the owner advertises. Only `simba who` and the endpoint of one lease read it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// The semaphore with the same name. Only `simba who` and `simba wait` look for it.
+    /// The semaphore with the same name. Listings omit it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub semaphore: Option<Semaphore>,
+    /// The keyed locks that are held in the family with the same name. Only `simba who` and the endpoint of one lease read them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<Self>,
 }
 
 /// A semaphore.
@@ -149,13 +171,14 @@ impl Lease {
             blockers: Vec::new(),
             address: None,
             semaphore: None,
+            keys: Vec::new(),
         }
     }
 
-    /// Adds the semaphore with the same name. It decides the state, unless a plain lease has ever had this name.
+    /// Adds the semaphore with the same name. The state is `held` if any of its slots is.
     #[must_use]
     pub fn with_semaphore(mut self, record: Option<&simba::semaphore::SemaphoreRecord>) -> Self {
-        if self.token.is_none() && record.is_some_and(|record| !record.holders.is_empty()) {
+        if record.is_some_and(|record| !record.holders.is_empty()) {
             self.state = "held";
         }
         Self { semaphore: record.map(Into::into), ..self }

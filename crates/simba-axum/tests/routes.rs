@@ -322,3 +322,48 @@ async fn a_name_that_only_resembles_a_partition_is_shown() -> Tested {
     a.close().await;
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn every_endpoint_shows_the_holders_of_keys_and_permits() -> Tested {
+    let cluster = Cluster::new();
+    let (a, b) = (node(&cluster, "keys")?, node(&cluster, "permits")?);
+    let mut held = Vec::new();
+    for key in [&b"a/b c+"[..], b"%20", b"\xff<", b"", b"a.s:", &[b'/'; 99]] {
+        held.push(a.keyed_lock("file", key)?.acquire().await?);
+    }
+    let permit = b.semaphore("api", 1)?.acquire().await?;
+    let app = simba_axum::store_router(&a.inspect(), "memory");
+    let page = get(&app, "/").await.text;
+    for lock in &held {
+        let name = lock.name().as_str();
+        let encoded = name.replace('%', "%25").replace('#', "%23").replace('+', "%2B");
+        assert!(page.contains(&format!("href=\"?lease={encoded}\"")), "{name} in {page}");
+        for text in [&encoded, &name.replace('#', "%23")] {
+            let lease = get(&app, &format!("/api/v1/leases/{text}")).await.json();
+            assert_eq!((&lease["name"], &lease["owner"]["node"]), (&name.into(), &"keys".into()), "{text}");
+            assert!(get(&app, &format!("/?lease={text}")).await.text.contains("<dt>Held for"), "{text}");
+            assert_eq!(get(&nested(&a), &format!("/ops/simba/leader/{text}")).await.status, StatusCode::OK);
+        }
+    }
+    let count = |list: &Value| list.as_array().map(Vec::len);
+    let all = get(&app, "/api/v1/leases").await.json();
+    assert_eq!(
+        (count(&all["keys"]), &all["semaphores"][0]["holders"]["0"]["owner"]["node"]),
+        (Some(6), &"permits".into())
+    );
+    assert_eq!(count(&get(&app, "/api/v1/leases/file").await.json()["keys"]), Some(6));
+    assert_eq!(get(&app, "/api/v1/leases/api").await.json()["state"], "held");
+    assert_eq!(count(&get(&app, "/api/v1/nodes").await.json()["nodes"]), Some(2));
+    for (path, row) in [("/", "api.s:0"), ("/?lease=api", "api.s:0"), ("/?lease=file", "~file=a.s:")] {
+        assert!(get(&app, path).await.text.contains(&format!("id=\"lease-{row}\"")), "{path}");
+    }
+    let metrics = get(&app, "/metrics").await.text;
+    for series in ["sessions 2", "keyed_locks_held{name=\"file\"} 6", "permits_held{name=\"api\"} 1"] {
+        assert!(metrics.contains(&format!("simba_store_{series}\n")), "{series} in {metrics}");
+    }
+    assert!(!metrics.contains('~'), "a key has no series");
+    drop((held, permit));
+    a.close().await;
+    b.close().await;
+    Ok(())
+}

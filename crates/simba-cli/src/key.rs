@@ -3,7 +3,7 @@
 use std::{ffi::OsString, os::unix::ffi::OsStrExt};
 
 use clap::Args;
-use simba::{ElectionBuilder, LeaseName, Simba};
+use simba::{ElectionBuilder, Inspector, LeaseName, LeaseRecord, Simba};
 
 use crate::exit::Exit;
 
@@ -22,6 +22,19 @@ impl KeyArg {
             *name = simba::keyed::name(name.as_str(), key.as_bytes())?;
         }
         Ok(())
+    }
+
+    /// The held keys that the user may mean by a free name to which the key was [applied](Self::apply): those of the family with this
+    /// name, or the one whose listed form is the key. They are only advice, so a failure finds none.
+    pub(crate) async fn meant(&self, inspector: &Inspector, name: &LeaseName) -> Vec<LeaseRecord> {
+        let Some((family, key)) = name.family().zip(self.key.as_ref()) else {
+            return inspector.keyed_locks(name.as_str()).await.unwrap_or_default();
+        };
+        let (prefix, key) = (format!("{}{family}=", LeaseName::KEYED), key.to_string_lossy());
+        let listed = [&prefix, key.strip_prefix(&prefix).unwrap_or(&key)].concat();
+        let found =
+            if listed == name.as_str() { None } else { inspector.who(&listed).await.unwrap_or_default() };
+        Vec::from_iter(found)
     }
 
     /// The election for a name to which the key was [applied](Self::apply).

@@ -34,7 +34,7 @@ pub struct Fleet {
     scan: Arc<Scan>,
     /// Problems that need an operator's attention.
     pub troubles: Vec<Trouble>,
-    /// The first 2,000 held leases, elections first. Partitions, permits and internal leases are left out.
+    /// The first 2,000 held leases, elections first. They include permits and keyed locks, but no partitions or internal leases.
     pub leases: Vec<LeaseRecord>,
     /// How many such leases are held.
     pub held: usize,
@@ -99,6 +99,12 @@ impl Fleet {
 
     pub(crate) fn lease(&self, name: &str) -> Option<&LeaseRecord> {
         self.scan.lease(name)
+    }
+
+    /// The held slots of the semaphore with this name, and the held keys of the family.
+    pub(crate) fn parts(&self, name: &str) -> impl Iterator<Item = &LeaseRecord> {
+        let slots = self.scan.semaphore(name).into_iter().flat_map(|semaphore| semaphore.holders.values());
+        slots.chain(self.scan.keys(name)).take(MOST_LEASES)
     }
 
     pub(crate) fn job(&self, name: &str) -> Option<&JobState> {

@@ -107,7 +107,7 @@ fn orphans(scan: &Scan, digest: &Digest) -> Vec<Trouble> {
     let mut named: BTreeSet<&str> = scan.jobs.iter().map(|job| job.name.as_str()).collect();
     let mut all = Vec::new();
     for loss in digest.losses.iter().filter(|loss| loss.latest.age() < MISSED) {
-        let is_free = |lease: &LeaseRecord| lease.held.is_none() && scan.is_plain(&lease.name);
+        let is_free = |lease: &LeaseRecord| lease.held.is_none() && scan.is_plain(lease);
         let is_orphan = |name: &&str| scan.lease(name).is_some_and(is_free);
         let names: Vec<&str> = loss
             .leases

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Write};
 
-use crate::overview::is_hidden;
+use crate::{overview::is_hidden, url_name};
 
 /// A piece of HTML.
 #[derive(Debug, Default)]
@@ -72,9 +72,10 @@ impl Html {
         self.raw("</div><div><dt>").raw(title).raw("<dd>")
     }
 
-    /// Adds a link to the detail view of a `job` or a `lease`. Lease names need no percent-encoding.
+    /// Adds a link to the detail view of a `job` or a `lease`.
     pub(super) fn link(&mut self, view: &'static str, name: impl Display) -> &mut Self {
-        self.raw("<a").attribute("href", format_args!("?{view}={name}")).element(">", &name, "</a>")
+        let encoded = url_name::encode(&name.to_string());
+        self.raw("<a").attribute("href", format_args!("?{view}={encoded}")).element(">", &name, "</a>")
     }
 
     /// Adds the command lines that an operator needs next.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simba::{HeldRecord, LeaseRecord};
+use simba::{HeldRecord, LeaseName, LeaseRecord};
 
 use super::{Html, layout::Page, nodes::time_left, timeline::Axis};
 use crate::{
@@ -61,16 +61,12 @@ impl Page<'_> {
                 .table("locks filtered", &["Name", "Owner", "Held for"]);
             for set in &fleet.sets {
                 html.row(format_args!("{}-{}", set.kind.replace(' ', "-"), set.name));
-                html.text(&set.name)
+                html.link("lease", &set.name)
                     .element(" <small>", set.kind, "</small>")
                     .cell("count")
                     .text(&set.counts);
             }
-            for (record, held) in locks().filter_map(|record| Some((record, record.held.as_ref()?))) {
-                html.row(format_args!("lease-{}", record.name)).link("lease", &record.name);
-                self.nodes().process(html.cell("owner"), held);
-                html.cell("for").text(held_for(held));
-            }
+            self.lock_rows(html, locks());
             html.raw("</table></div>");
         }
         if fleet.held > fleet.leases.len() {
@@ -90,12 +86,32 @@ impl Page<'_> {
         html.raw("</section>");
     }
 
+    fn lock_rows<'a>(&self, html: &mut Html, locks: impl Iterator<Item = &'a LeaseRecord>) {
+        for (record, held) in locks.filter_map(|record| Some((record, record.held.as_ref()?))) {
+            html.row(format_args!("lease-{}", record.name)).link("lease", &record.name);
+            self.nodes().process(html.cell("owner"), held);
+            html.cell("for").text(held_for(held));
+        }
+    }
+
     pub(super) fn lease_view(&self, html: &mut Html, fleet: &Fleet, name: &str) {
-        html.section("lease", name, "lease");
+        let sets = fleet.sets.iter().filter(|set| set.name == name);
+        let sets: Vec<_> = sets.map(|set| format!("{}, {}", set.kind, set.counts)).collect();
+        if !sets.is_empty() {
+            html.section("holders", name, sets.join("; ")).table("locks", &["Name", "Owner", "Held for"]);
+            self.lock_rows(html, fleet.parts(name));
+            html.raw("</table></section>");
+        }
         let Some(record) = fleet.lease(name) else {
-            html.raw("<p class='none'>This lease has never been held.</p></section>");
+            if sets.is_empty() {
+                // A released key leaves no record.
+                let is_keyed = name.starts_with(LeaseName::KEYED);
+                let text = if is_keyed { "This lock is free." } else { "This lease has never been held." };
+                html.section("lease", name, "lease").element("<p class='none'>", text, "</p></section>");
+            }
             return;
         };
+        html.section("lease", name, "lease");
         self.owner(html.raw("<dl><div><dt>Owner<dd>"), fleet, record);
         if let Some(held) = &record.held {
             html.fact("Held for").text(show(held.held_for));

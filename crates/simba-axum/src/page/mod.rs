@@ -23,7 +23,7 @@ use self::{
     html::Html,
     layout::{Page, View},
 };
-use crate::{App, Operator, overview::Overview};
+use crate::{App, Operator, overview::Overview, url_name};
 
 const FRAME: &str = include_str!("page.html");
 const STYLE: &str = include_str!("page.css");
@@ -40,16 +40,22 @@ pub(crate) async fn page(
     OriginalUri(uri): OriginalUri,
     operator: Option<Extension<Operator>>,
 ) -> Response {
-    // The colon is the only character of a name that tools percent-encode.
-    let query = uri.query().unwrap_or_default().replace("%3A", ":").replace("%3a", ":");
-    let view = query.split('&').find_map(|pair| match pair.split_once('=')? {
-        ("job", name) => Some(View::Job(name)),
-        ("lease", name) => Some(View::Lease(name)),
-        _ => None,
-    });
+    let query = uri.query().unwrap_or_default();
     let overview = Overview::new(&app.store.seen(PATIENCE).await, &app.journal);
+    let wanted = query
+        .split('&')
+        .filter_map(|pair| pair.split_once('='))
+        .find(|(key, _)| ["job", "lease"].contains(key));
+    let (key, text) = wanted.unwrap_or_default();
+    let exists = |name: &str| overview.fleet.as_ref().is_some_and(|fleet| fleet.lease(name).is_some());
+    let name = url_name::parse(text, exists).map_or_else(|_| text.to_owned(), |name| name.to_string());
+    let view = match key {
+        "job" => View::Job(&name),
+        "lease" => View::Lease(&name),
+        _ => View::Overview,
+    };
     let page = Page::new(&app, &overview, directory(uri.path()), operator.is_some());
-    let content = page.render(view.unwrap_or(View::Overview));
+    let content = page.render(view);
     if query.split('&').any(|pair| pair == CONTENT_ALONE) {
         return ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], content).into_response();
     }

@@ -97,7 +97,7 @@ pub(crate) enum Command {
     /// Resets the timer of --progress-timeout; call it after each unit of work. Exits with 0 if the lease is still valid, and with 79
     /// otherwise. It does not contact the store.
     Progress,
-    /// List leases.
+    /// List leases, keyed locks and semaphores.
     Status(StatusArgs),
     /// List partition groups, or the partitions of one group.
     ///
@@ -474,7 +474,8 @@ pub(crate) struct TriggerArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct HealthArgs {
-    /// Check only the process for this lease, schedule or group.
+    /// Check only the process for this lease, schedule, group, semaphore or family of keyed locks.
+    #[arg(value_parser = simba_axum::view::listed_name)]
     pub(crate) name: Option<LeaseName>,
     /// How long to wait for a response.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration::parse)]

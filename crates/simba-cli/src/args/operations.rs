@@ -4,6 +4,7 @@ use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand, ValueEnum};
 use simba::{FencingToken, LeaseName, SessionId, group::MOST_PARTITIONS};
+use simba_axum::view::listed_name;
 
 use crate::duration;
 
@@ -22,7 +23,8 @@ pub(crate) struct StatusArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct StepDownArgs {
-    /// Name of the lease.
+    /// Name of the lease, as `simba status` prints it.
+    #[arg(value_parser = listed_name)]
     pub(crate) name: LeaseName,
     /// How long the old leader waits before it competes for the lease again.
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]
@@ -66,7 +68,8 @@ pub(crate) struct ResizeArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct WhoArgs {
-    /// Name of the lease.
+    /// Name of the lease, as `simba status` prints it.
+    #[arg(value_parser = listed_name)]
     pub(crate) name: LeaseName,
     #[command(flatten)]
     pub(crate) key: crate::key::KeyArg,
@@ -78,7 +81,8 @@ pub(crate) struct WhoArgs {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("state").required(true).args(["free", "held"]))]
 pub(crate) struct WaitArgs {
-    /// Name of the lease.
+    /// Name of the lease, as `simba status` prints it.
+    #[arg(value_parser = listed_name)]
     pub(crate) name: LeaseName,
     #[command(flatten)]
     pub(crate) key: crate::key::KeyArg,
@@ -98,7 +102,8 @@ pub(crate) struct WaitArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ForceReleaseArgs {
-    /// Name of the lease.
+    /// Name of the lease, as `simba status` prints it.
+    #[arg(value_parser = listed_name)]
     pub(crate) name: LeaseName,
     #[command(flatten)]
     pub(crate) key: crate::key::KeyArg,

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
-use simba::Forced;
+use simba::{Forced, LeaseRecord};
 
-use super::confirm::Confirm;
+use super::{confirm::Confirm, leases::held_slots};
 use crate::{
     args::ForceReleaseArgs,
     exit::{Exit, NO},
@@ -25,7 +25,7 @@ pub(crate) fn force_release(
     let confirm = Confirm { yes: args.yes, no_input };
     confirm.allow_a_question()?;
     let inspector = store::inspector(settings)?;
-    let (mut blocker, mut is_semaphore) = (None, false);
+    let (mut blocker, mut meant) = (None, None);
     let release = async {
         blocker = inspector.blockers(Some(name.as_str())).await.unwrap_or_default().pop();
         blocker.take_if(|found| found.level == simba::backend::Level::Ok);
@@ -47,8 +47,13 @@ pub(crate) fn force_release(
     };
     let forced = block_on(async {
         let forced: Forced = release.await?;
-        is_semaphore =
-            matches!(forced, Forced::Free) && matches!(inspector.semaphore(name.as_str()).await, Ok(Some(_)));
+        if matches!(forced, Forced::Free) {
+            let slots = held_slots(&inspector, name).await.unwrap_or_default();
+            meant = slots
+                .into_iter()
+                .chain(args.key.meant(&inspector, name).await)
+                .min_by_key(|part| part.token != token);
+        }
         Ok(forced)
     })?;
     if format == Format::Json {
@@ -56,6 +61,7 @@ pub(crate) fn force_release(
             Forced::Freed { token } => ("freed", Some(token)),
             Forced::Other { token } => ("other-term", Some(token)),
             Forced::Free if blocker.is_some() => ("freed", None),
+            Forced::Free if meant.is_some() => ("other-term", None),
             Forced::Free => ("free", None),
         };
         let shown = shown.map(|token| token.to_string());
@@ -69,9 +75,8 @@ pub(crate) fn force_release(
             Ok(ExitCode::SUCCESS)
         }
         Forced::Other { token: present } => {
-            let who = name.family().map_or_else(|| name.to_string(), |family| format!("{family} --key KEY"));
             let text = format!(
-                "{name} is held with token {present}, not {token}; nothing was changed; see `simba who {who}`"
+                "{name} is held with token {present}, not {token}; nothing was changed; see `simba who {name}`"
             );
             Err(Exit::new(NO, text))
         }
@@ -79,10 +84,16 @@ pub(crate) fn force_release(
             log::info(format!("{name} is free; the transaction that blocked it is gone"));
             Ok(ExitCode::SUCCESS)
         }
-        Forced::Free if is_semaphore => {
-            let advice = format!("name one of its slots, such as {name}.s:0");
-            Err(Exit::new(NO, format!("{name} is a semaphore; nothing was changed; {advice}")))
+        Forced::Free => {
+            let advice = |part: LeaseRecord| {
+                let what =
+                    if part.name.is_keyed() { "a held key as listed, without --key" } else { "a held slot" };
+                format!("nothing was changed; instead of {name}, name {what}, such as {}", part.name)
+            };
+            Err(Exit::new(
+                NO,
+                meant.map_or_else(|| format!("{name} is already free; nothing was changed"), advice),
+            ))
         }
-        Forced::Free => Err(Exit::new(NO, format!("{name} is already free; nothing was changed"))),
     }
 }

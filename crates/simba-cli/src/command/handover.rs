@@ -11,7 +11,7 @@ use simba::{
 
 use super::{
     holders::{Holder, on_this_host},
-    leases::{read, store_is_missing},
+    leases::{held_slots, read, store_is_missing},
 };
 use crate::{
     args::{DrainArgs, StepDownArgs},
@@ -144,14 +144,17 @@ fn is_final(answer: &Answer) -> bool {
     !matches!(answer.reply, Ok(Reply::NotMine | Reply::DoesNotLead { .. })) && !has_ended(answer)
 }
 
-/// The owner of the lease, if it is a process of this host.
+/// The owner of the lease or of a slot of the semaphore, if it is a process of this host.
 fn owner_here(settings: &Settings, args: &StepDownArgs) -> Result<Option<Holder>, Exit> {
     if store_is_missing(settings) {
         return Ok(None);
     }
     let inspector = store::inspector(settings)?;
-    let record = block_on(async { Ok(inspector.who(args.name.as_str()).await?) })?;
-    Ok(on_this_host(record).pop())
+    block_on(async {
+        let (record, slots) =
+            (inspector.who(args.name.as_str()).await?, held_slots(&inspector, &args.name).await?);
+        Ok(on_this_host(record).pop().or_else(|| on_this_host(slots).pop()))
+    })
 }
 
 pub(crate) fn drain(

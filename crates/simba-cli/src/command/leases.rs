@@ -1,6 +1,6 @@
 //! Leases as the verbs read and show them.
 
-use simba::{HeldRecord, LeaseName, LeaseRecord};
+use simba::{HeldRecord, Inspector, LeaseName, LeaseRecord};
 
 use crate::{
     duration::show,
@@ -25,13 +25,28 @@ pub(super) fn check_that_there_is_a_store(settings: &Settings) -> Result<(), Exi
     store::check_id(settings, false)
 }
 
-/// Reads all leases whose names begin with the prefix.
+/// Reads all leases and held keys whose names begin with the prefix.
 pub(super) fn read(settings: &Settings, prefix: &str) -> Result<Vec<LeaseRecord>, Exit> {
     if store_is_missing(settings) {
         return Ok(Vec::new());
     }
     let inspector = store::inspector(settings)?;
-    block_on(async { Ok(inspector.leases(prefix).await?) })
+    block_on(async { Ok(inspector.leases_and_keys(prefix).await?) })
+}
+
+/// The held slots of the semaphore with this name.
+pub(super) async fn held_slots(
+    inspector: &Inspector,
+    name: &LeaseName,
+) -> Result<Vec<LeaseRecord>, simba::Error> {
+    let semaphore = if name.is_keyed() { None } else { inspector.semaphore(name.as_str()).await? };
+    Ok(semaphore.into_iter().flat_map(|semaphore| semaphore.holders.into_values()).collect())
+}
+
+/// A held lease in a part of a line.
+pub(super) fn holder(lease: &LeaseRecord) -> Option<String> {
+    let held = lease.held.as_ref()?;
+    Some(format!("held by {}, token {}, for {}", owner(held), lease.token, show(held.held_for)))
 }
 
 /// The owner in a table.

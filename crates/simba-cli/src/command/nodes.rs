@@ -21,7 +21,7 @@ pub(crate) fn nodes(settings: &Settings, format: Format) -> Result<ExitCode, Exi
     } else {
         let inspector = store::inspector(settings)?;
         block_on(async {
-            let leases = inspector.leases("").await?;
+            let leases = inspector.leases_and_keys("").await?;
             Ok((sessions(&leases), drained(&inspector, &leases).await?))
         })?
     };

@@ -4,10 +4,9 @@ use std::process::ExitCode;
 
 use simba::semaphore::SemaphoreRecord;
 
-use super::{groups::not_resized, leases::owner};
+use super::{groups::not_resized, leases::holder};
 use crate::{
     client::{self, Drainable, Patience},
-    duration::show,
     exit::Exit,
     log,
     output::{self, Format},
@@ -41,14 +40,8 @@ pub(crate) fn resize(settings: &Settings, name: &str, slots: u32, format: Format
 pub(super) fn describe(SemaphoreRecord { name, slots, holders, .. }: &SemaphoreRecord) -> String {
     let mut lines = vec![format!("{name}: semaphore, {} of {slots} slots held", holders.len())];
     lines.extend(holders.iter().filter_map(|(slot, lease)| {
-        let (held, removed) =
-            (lease.held.as_ref()?, if slot < slots { "" } else { " (removed by a resize)" });
-        Some(format!(
-            "  slot {slot}{removed}: held by {}, token {}, for {}",
-            owner(held),
-            lease.token,
-            show(held.held_for)
-        ))
+        let removed = if slot < slots { "" } else { " (removed by a resize)" };
+        Some(format!("  slot {slot}{removed}: {}, as {}", holder(lease)?, lease.name))
     }));
     lines.join("\n")
 }

@@ -6,13 +6,13 @@ use std::{
 };
 
 use simba::{
-    Identity, LeaseRecord,
+    Identity, LeaseName, LeaseRecord,
     backend::Expiry,
     group::{GroupRecord, groups, is_note},
-    keyed::Family,
+    keyed::{self, Family},
     semaphore::SemaphoreRecord,
 };
-use simba_axum::view::{self, Lease, is_idle};
+use simba_axum::view::{self, is_idle};
 
 use super::leases::{owner, store_is_missing};
 use crate::{
@@ -34,22 +34,27 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
     if let Some(Err(failure)) = found.as_ref().map(|found| found.check(None)) {
         log::warn(failure.message);
     }
-    let shown: Vec<&LeaseRecord> = records.iter().filter(|r| args.all || r.held.is_some()).collect();
+    let shown: Vec<LeaseRecord> = records.iter().filter(|r| args.all || r.held.is_some()).cloned().collect();
     if format == Format::Json {
-        let leases: Vec<_> = shown.iter().map(|record| Lease::new(&record.name, Some(record))).collect();
+        let asks_for_keys = args.keys.is_some() || args.prefix.starts_with(LeaseName::KEYED);
+        let (leases, keys) = (view::leases(&shown, asks_for_keys), view::leases(&shown, true));
         let families: Vec<_> = families.iter().map(view::Family::from).collect();
         let semaphores: Vec<_> = semaphores.iter().map(view::Semaphore::from).collect();
         let store_id = identity::json(found.as_ref());
         output::json(
-            &serde_json::json!({ "v": 1, "leases": leases, "families": families, "semaphores": semaphores, "store_id": store_id }),
+            &serde_json::json!({ "v": 1, "leases": leases, "keys": keys, "families": families, "semaphores": semaphores, "store_id": store_id }),
         );
         return Ok(ExitCode::SUCCESS);
     }
     if !shown.is_empty() {
-        let mut groups = if stdout().is_terminal() && !args.all { groups(&records) } else { Vec::new() };
+        let mut groups = if stdout().is_terminal() && !args.all {
+            groups(&records[..records.partition_point(|r| !r.name.is_keyed())])
+        } else {
+            Vec::new()
+        };
         // A prefix such as `billing.` asks for the leases of the group.
         groups.retain(|group| group.name.starts_with(&args.prefix));
-        let single = shown.into_iter().filter(|record| !groups.iter().any(|group| is_part(record, group)));
+        let single = shown.iter().filter(|record| !groups.iter().any(|group| is_part(record, group)));
         let mut rows: Vec<[String; 5]> = single.map(row).chain(groups.iter().map(group_row)).collect();
         rows.sort_by(|one, other| one[0].cmp(&other[0]));
         output::table(["LEASE", "OWNER", "TOKEN", "HELD FOR", "LEFT"], &rows, &[2]);
@@ -92,11 +97,16 @@ fn read(settings: &Settings, args: &StatusArgs) -> Result<Listing, Exit> {
     // Two primaries are a warning here.
     let inspector = store::inspector(settings)?.compare_hosts(false);
     block_on(async {
-        let (leases, mut families) = match &args.keys {
-            Some(family) => (inspector.keyed_locks(family.as_str()).await?, Vec::new()),
-            None => (inspector.leases(&args.prefix).await?, inspector.families().await?),
+        let mut leases = match &args.keys {
+            Some(family) => inspector.keyed_locks(family.as_str()).await?,
+            None => inspector.leases(&args.prefix).await?,
         };
-        families.retain(|family| family.name.starts_with(&args.prefix));
+        let mut families = Vec::new();
+        if args.keys.is_none() && !args.prefix.starts_with(LeaseName::KEYED) {
+            leases.extend(inspector.leases(&[LeaseName::KEYED, &args.prefix].concat()).await?);
+            families = keyed::families(&leases);
+        }
+        leases.retain(|record| record.held.is_some() || !record.name.is_keyed());
         let semaphores = inspector.semaphores(&leases).await?;
         Ok((leases, families, semaphores, inspector.identity().await.ok()))
     })

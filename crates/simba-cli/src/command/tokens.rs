@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use simba::{LeaseName, backend::FailureKind};
+use simba::{Inspector, LeaseName, backend::FailureKind};
 
 use super::confirm::Confirm;
 use crate::{
@@ -37,6 +37,12 @@ fn raise(
     let counter =
         if *family { LeaseName::of_family(name.as_str()).map_err(simba::Error::from)? } else { name.clone() };
     let token = block_on(async { Ok(inspector.raise_token(counter.as_str(), *above).await?) })?;
+    if !*family {
+        block_on(async {
+            warn_of_namesakes(&inspector, name.as_str()).await;
+            Ok(())
+        })?;
+    }
     if format == Format::Json {
         output::json(&serde_json::json!({ "v": 1, "name": name.as_str(), "token": token.to_string() }));
     }
@@ -46,6 +52,18 @@ fn raise(
         format!("{name} now has token {token}; every future owner gets a token above {above}")
     });
     Ok(ExitCode::SUCCESS)
+}
+
+/// The raise stands if this fails.
+async fn warn_of_namesakes(inspector: &Inspector, name: &str) {
+    if matches!(inspector.semaphore(name).await, Ok(Some(_))) {
+        log::warn(format!(
+            "the semaphore {name} keeps its tokens; raise those of each slot, such as {name}.s:0"
+        ));
+    }
+    if inspector.families().await.is_ok_and(|all| all.iter().any(|family| family.name == name)) {
+        log::warn(format!("the keyed locks of {name} keep their tokens; add --family to raise them"));
+    }
 }
 
 fn forget(settings: &Settings, args: &ForgetArgs, no_input: bool, format: Format) -> Result<ExitCode, Exit> {

@@ -64,6 +64,14 @@ pub(crate) fn wait(settings: &Settings, args: &WaitArgs, format: Format) -> Resu
             };
             let lease = Lease::new(&args.name, record.as_ref()).with_semaphore(semaphore.as_ref());
             if lease.state == wanted {
+                if let Some(inspector) = inspector.as_ref().filter(|_| args.free)
+                    && let Some(LeaseRecord { name, .. }) =
+                        args.key.meant(inspector, &args.name).await.first()
+                {
+                    log::warn(format!(
+                        "{name} is still held; to wait for that key, pass this name without --key"
+                    ));
+                }
                 match (format, &semaphore) {
                     (Format::Text, None) => log::info(describe(args.name.as_str(), record.as_ref())),
                     (Format::Text, Some(semaphore)) => log::info(slots::describe(semaphore)),
@@ -77,13 +85,15 @@ pub(crate) fn wait(settings: &Settings, args: &WaitArgs, format: Format) -> Resu
     })
 }
 
-/// Reads the lease, or the semaphore if no plain lease has ever had this name.
+/// Reads the lease and, unless it is held, the semaphore with the same name.
 async fn read(
     inspector: &Inspector,
     name: &LeaseName,
 ) -> Result<(Option<LeaseRecord>, Option<SemaphoreRecord>), simba::Error> {
     match inspector.who(name.as_str()).await? {
-        None if !name.is_keyed() => Ok((None, inspector.semaphore(name.as_str()).await?)),
-        record => Ok((record, None)),
+        record if name.is_keyed() || record.as_ref().is_some_and(|lease| lease.held.is_some()) => {
+            Ok((record, None))
+        }
+        record => Ok((record, inspector.semaphore(name.as_str()).await?)),
     }
 }

@@ -52,7 +52,7 @@ pub(crate) fn watch(settings: &Settings, args: &WatchArgs, format: Format) -> Re
             let leases = tokio::select! {
                 biased;
                 () = &mut stop => return Ok(ExitCode::SUCCESS),
-                leases = inspector.leases(&args.prefix) => leases,
+                leases = inspector.leases_and_keys(&args.prefix) => leases,
             };
             let look = Duration::from_nanos(boot_nanos().saturating_sub(begun));
             pause = args.every.saturating_sub(look).max(look * REST);

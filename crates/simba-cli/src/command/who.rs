@@ -2,11 +2,11 @@
 
 use std::{process::ExitCode, sync::Arc, time::Duration};
 
-use simba::{HeldRecord, Inspector, LeaseRecord, backend::Level};
-use simba_axum::view::Lease;
+use simba::{HeldRecord, Inspector, LeaseName, LeaseRecord, backend::Level};
+use simba_axum::view::{self, Lease};
 
 use super::{
-    leases::{describe, owner, store_is_missing},
+    leases::{describe, holder, owner, store_is_missing},
     slots,
 };
 use crate::{
@@ -23,8 +23,11 @@ use crate::{
 const PUBLISHED_WITHIN: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// The most keys of a family in text.
+const MOST_KEYS: usize = 20;
+
 pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result<ExitCode, Exit> {
-    let mut keys: usize = 0;
+    let mut keys = Vec::new();
     let (record, address, blockers, semaphore) = if store_is_missing(settings) {
         (None, None, Vec::new(), None)
     } else {
@@ -41,8 +44,8 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
             };
             let semaphore =
                 if args.name.is_keyed() { None } else { inspector.semaphore(args.name.as_str()).await? };
-            if record.is_none() && semaphore.is_none() && format == Format::Text {
-                keys = inspector.keyed_locks(args.name.as_str()).await.map_or(0, |held| held.len());
+            if args.field.is_none() && record.as_ref().is_none_or(|lease| lease.held.is_none()) {
+                keys = args.key.meant(&inspector, &args.name).await;
             }
             Ok((record, address, blockers, semaphore))
         })?
@@ -66,15 +69,16 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         let mut lease = Lease::new(&args.name, record.as_ref()).with_semaphore(semaphore.as_ref());
         lease.blockers = blockers.collect();
         lease.address = address.as_deref().map(str::to_owned);
+        lease.keys = view::leases(&keys, true);
         output::json(&lease);
-    } else if let (None, Some(semaphore)) = (&record, &semaphore) {
-        output::line(slots::describe(semaphore));
     } else {
-        output::line(if held.is_none() && is_blocked {
-            format!("{}: blocked, nobody can acquire it", args.name)
-        } else {
-            describe(args.name.as_str(), record.as_ref())
-        });
+        // The plain lease is not called free while a slot or a key of its name is held.
+        let is_other = !holders.is_empty() || !keys.is_empty() || (record.is_none() && semaphore.is_some());
+        if held.is_none() && is_blocked {
+            output::line(format!("{}: blocked, nobody can acquire it", args.name));
+        } else if held.is_some() || !is_other {
+            output::line(describe(args.name.as_str(), record.as_ref()));
+        }
         if let Some(address) = address {
             output::line(format!("  address {address}"));
         }
@@ -84,11 +88,27 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         if let Some(semaphore) = &semaphore {
             output::line(slots::describe(semaphore));
         }
-        if keys > 0 {
-            output::line(format!("  held keys in the family of this name: {keys}; add --key KEY"));
-        }
+        show_keys(&args.name, &keys);
     }
     Ok(if holders.is_empty() { ExitCode::from(NO) } else { ExitCode::SUCCESS })
+}
+
+fn show_keys(name: &LeaseName, keys: &[LeaseRecord]) {
+    match keys.len() {
+        0 => return,
+        _ if name.is_keyed() => output::line(format!(
+            "{name}: nobody holds this key; if you copied it from a listing, pass the whole name without --key"
+        )),
+        count => output::line(format!(
+            "{name}: held keys in the family of this name: {count}; add --key KEY, or pass a listed name"
+        )),
+    };
+    for key in keys.iter().take(MOST_KEYS) {
+        output::line(format!("  {}: {}", key.name, holder(key).unwrap_or_default()));
+    }
+    if keys.len() > MOST_KEYS {
+        output::line(format!("  and {} more; see `simba status --keys {name}`", keys.len() - MOST_KEYS));
+    }
 }
 
 /// The lease, and the address of the same term if it is to be shown.

@@ -46,3 +46,29 @@ fn a_key_is_a_lock_of_its_own_that_leaves_only_its_family() {
     let next = stage.run(&["run", "account", "--key", "new", "-c", "echo $SIMBA_TOKEN"]);
     assert!(next.out.trim().parse::<u64>().is_ok_and(|token| token > 5_000), "{next:?}");
 }
+
+#[test]
+fn the_session_of_a_key_is_known_to_health_drain_and_nodes() {
+    let stage = Stage::new();
+    let mut run = stage.simba(&[
+        "run",
+        "account",
+        "--namespace=shop",
+        LONG_LEASE,
+        "-c",
+        "touch up; sleep 600",
+        "--key",
+    ]);
+    let _holder = Running::of(run.arg(OsStr::from_bytes(b"a\xff")));
+    stage.until_there("up");
+    let name = "~account=a%FF";
+    assert_eq!(stage.run(&["who", name]).code, Some(1), "another namespace");
+    let in_shop = |args: &[&str]| stage.simba(&[args, &["--namespace=shop"]].concat());
+    let run = |args: &[&str]| Running::of(&mut in_shop(args)).wait();
+    assert_eq!([name, "account"].map(|name| run(&["health", name]).code), [Some(0); 2]);
+    // With another directory of sockets only the store knows the holder.
+    let drain = Running::of(in_shop(&["drain"]).env("SIMBA_RUN_DIR", stage.path("other"))).wait();
+    assert!(drain.code == Some(75) && drain.err.contains(name), "{drain:?}");
+    let session = run(&["who", name, "--json"]).json()["owner"]["session"].clone();
+    assert_eq!(run(&["nodes", "--json"]).json()["nodes"][0]["session"], session);
+}

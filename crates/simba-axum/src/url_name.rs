@@ -1,0 +1,34 @@
+//! Lease names in URLs.
+//!
+//! The name of a keyed lock contains percent signs of its own. A program encodes them again, and a person pastes the name as it is.
+
+use simba::{LeaseName, backend::NameError};
+
+use crate::view::listed_name;
+
+/// Parses a part of a URL. It is decoded, unless only the text as it stands is a name, or a name that `exists`.
+pub(crate) fn parse(text: &str, exists: impl Fn(&str) -> bool) -> Result<LeaseName, NameError> {
+    match listed_name(&decode(text)) {
+        Ok(name) if exists(name.as_str()) || !exists(text) => Ok(name),
+        decoded => listed_name(text).or(decoded),
+    }
+}
+
+/// Parses the last segment of a path.
+pub(crate) fn in_path(path: &str, exists: impl Fn(&str) -> bool) -> Result<LeaseName, NameError> {
+    parse(path.rsplit('/').next().unwrap_or_default(), exists)
+}
+
+pub(crate) fn encode(name: &str) -> String {
+    name.replace('%', "%25").replace('#', "%23").replace('+', "%2B")
+}
+
+/// Names are ASCII, so each byte may become a character.
+fn decode(text: &str) -> String {
+    let mut parts = text.split('%');
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |done, part| match part.get(..2).and_then(|hex| u8::from_str_radix(hex, 16).ok()) {
+        Some(byte) => format!("{done}{}{}", char::from(byte), &part[2..]),
+        None => format!("{done}%{part}"),
+    })
+}
