@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # `populate.sh SIMBA URL` fills an empty store with what tests/it/stored expects, for the data of a new commit. It prints "ready" when
-# the store can be dumped, and keeps the holder and the waiter of the lease `held` alive until its standard input closes.
+# the store can be dumped, and keeps the owners of leases and the waiter for `held` alive until its standard input closes.
 set -euo pipefail
 program=$1
 export SIMBA_URL=$2
@@ -20,17 +20,31 @@ if [[ $SIMBA_URL == redis:* ]]; then
     simba tokens forget forgotten --yes --url "$SIMBA_URL?tokens=clock"
 fi
 
-# A schedule whose last run failed, and one whose last run was triggered.
-"$program" every nightly --every 10s -c 'exit 3' &
+# A schedule whose last run failed, a paused one whose last run was triggered, and a retired one.
+"$program" every nightly --every 10s --node old-1 --history-stderr -c 'printf "disk full" >&2; exit 3' &
 await '"result":"failed"' jobs nightly
 kill $! && wait $! || true
 "$program" every report --cron '0 3 * * 1-5' --tz Europe/Berlin -- true &
 await '"leader":{' jobs report
 simba trigger report --wait
 kill $! && wait $! || true
+simba pause report --reason 'database migration'
+"$program" every retired --every 365d -- true &
+await '"leader":{' jobs retired
+kill $! && wait $! || true
+simba retire retired
 
-"$program" lead held --lease 1h --node old-1 -- sleep 3600 &
-simba wait held --held
+# Buckets have no keyed locks.
+if [[ $SIMBA_URL != s3:* ]]; then
+    simba tokens raise account --family --above 9007199254740993
+    "$program" run account --key ada@example.com --lease 1h --node old-3 -- sleep 3600 &
+    simba wait account --key ada@example.com --held
+fi
+"$program" run api --slots 2 --lease 1h --node old-4 -- sleep 3600 &
+simba wait api --held
+
+"$program" lead held --lease 1h --node old-1 --advertise http://old-1.example -- sleep 3600 &
+await old-1.example who held
 "$program" lead held --lease 1h --node old-2 -- sleep 3600 &
 await old-2 nodes
 echo ready

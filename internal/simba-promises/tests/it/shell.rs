@@ -24,7 +24,6 @@ pub(crate) struct Shell {
 pub(crate) struct Printed {
     pub(crate) code: Option<i32>,
     pub(crate) out: String,
-    #[expect(dead_code, reason = "shown when a test fails")]
     pub(crate) err: String,
 }
 
@@ -83,6 +82,13 @@ impl Shell {
         let code = Background(shell).wait();
         let read = |path| String::from_utf8_lossy(&fs::read(path).expect("a directory of ours")).into_owned();
         Printed { code, out: read(&out), err: read(&err) }
+    }
+
+    /// Runs a line that must exit with 0, and returns its standard output.
+    pub(crate) fn succeed(&self, line: &str) -> String {
+        let printed = self.run(line);
+        assert_eq!(printed.code, Some(0), "{line}\n{}{}", printed.out, printed.err);
+        printed.out
     }
 
     /// Runs a line for as long as the answer lives.

@@ -1,5 +1,5 @@
-//! While hosts are upgraded one after the other, processes of an earlier commit and of today share a store. They contend for a lock, and
-//! hand over a lease, a schedule and a partition group.
+//! While hosts are upgraded one after the other, processes of an earlier commit and of today share a store. They contend for a lock, a
+//! keyed lock and a semaphore, pause each other's schedule, and hand over a lease, a schedule and a partition group.
 
 use std::{collections::BTreeSet, fs, thread, time::Duration};
 
@@ -16,35 +16,57 @@ const ROUNDS: usize = 30;
 /// How often each waiter takes the contended lock.
 const RUNS: usize = 5;
 
-type Hosts = [(&'static str, Shell); 2];
+pub(crate) type Hosts = [(&'static str, Shell); 2];
 
 /// Gives each old command a new store to share with today's.
 fn share<S>(start: impl Fn() -> S, url: impl Fn(&S) -> String) {
-    for (commit, simba) in old::commands() {
+    share_since(&old::commits()[0], start, url);
+}
+
+/// The same for a kind of store that the commit `first` added.
+fn share_since<S>(first: &str, start: impl Fn() -> S, url: impl Fn(&S) -> String) {
+    let commits = old::since(first);
+    for (commit, simba) in old::commands().into_iter().filter(|(commit, _)| commits.contains(commit)) {
         // The harness shows it if the test fails.
         eprintln!("beside commit {commit}");
         let store = start();
         let url = url(&store);
-        let hosts = [("old", Shell::on(simba, &url)), ("new", Shell::on(today(), &url))];
-        let tables = hosts[0].1.run("simba schema apply --yes");
-        assert_eq!(tables.code, Some(0), "{tables:?}");
-        contend(&hosts);
+        let hosts = [("old", Shell::on(&simba, &url)), ("new", Shell::on(today(), &url))];
+        hosts[0].1.succeed("simba schema apply --yes");
+        let run = "simba run contended --wait --lease 1m --renew 2s";
+        contend(&hosts, [run; 2], "");
+        if old::since(old::V0_1_1).contains(&commit) {
+            // Buckets have no keyed locks.
+            if !url.starts_with("s3:") {
+                contend(&hosts, [run; 2], "--key ada");
+            }
+            contend_for_a_slot(&hosts, [run; 2]);
+            steer(&hosts);
+        }
         hand_over(&hosts);
     }
 }
 
-/// Two waiters of each version take one lock with `simba run --wait`. The first owner keeps it until all four have been refused.
-fn contend(hosts: &Hosts) {
-    let directory = hosts[0].1.path("");
-    let run = format!(
-        "cd {}; run() {{ simba run contended --wait --lease 1m --renew 2s -c \"$1\"; }}",
-        directory.display()
-    );
+/// Today's version keeps one of two slots, so all others contend for the second.
+pub(crate) fn contend_for_a_slot(hosts: &Hosts, programs: [&str; 2]) {
+    let (_, new) = &hosts[1];
+    let _holder = new.spawn(&format!("{} --slots 2 -c 'touch holds; sleep 600'", programs[1]));
+    new.succeed("await test -e holds");
+    contend(hosts, programs, "--slots 2");
+}
+
+/// Two waiters of each version take one lock. The first owner keeps it until all four have been refused. Each host's program takes
+/// `flags` and `-c` like `simba run --wait`, and prints "contended" to standard error when it has to wait.
+pub(crate) fn contend(hosts: &Hosts, programs: [&str; 2], flags: &str) {
+    eprintln!("contending with the flags {flags:?}");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let cd = format!("cd {}", directory.path().display());
+    let runs = programs.map(|program| format!("{cd}; run() {{ {program} {flags} -c \"$1\"; }}"));
     // It also stops waiting if another run overlaps it.
     let gate = "echo begin old $SIMBA_TOKEN >> runs; for waiter in old1 old2 new1 new2; do \
                 await grep -qs -e contended -e ^end $waiter runs; done; echo end old $SIMBA_TOKEN >> runs";
-    let mut running = vec![hosts[0].1.spawn(&format!("{run}; run '{gate}'"))];
-    for (name, host) in hosts {
+    let mut running = vec![hosts[0].1.spawn(&format!("{}; run '{gate}'", runs[0]))];
+    for ((name, host), run) in hosts.iter().zip(&runs) {
         let work = format!(
             "echo begin {name} $SIMBA_TOKEN >> runs; sleep 0.05; echo end {name} $SIMBA_TOKEN >> runs"
         );
@@ -53,9 +75,9 @@ fn contend(hosts: &Hosts) {
         }));
     }
     let codes: Vec<_> = running.into_iter().map(Background::wait).collect();
-    assert_eq!(codes, [Some(0); 5], "{:?}", hosts[0].1.run("tail old? new?"));
+    assert_eq!(codes, [Some(0); 5], "{:?}", hosts[0].1.run(&format!("{cd}; tail old? new?")));
 
-    let text = fs::read_to_string(directory.join("runs")).expect("somebody has run");
+    let text = fs::read_to_string(directory.path().join("runs")).expect("somebody has run");
     let lines: Vec<&str> = text.lines().collect();
     let token = |run: &[&str]| -> u64 {
         assert_eq!(run[0].replace("begin", "end"), run[1], "two runs overlap:\n{text}");
@@ -64,6 +86,51 @@ fn contend(hosts: &Hosts) {
     assert_eq!(lines.len(), 2 * (1 + 4 * RUNS), "{text}");
     let tokens: Vec<u64> = lines.chunks(2).map(token).collect();
     assert!(tokens.is_sorted_by(|one, next| one < next), "{tokens:?}");
+}
+
+/// Each version obeys the other's pause, and continues the other's run history.
+fn steer([(_, old), (_, new)]: &Hosts) {
+    let lead = |host: &Shell, node: &str| {
+        let every = format!("simba every steered --every 1s --node {node} --lease 6s -- true");
+        host.spawn(&format!("{every} & await rm stop; kill $!; wait"))
+    };
+    let await_run = |host: &Shell, node: &str, manual: bool| {
+        let run = format!(r#"grep '"node":"{node}"' | grep '"manual":{manual}' | grep -q succeeded"#);
+        host.succeed(&format!(
+            "until simba history steered --json | tr '}}' '\\n' | {run}; do sleep 0.2; done"
+        ));
+    };
+    let stop_after_a_run = |host: &Shell, node: &str, leading: Background| {
+        await_run(host, node, false);
+        host.succeed("touch stop");
+        assert_eq!(leading.wait(), Some(0));
+    };
+    let history = |host: &Shell| -> Vec<Value> {
+        let history: Value =
+            serde_json::from_str(&host.succeed("simba history steered --json")).expect("JSON");
+        history["runs"]
+            .as_array()
+            .expect("runs")
+            .iter()
+            .filter(|run| run["outcome"] != "missed")
+            .cloned()
+            .collect()
+    };
+
+    stop_after_a_run(new, "first", lead(new, "first"));
+    for (node, leader, operator) in [("old", old, new), ("new", new, old)] {
+        operator.succeed("simba pause steered");
+        let before = history(operator);
+        let leading = lead(leader, node);
+        // Scheduled times pass while it leads. Only the triggered run may happen.
+        operator
+            .succeed("simba wait steered --held && sleep 2 && simba trigger steered --wait --timeout 50s");
+        await_run(operator, node, true);
+        let after = history(operator);
+        assert_eq!(after[1], before[0], "{node} has ignored the pause, or lost the history: {after:?}");
+        operator.succeed("simba resume steered");
+        stop_after_a_run(leader, node, leading);
+    }
 }
 
 fn hand_over(hosts: &Hosts) {
@@ -121,9 +188,10 @@ fn thorough_versions_share_sqlite() {
 }
 
 mod servers {
-    use simba_services::{Etcd, MariaDb, Postgres, Redis, ZooKeeper};
+    use simba_services::{Etcd, Kubernetes, MariaDb, Minio, Postgres, Redis, ZooKeeper};
 
-    use super::share;
+    use super::{share, share_since};
+    use crate::old::V0_1_1;
 
     #[test]
     fn thorough_versions_share_postgres() {
@@ -154,5 +222,15 @@ mod servers {
     #[test]
     fn thorough_versions_share_zookeeper() {
         share(ZooKeeper::start, ZooKeeper::url);
+    }
+
+    #[test]
+    fn thorough_versions_share_kubernetes() {
+        share_since(V0_1_1, Kubernetes::start, |server| server.url("default", "admin"));
+    }
+
+    #[test]
+    fn thorough_versions_share_minio() {
+        share_since(V0_1_1, Minio::start, |server| server.url("simba"));
     }
 }

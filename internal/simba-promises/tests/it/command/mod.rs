@@ -48,8 +48,8 @@ fn every_line_does_what_it_did_on_redis() {
 #[test]
 fn thorough_the_old_command_is_described_rightly() {
     for (commit, simba) in commands() {
-        has_flags(commit, simba);
-        follows_transcript(commit, simba);
+        has_flags(&commit, &simba);
+        follows_transcript(&commit, &simba);
     }
 }
 

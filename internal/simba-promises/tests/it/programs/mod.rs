@@ -5,6 +5,7 @@
 //! either: put the old function or type back beside the new one, and leave this text as it is.
 #![allow(unused, reason = "documentation shows how to call something, and seldom uses the result")]
 
+mod added_in_738f9b85;
 mod added_in_7b17a35;
 mod client;
 mod contract;

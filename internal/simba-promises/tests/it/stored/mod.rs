@@ -1,13 +1,19 @@
 //! What the command of an earlier commit stored opens whole: held and free leases with their tokens, the last claim of a schedule, the
-//! size of a partition group and, where the commit has them, the identity, schedule notes and a queue.
+//! size of a partition group and, where the commit has them, the identity, schedule notes, a queue, records, a keyed lock and a
+//! semaphore.
 
+mod clockless;
 mod servers;
 
-use std::time::Duration;
+use std::{
+    io::{Read, Write},
+    net::TcpStream,
+    time::Duration,
+};
 
 use serde_json::{Value, json};
 use simba::{
-    FencingToken, Forced, Inspector, LeaseName, Simba, StoreOptions,
+    FencingToken, Forced, Inspector, LeaseName, PlannedInstant, Simba, StoreOptions,
     clock::{BootClock, Clock},
     open_store,
     schedule::{RunEnd, ScheduleRecord},
@@ -23,6 +29,16 @@ type Done = Result<(), Box<dyn std::error::Error>>;
 fn as_of_now(text: &str) -> String {
     let now = BootClock.unix_millis() * 1_000;
     text.replace("{now}", &now.to_string()).replace("{until}", &(now + 3_600_000_000).to_string())
+}
+
+/// Sends an HTTP request to a test server, and returns the body of its reply.
+fn request(port: u16, line: &str, body: &str) -> Result<String, Box<dyn std::error::Error>> {
+    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
+    write!(stream, "{line} HTTP/1.0\r\nHost: 127.0.0.1\r\nContent-Length: {}\r\n\r\n{body}", body.len())?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer)?;
+    let (head, body) = answer.split_once("\r\n\r\n").ok_or("no answer")?;
+    if head.contains(" 200 ") { Ok(body.to_owned()) } else { Err(answer.into()) }
 }
 
 /// Compares a store with its entry in the commit's `stored.json`. `is_queued` reads the store without Simba, and returns whether the
@@ -42,6 +58,13 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     assert_eq!(claim.token.get(), last("nightly"));
     if let Some(expected) = stored.get("schedules") {
         assert_eq!(&inspector.schedules("").await?.iter().map(schedule).collect::<Value>(), expected);
+    }
+    if let Some(expected) = stored.get("history") {
+        has_records(&inspector, expected).await?;
+        keeps_the_semaphore(&simba).await?;
+    }
+    if let Some(token) = stored["keyed"].as_u64().and_then(FencingToken::new) {
+        keeps_the_keyed_lock(&simba, token).await?;
     }
     assert_eq!(simba.group("billing", 8)?.resize().await?, Some(4), "the group's size");
 
@@ -96,6 +119,54 @@ fn schedule(record: &ScheduleRecord) -> (&str, Value) {
         record.name.as_str(),
         json!({ "pattern": record.pattern, "at": at, "by_hand": last.by_hand, "exit_code": exit_code }),
     )
+}
+
+/// The history of `nightly`, the pause of `report`, the retirement of `retired` and the address of `held`.
+async fn has_records(inspector: &Inspector, expected: &Value) -> Done {
+    let runs = inspector.history("nightly").await?.runs.into_iter().map(|run| {
+        json!({
+            "scheduled_ms": run.scheduled.as_millis(), "started_ms": run.started.map(PlannedInstant::as_millis),
+            "duration_ms": run.duration.map(|duration| duration.as_millis()), "node": run.node.map(|node| node.to_string()),
+            "token": run.token.to_string(), "manual": run.manual, "attempt": run.attempt, "outcome": run.outcome.as_str(),
+            "exit_code": run.exit_code, "stderr": run.stderr,
+        })
+    });
+    assert_eq!(&runs.collect::<Value>(), expected);
+
+    let pause = inspector.schedules("report").await?.remove(0).pause.ok_or("the pause is lost")?;
+    assert_eq!(
+        (pause.reason.as_deref(), pause.until, pause.resumed),
+        (Some("database migration"), None, None)
+    );
+    assert!(inspector.resume_schedule("report").await?, "the old record can be replaced");
+    assert!(!inspector.is_schedule("retired").await?);
+    let held = inspector.who("held").await?.ok_or("the lease is lost")?;
+    assert_eq!(inspector.address(&held).await?.as_deref(), Some("http://old-1.example"));
+    Ok(())
+}
+
+/// One of its two slots is held.
+async fn keeps_the_semaphore(simba: &Simba) -> Done {
+    let semaphore = simba.semaphore("api", 2)?;
+    assert_eq!(simba.inspect().limit(LIMIT).semaphore("api").await?.map(|found| found.slots), Some(2));
+    let permit = semaphore.acquire().wait(LIMIT).await?;
+    assert!(semaphore.try_acquire().await?.is_none(), "three owners of two slots");
+    Ok(permit.release().await?)
+}
+
+/// The family's counter was raised, and one key is held.
+async fn keeps_the_keyed_lock(simba: &Simba, token: FencingToken) -> Done {
+    let [ada, bob] = ["ada@example.com", "bob"].map(|key| simba.keyed_lock("account", key));
+    let (ada, inspector) = (ada?, simba.inspect().limit(LIMIT));
+    assert!(ada.try_acquire().await?.is_none());
+    let forced = inspector.force_release("~account=ada@example.com", token).await?;
+    assert!(matches!(forced, Forced::Freed { .. }), "{forced:?}");
+    for (lock, last) in [(bob?, 9_007_199_254_740_993), (ada, token.get())] {
+        let term = lock.acquire().wait(LIMIT).await?;
+        assert!(term.token().get() > last, "{}: {} after {last}", term.name(), term.token());
+        term.release().await?;
+    }
+    Ok(())
 }
 
 async fn acquires_above(simba: &Simba, name: &str, last: u64) -> Done {

@@ -3,8 +3,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io::{Read, Write},
-    net::TcpStream,
     time::Duration,
 };
 
@@ -18,7 +16,7 @@ use simba::{
 use simba_services::{Etcd, MariaDb, Postgres, Redis, ZooKeeper};
 use zookeeper_client::{Acls, Client, CreateMode};
 
-use super::{Done, LIMIT, as_of_now, opens_whole};
+use super::{Done, LIMIT, as_of_now, opens_whole, request};
 use crate::old::{commits, data};
 
 #[tokio::test]
@@ -142,14 +140,12 @@ fn sessions<'a>(records: &[Record<'a>]) -> BTreeSet<&'a str> {
 }
 
 /// Calls etcd by its interface for programs without gRPC: a lease can have a number of our choice only there.
-fn call_etcd(server: &Etcd, path: &str, body: &Value) -> Result<Value, Box<dyn std::error::Error>> {
-    let body = body.to_string();
-    let mut stream = TcpStream::connect(("127.0.0.1", server.port()))?;
-    write!(stream, "POST /v3/{path} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len())?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    let (head, body) = answer.split_once("\r\n\r\n").ok_or("no answer")?;
-    if head.contains(" 200 ") { Ok(serde_json::from_str(body)?) } else { Err(answer.into()) }
+pub(super) fn call_etcd(
+    server: &Etcd,
+    path: &str,
+    body: &Value,
+) -> Result<Value, Box<dyn std::error::Error>> {
+    Ok(serde_json::from_str(&request(server.port(), &format!("POST /v3/{path}"), &body.to_string())?)?)
 }
 
 #[tokio::test]

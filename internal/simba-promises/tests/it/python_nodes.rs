@@ -1,0 +1,108 @@
+//! Programs written against an earlier Python package keep working, and old and new Python processes exclude each other.
+
+use std::path::Path;
+
+use simba_services::{Postgres, Redis};
+
+use crate::{
+    old::{V0_1_1, package, path, since},
+    shell::{Shell, today},
+    side_by_side::{contend, contend_for_a_slot},
+};
+
+/// The start of a line that runs Python with an old package, or else with today's wheel.
+fn python(package: Option<&Path>) -> String {
+    let program = path("../../target/python/bin/python");
+    assert!(program.exists(), "the wheels are not installed; run `cargo xtask python`");
+    let python =
+        format!("env PYTHONPATH={} {} -B", package.unwrap_or(Path::new("")).display(), program.display());
+    let found =
+        Shell::new(today()).succeed(&format!("{python} -c 'import simba_lease as s; print(s.__file__)'"));
+    assert!(package.is_none_or(|package| Path::new(&found).starts_with(package)), "it imports {found}");
+    python
+}
+
+fn keeps_the_promise(commit: &str, python: &str) {
+    let [interface, names, program] = [
+        "tests/python/interface.py",
+        &format!("data/{commit}/python.txt"),
+        &format!("data/{commit}/program.py"),
+    ]
+    .map(path);
+    let shell = Shell::new(today());
+    shell.succeed(&format!("{python} {} {}", interface.display(), names.display()));
+    assert_eq!(shell.succeed(&format!("{python} {}", program.display())), "done\n");
+}
+
+#[test]
+fn old_programs_keep_working() {
+    since(V0_1_1).iter().for_each(|commit| keeps_the_promise(commit, &python(None)));
+}
+
+/// A commit's data is right only if its own package fits it.
+#[test]
+fn thorough_the_old_package_is_described_rightly() {
+    since(V0_1_1).iter().for_each(|commit| keeps_the_promise(commit, &python(Some(&package(commit)))));
+}
+
+#[test]
+fn a_name_that_is_missing_or_takes_other_arguments_is_seen() {
+    let fits = ["def partition_of(key, partitions)", "def testing.tick()", "class Busy < Exception"];
+    let broken = [
+        "value Term.gone",
+        "class Busy < KeyError",
+        "async Client.close(self)",
+        "def partition_of(key)",
+        "def partition_of(partitions, key)",
+        "def partition_of(key, partitions=1)",
+        "def partition_of(key, partitions, *, seed=0)",
+        "def Client.ready(self, timeout=11)",
+        "def Client.semaphore(self, name, slots, wait=None)",
+    ];
+    let shell = Shell::new(today());
+    std::fs::write(shell.path("names"), [&fits[..], &broken].concat().join("\n"))
+        .expect("a directory of ours");
+    let printed =
+        shell.run(&format!("{} {} names", python(None), path("tests/python/interface.py").display()));
+    let seen: Vec<&str> = printed.out.lines().filter_map(|line| line.strip_prefix("was: ")).collect();
+    assert_eq!((printed.code, &seen[..]), (Some(1), &broken[..]), "{printed:?}");
+}
+
+/// The package has no rules of its own, so three kinds of store suffice. `side_by_side` covers the others.
+fn share<S>(start: impl Fn() -> S, url: impl Fn(&S) -> String) {
+    for commit in since(V0_1_1) {
+        // The harness shows it if the test fails.
+        eprintln!("beside commit {commit}");
+        let [old, new] = [Some(package(&commit)), None].map(|package| {
+            format!("{} {}", python(package.as_deref()), path("tests/python/run.py").display())
+        });
+        let store = start();
+        let hosts = ["old", "new"].map(|name| (name, Shell::on(today(), &url(&store))));
+        // The old package creates the tables.
+        hosts[0].1.succeed(&format!("{old} -c true"));
+        contend(&hosts, [&old, &new], "");
+        contend(&hosts, [&old, &new], "--key ada");
+        contend_for_a_slot(&hosts, [&old, &new]);
+    }
+}
+
+#[test]
+fn thorough_versions_share_sqlite() {
+    let directory = || tempfile::tempdir().expect("a temporary directory");
+    share(directory, |directory| format!("sqlite:{}", directory.path().join("simba.db").display()));
+}
+
+#[test]
+fn thorough_versions_share_postgres() {
+    let start = || {
+        let server = Postgres::start();
+        server.create_database("simba");
+        server
+    };
+    share(start, |server| server.url("simba"));
+}
+
+#[test]
+fn thorough_versions_share_redis() {
+    share(Redis::start, Redis::url);
+}
