@@ -28,7 +28,6 @@ _TOKENS = re.compile(r"""('[^']*'|"[^"]*"|`[^`]*`)|[?$](\d*)""")
 class _Result(NamedTuple):
     rows: list[Any]
     changed: int
-    last_id: int | None
 
 
 class _Database:
@@ -57,12 +56,14 @@ class _Database:
         sql, ordered = self._translate(sql, values)
         if hasattr(self.connection, "exec_driver_sql"):
             result = self.connection.exec_driver_sql(sql, ordered)
+            # Some drivers forget the count when the last row is fetched.
+            changed = result.rowcount
             rows = result.fetchall() if result.returns_rows else []
-            return _Result(rows, result.rowcount, result.lastrowid if self.dialect == "mysql" else None)
+            return _Result(rows, changed)
         with closing(self.connection.cursor()) as cursor:
             cursor.execute(sql, ordered)
             rows = cursor.fetchall() if cursor.description else []
-            return _Result(rows, cursor.rowcount, cursor.lastrowid if self.dialect == "mysql" else None)
+            return _Result(rows, cursor.rowcount)
 
     def _translate(self, sql: str, values: Sequence[object]) -> tuple[str, tuple[object, ...]]:
         """Rewrites the placeholders in the driver's style, with one value for each."""
@@ -117,7 +118,15 @@ class FencedTable:
     def ensure(self, connection: object, key: object) -> None:
         """Creates the row of `key` if it is missing, with the other columns at their defaults."""
         database = _Database(connection)
-        database.execute(Statements(database.dialect, *self._names).ensure(), key)
+        statements = Statements(database.dialect, *self._names)
+        if database.dialect == "postgresql" and self._look(database, statements, key):
+            return
+        try:
+            database.execute(statements.ensure(), key)
+        except Exception as error:
+            code = next(iter(getattr(error, "orig", error).args), None)
+            if code not in Statements.NEW_ROW_REJECTED or not self._look(database, statements, key):
+                raise
 
     def write(self, connection: object, key: object, token: int, values: Mapping[str, object]) -> None:
         """Sets columns of the row of `key`, or raises `Stale` if the row has accepted a higher token."""
@@ -127,9 +136,8 @@ class FencedTable:
         statements = Statements(database.dialect, *self._names)
         update = statements.update(list(values))
         if database.dialect == "mysql":
-            _mark(database, statements, token, key)
             self._highest(database, statements, key)
-            is_accepted = database.execute(update, token, *values.values(), key, token).last_id == token
+            is_accepted = database.execute(update, token, *values.values(), key, token).changed > 0
         else:
             is_accepted = database.execute(update, token, key, *values.values()).changed == 1
         if not is_accepted:
@@ -138,24 +146,20 @@ class FencedTable:
             statements.refuse(highest, token, lossy[0][0] if lossy else None)
 
     def admit(self, connection: object, key: object, token: int) -> None:
-        """Records the token, or raises `Stale`. That protects the other writes of the transaction."""
+        """Records the token, or raises `Stale`. That protects the other writes of the transaction.
+
+        None of them may write the token column, as an ORM does when it saves a whole object.
+        """
         self.write(connection, key, token, {})
         if not _Database(connection).is_in_transaction():
             raise FenceError(
                 "admit() protects only writes of the same transaction; begin one, or use write()"
             )
 
-    def _highest(self, database: _Database, statements: Statements, key: object) -> int | None:
+    def _look(self, database: _Database, statements: Statements, key: object) -> list[tuple[str | None, ...]]:
         table, _, token_column = self._names
         values = (table, token_column, key) if database.dialect == "mysql" else (key,)
-        return statements.highest(database.select(statements.look(), *values))
+        return database.select(statements.look(), *values)
 
-
-def _mark(database: _Database, statements: Statements, token: int, key: object) -> None:
-    """Lets the next owner terminate this transaction, if the leases are in the same database."""
-    try:
-        database.execute(statements.mysql_mark(), token, key)
-    except Exception as error:
-        arguments = getattr(error, "orig", error).args
-        if not arguments or arguments[0] not in Statements.CANNOT_MARK:
-            raise
+    def _highest(self, database: _Database, statements: Statements, key: object) -> int | None:
+        return statements.highest(self._look(database, statements, key))

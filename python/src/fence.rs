@@ -30,7 +30,7 @@ pub(crate) struct Statements {
 #[pymethods]
 impl Statements {
     #[classattr]
-    const CANNOT_MARK: [u16; 4] = mysql::CANNOT_MARK;
+    const NEW_ROW_REJECTED: [u16; 11] = mysql::NEW_ROW_REJECTED;
 
     #[new]
     fn new(dialect: &str, table: &str, key: &str, token: String) -> PyResult<Self> {
@@ -61,7 +61,7 @@ impl Statements {
         let columns = columns.iter().map(String::as_str);
         let sql = match self.dialect {
             Dialect::Postgres => postgres::update(&self.names, columns),
-            Dialect::MySql => mysql::update(&self.names, columns),
+            Dialect::MySql => mysql::write(&self.names, columns),
             Dialect::Sqlite => sqlite::update(&self.names, columns),
         };
         sql.map_err(failed)
@@ -73,10 +73,6 @@ impl Statements {
             Dialect::MySql => mysql::look(&self.names, true),
             Dialect::Sqlite => sqlite::look(&self.names),
         }
-    }
-
-    fn mysql_mark(&self) -> String {
-        mysql::mark(Some(&self.names))
     }
 
     fn sqlite_lossy_column(&self) -> String {
@@ -98,11 +94,16 @@ impl Statements {
         Ok(highest.map_err(failed)?.map(FencingToken::get))
     }
 
-    /// Raises why a write changed nothing. `lossy` is the type of a token column that would change tokens.
+    /// Raises why a write changed nothing, unless it has only repeated the same values. `lossy` is the type of a token column that would change tokens.
     fn refuse(&self, highest: Option<u64>, token: u64, lossy: Option<String>) -> PyResult<()> {
         let given =
             FencingToken::new(token).ok_or_else(|| invalid(format!("{token} is not a fencing token")))?;
-        match (self.names.refusal(highest.and_then(FencingToken::new), given), lossy) {
+        let highest = highest.and_then(FencingToken::new);
+        let written = match self.dialect {
+            Dialect::MySql => mysql::unchanged(&self.names, highest, given),
+            Dialect::Postgres | Dialect::Sqlite => self.names.refusal(highest, given),
+        };
+        match (written, lossy) {
             (Ok(Written::Stale { highest }), _) => {
                 let message = format!(
                     "the table {:?} rejected token {token}, because it has accepted token {highest}; another node owns the lease, so \

@@ -72,6 +72,25 @@ def test_a_lower_token_is_rejected_and_changes_nothing(engine, ledger, transacti
         table.admit(db, "a", high)
 
 
+def test_ensure_does_nothing_for_an_existing_row(engine, name, transaction):
+    accounts = sqlalchemy.Table(
+        name,
+        sqlalchemy.MetaData(),
+        sqlalchemy.Column("id", sqlalchemy.String(64), primary_key=True),
+        sqlalchemy.Column("fencing_token", sqlalchemy.BigInteger),
+        sqlalchemy.Column("balance", sqlalchemy.Integer, nullable=False),
+    )
+    accounts.create(engine)
+    with engine.begin() as db:
+        db.execute(accounts.insert().values(id="ada", balance=5))
+    table = simba.FencedTable(name)
+    with transaction() as db:
+        table.ensure(db, "ada")
+        table.write(db, "ada", 1, {"balance": 10})
+    with pytest.raises(Exception, match="balance"), transaction() as db:
+        table.ensure(db, "bob")
+
+
 def test_admit_needs_a_transaction_and_a_column_of_whole_numbers(engine, ledger):
     table = simba.FencedTable(ledger.name)
     with engine.connect().execution_options(isolation_level="AUTOCOMMIT") as db:

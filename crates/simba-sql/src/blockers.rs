@@ -1,10 +1,11 @@
 //! Finds the transactions of former owners that block the next one, and terminates their connections.
 //!
 //! A fenced transaction marks itself with its fence and token (see `statements.rs`), and the mark counts until the transaction finishes.
-//! Only a mark of a term that is over justifies a termination. Other blockers are reported. Decision 37 goes through the races.
+//! A termination needs the mark of a term that is over, and somebody who waits for that fence right now. Other blockers are reported.
+//! Decision 37 goes through the races.
 
 use std::{
-    collections::HashSet,
+    collections::{HashMap, HashSet},
     future::Future,
     sync::{
         Mutex, MutexGuard, PoisonError,
@@ -13,13 +14,15 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Acquired, Effect, Failure, FailureKind, Finding, Grant, LeaseName, Level, Outcome};
+use simba_backend::{
+    Acquired, Effect, Failure, FailureKind, Finding, Grant, LeaseName, Level, Outcome, Released,
+};
 use simba_store::{Connector, Deadline, Slot};
 use tokio::time::sleep;
 
 use crate::names::StoredNames;
 
-/// The time for a call of Simba to unlock a row, and for a terminated transaction to roll back.
+/// The time for a running transaction to finish, and for a terminated one to roll back.
 const SETTLE: Duration = Duration::from_millis(100);
 /// The least time between two searches for a lease. A contended lock is refused thousands of times a second.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -31,10 +34,8 @@ pub(crate) trait Dialect: Connector + Sized {
     /// The privilege to terminate the connections of other users.
     const PRIVILEGE: &str;
 
-    /// Deletes the marks of finished transactions, unless the server does.
-    fn delete_marks() -> Option<String> {
-        None
-    }
+    /// Whether the configuration allows terminations.
+    fn terminates(&self) -> bool;
 
     /// Runs statements that return text, and returns the rows of the last result.
     fn query(
@@ -49,8 +50,14 @@ pub(crate) trait Dialect: Connector + Sized {
     /// Deletes the session of a lease if it has expired. Until then a renewal may be about to commit.
     fn expire(lease: &str) -> String;
 
-    /// Repeats the proof, and terminates the connection in the same request. Selects a row if it did.
-    fn terminate(scope: &Scope, connection: u64) -> String;
+    /// Repeats the proof for a blocker, and terminates its connection in the same request. Selects a row if it did.
+    fn terminate(scope: &Scope, connection: u64, mark: &str) -> String;
+
+    /// Describes who blocks the rows of fenced tables.
+    fn report_rows(
+        slot: &Slot<Self>,
+        deadline: Deadline,
+    ) -> impl Future<Output = Result<Vec<Finding>, Failure>> + Send;
 
     /// How an administrator terminates a connection, or finds an unknown one.
     fn remedy(connection: Option<u64>) -> String;
@@ -59,22 +66,34 @@ pub(crate) trait Dialect: Connector + Sized {
 /// What may be blocked.
 pub(crate) enum Scope {
     /// Rows of fenced tables, for which a write with a higher token waits.
+    #[cfg(feature = "postgres")]
     Rows,
     /// Those of these leases that have no owner. An empty list stands for all leases.
     Leases(Vec<String>),
+    /// Leases with the tokens of terms that their owner has ended.
+    Released(Vec<(String, u64)>),
 }
 
 impl Scope {
-    pub(crate) fn new(names: &StoredNames, lease: Option<&LeaseName>) -> Self {
-        lease.map_or(Self::Rows, |lease| Self::Leases(vec![names.key(lease)]))
+    /// The condition that the lease `l` is in the scope, and that its term is over. `is_alive` is a condition on its session `s`.
+    pub(crate) fn is_over(&self, is_alive: &str) -> String {
+        let has_no_owner =
+            format!("not exists (select 1 from simba_session s where s.id = l.session and {is_alive})");
+        match self {
+            Self::Released(terms) => {
+                let terms: Vec<_> =
+                    terms.iter().map(|(name, token)| format!("('{name}', {token})")).collect();
+                format!("(l.name, l.token) in ({})", terms.join(", "))
+            }
+            Self::Leases(leases) if !leases.is_empty() => {
+                format!("l.name in ('{}') and {has_no_owner}", leases.join("', '"))
+            }
+            _ => has_no_owner,
+        }
     }
 }
 
-/// The condition that the lease `l` is one of [`Scope::Leases`].
-pub(crate) fn is_among(leases: &[String]) -> String {
-    if leases.is_empty() { "true".to_owned() } else { format!("l.name in ('{}')", leases.join("', '")) }
-}
-
+#[derive(PartialEq)]
 struct Blocker {
     connection: Option<u64>,
     /// Its user and address, as far as the server reveals them.
@@ -82,16 +101,17 @@ struct Blocker {
     /// Empty for the row of a fenced table.
     lease: String,
     token: String,
-    is_marked: bool,
+    /// Tells its mark from those of the connection's other transactions. Empty if it has none.
+    mark: String,
 }
 
 impl Blocker {
     fn parse(row: Vec<String>) -> Option<Self> {
         let [connection, client, lease, token, mark] = row.try_into().ok()?;
-        Some(Self { connection: connection.parse().ok(), client, lease, token, is_marked: mark == "marked" })
+        Some(Self { connection: connection.parse().ok(), client, lease, token, mark })
     }
 
-    fn finding<D: Dialect>(&self) -> Finding {
+    fn finding<D: Dialect>(&self, server: &D) -> Finding {
         let Self { client, lease, token, .. } = self;
         let who = self
             .connection
@@ -102,31 +122,45 @@ impl Blocker {
         let text = format!(
             "an open transaction on {who} blocks {what}, although the term with token {token} is over"
         );
-        let why = if self.is_marked {
-            format!(
-                "the next owner does so automatically if its database user is the same or has {}",
-                D::PRIVILEGE
-            )
+        let why = if self.mark.is_empty() {
+            "Simba does not do so automatically, because the transaction may not be a fenced one"
+        } else if server.terminates() {
+            &format!("a node does so automatically if its database user is the same or has {}", D::PRIVILEGE)
         } else {
-            "Simba does not do so automatically, because the transaction may not be a fenced one".to_owned()
+            "Simba does not do so automatically, because the URL has terminate=off"
         };
         Finding::fail(text, format!("terminate it with {}; {why}", D::remedy(self.connection)))
     }
 
-    async fn terminate<D: Dialect>(&self, slot: &Slot<D>, deadline: Deadline) -> Result<(), Failure> {
-        let Some(connection) = self.connection.filter(|_| self.is_marked) else { return Ok(()) };
-        let mut scope = Scope::Rows;
-        if !self.lease.is_empty() {
+    async fn terminate<D: Dialect>(
+        &self,
+        slot: &Slot<D>,
+        scope: &Scope,
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        let Some(connection) = self.connection.filter(|_| !self.mark.is_empty()) else { return Ok(()) };
+        if matches!(scope, Scope::Leases(_)) {
             D::query(slot, D::expire(&self.lease), deadline.left()).await?;
-            scope = Scope::Leases(vec![self.lease.clone()]);
         }
-        if !D::query(slot, D::terminate(&scope, connection), deadline.left()).await?.is_empty() {
-            tracing::warn!("{}; terminated the connection", self.finding::<D>().text);
+        let text = self.finding(&**slot.connector()).text;
+        match D::query(slot, D::terminate(scope, connection, &self.mark), deadline.left()).await {
+            Ok(rows) if rows.is_empty() => {}
+            Ok(_) => tracing::warn!("{text}; terminated the connection"),
+            Err(failure) if failure.effect == Effect::None => return Err(failure),
+            Err(failure) => {
+                tracing::warn!("{text}; may have terminated the connection, but got no reply: {failure}");
+                return Err(failure);
+            }
         }
         Ok(())
     }
 }
 
+async fn settle(deadline: Deadline) {
+    sleep(SETTLE.min(deadline.left() / 4)).await;
+}
+
+/// The transactions that block, and still do a moment later. One that is about to finish is not worth the risk of hitting the next one.
 async fn find<D: Dialect>(
     slot: &Slot<D>,
     scope: &Scope,
@@ -134,62 +168,81 @@ async fn find<D: Dialect>(
 ) -> Result<Vec<Blocker>, Failure> {
     let look = || async {
         let rows = D::query(slot, D::find(scope), deadline.left()).await?;
-        Ok(rows.into_iter().filter_map(Blocker::parse).collect::<Vec<_>>())
+        Ok::<Vec<_>, Failure>(rows.into_iter().filter_map(Blocker::parse).collect())
     };
-    let found = look().await?;
-    if found.iter().all(|blocker| blocker.is_marked) {
-        return Ok(found);
+    let mut found = look().await?;
+    if !found.is_empty() {
+        settle(deadline).await;
+        let later = look().await?;
+        found.retain(|blocker| later.contains(blocker));
     }
-    sleep(SETTLE).await;
-    look().await
+    Ok(found)
 }
 
 /// Describes the blockers, and changes nothing.
-pub(crate) async fn report<D: Dialect>(
+pub(crate) async fn describe<D: Dialect>(
     slot: &Slot<D>,
     scope: &Scope,
+    deadline: Deadline,
+) -> Result<Vec<Finding>, Failure> {
+    let found = find(slot, scope, deadline).await?;
+    Ok(found.iter().map(|blocker| blocker.finding(&**slot.connector())).collect())
+}
+
+/// Describes the blockers of a lease, or without one those of fenced rows.
+pub(crate) async fn report<D: Dialect>(
+    slot: &Slot<D>,
+    lease: Option<String>,
     limit: Duration,
 ) -> Result<Vec<Finding>, Failure> {
-    Ok(find(slot, scope, Deadline::after(limit)).await?.iter().map(Blocker::finding::<D>).collect())
+    match lease {
+        Some(lease) => describe(slot, &Scope::Leases(vec![lease]), Deadline::after(limit)).await,
+        None => D::report_rows(slot, Deadline::after(limit)).await,
+    }
 }
 
 /// The findings of `simba doctor`.
 pub(crate) async fn examine<D: Dialect>(slot: &Slot<D>, deadline: Deadline) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for scope in [Scope::Rows, Scope::Leases(Vec::new())] {
-        let unknown = |failure: Failure| {
-            vec![Finding::new(Level::Note, format!("cannot look for blocking transactions: {failure}"), "")]
-        };
-        findings.extend(report(slot, &scope, deadline.left()).await.unwrap_or_else(unknown));
-    }
-    findings
+    let unknown = |failure: Failure| {
+        vec![Finding::new(Level::Note, format!("cannot look for blocking transactions: {failure}"), "")]
+    };
+    let all = Scope::Leases(Vec::new());
+    let reports = [D::report_rows(slot, deadline).await, describe(slot, &all, deadline).await];
+    reports.into_iter().flat_map(|report| report.unwrap_or_else(unknown)).collect()
 }
 
 /// Terminates the marked blockers, and returns whether there were any blockers. It fails only to name one that remains.
-async fn unblock<D: Dialect>(slot: &Slot<D>, scope: &Scope, limit: Duration) -> Result<bool, Failure> {
-    let deadline = Deadline::after(limit);
+pub(crate) async fn unblock<D: Dialect>(
+    slot: &Slot<D>,
+    scope: &Scope,
+    limit: Duration,
+) -> Result<bool, Failure> {
+    let (server, deadline) = (&**slot.connector(), Deadline::after(limit));
     let mut found = find(slot, scope, deadline).await.unwrap_or_default();
     let was_blocked = !found.is_empty();
-    // Transactions that queue for a row hide the one that holds it.
+    // Another transaction of the same term may be next in the queue for the row.
     for _round in 0..3 {
-        if !found.iter().any(|blocker| blocker.is_marked) {
+        if !server.terminates() || found.iter().all(|blocker| blocker.mark.is_empty()) {
             break;
         }
         let mut has_failed = false;
         for blocker in &found {
-            has_failed |= blocker.terminate(slot, deadline).await.is_err();
+            has_failed |= blocker.terminate(slot, scope, deadline).await.is_err();
         }
-        sleep(SETTLE).await;
+        settle(deadline).await;
         found = find(slot, scope, deadline).await.unwrap_or(found);
         if has_failed {
             break;
         }
     }
-    let Some(Finding { text, advice, .. }) = found.first().map(Blocker::finding::<D>) else {
+    let Some(Finding { text, advice, .. }) = found.first().map(|blocker| blocker.finding(server)) else {
         return Ok(was_blocked);
     };
-    let text = format!("{}: {text}; {advice}", slot.connector().shown());
-    Err(Failure::new(FailureKind::Busy, Effect::None, text))
+    Err(Failure::new(FailureKind::Busy, Effect::None, format!("{}: {text}; {advice}", server.shown())))
+}
+
+fn is_busy<T>(result: &Result<T, Failure>) -> bool {
+    result.as_ref().is_err_and(|failure| failure.kind == FailureKind::Busy)
 }
 
 /// Makes a forced release, and repeats it if the transaction of an expired term was in its way.
@@ -201,8 +254,7 @@ pub(crate) async fn force_release<D: Dialect, T, F: Future<Output = Result<T, Fa
 ) -> Result<T, Failure> {
     let deadline = Deadline::after(limit);
     let forced = call(limit).await;
-    let is_busy = forced.as_ref().is_err_and(|failure| failure.kind == FailureKind::Busy);
-    if is_busy && unblock(slot, &Scope::Leases(vec![lease]), deadline.left() / 2).await? {
+    if is_busy(&forced) && unblock(slot, &Scope::Leases(vec![lease]), deadline.left() / 2).await? {
         return call(deadline.left()).await;
     }
     forced
@@ -215,6 +267,8 @@ pub(crate) struct Searches {
     grants: Mutex<HashSet<Grant>>,
     has_overflowed: AtomicBool,
     next: Mutex<Option<Deadline>>,
+    /// Until when a release that was blocked just waits.
+    grace_periods: Mutex<HashMap<Grant, Deadline>>,
 }
 
 impl Searches {
@@ -247,6 +301,42 @@ impl Searches {
         }
         self.remember(names, &acquired);
         Ok(acquired)
+    }
+
+    /// Makes a release. If transactions have blocked it for a while, the work hangs in them, and the session would keep the leases for ever.
+    pub(crate) async fn release<D: Dialect, F: Future<Output = Result<Released, Failure>>>(
+        &self,
+        slot: &Slot<D>,
+        (stored, grants): (&StoredNames, &[Grant]),
+        limit: Duration,
+        call: impl Fn(Duration) -> F,
+    ) -> Result<Released, Failure> {
+        let deadline = Deadline::after(limit);
+        let released = call(limit).await;
+        if !is_busy(&released) {
+            return released;
+        }
+        let overdue = self.overdue(grants, limit).map(|grant| (stored.key(&grant.name), grant.token.get()));
+        let overdue: Vec<_> = overdue.collect();
+        if overdue.is_empty() {
+            return released;
+        }
+        match Box::pin(unblock(slot, &Scope::Released(overdue), deadline.left() / 2)).await {
+            Ok(false) => released,
+            // The first call may have released the other leases.
+            Ok(true) => Box::pin(call(deadline.left())).await.map_err(with_unknown_effect),
+            Err(blocked) => Err(with_unknown_effect(blocked)),
+        }
+    }
+
+    /// Those of the grants whose release was first blocked more than half a call limit ago.
+    fn overdue<'a>(&self, grants: &'a [Grant], limit: Duration) -> impl Iterator<Item = &'a Grant> + use<'a> {
+        let mut periods = self.grace_periods.lock().unwrap_or_else(PoisonError::into_inner);
+        let (now, end) = (Deadline::after(Duration::ZERO).0, Deadline::after(limit / 2));
+        // The engine repeats a release after each keep-alive, so these have succeeded.
+        periods.retain(|_, end| now.saturating_duration_since(end.0) / 10 < limit);
+        let is_overdue = |grant: &&Grant| periods.entry((*grant).clone()).or_insert(end).0 <= now;
+        grants.iter().filter(is_overdue).collect::<Vec<_>>().into_iter()
     }
 
     fn grants(&self) -> MutexGuard<'_, HashSet<Grant>> {
@@ -290,15 +380,8 @@ impl Searches {
     }
 }
 
-/// Unblocks fenced rows in the background, when a renewal has found a sign of a waiting write.
-pub(crate) fn unblock_rows<D: Dialect>(slot: &Slot<D>, limit: Duration) {
-    let slot = slot.clone();
-    tokio::spawn(async move {
-        if let Err(blocked) = unblock(&slot, &Scope::Rows, limit).await {
-            tracing::warn!("{blocked}");
-        }
-        D::query(&slot, D::delete_marks()?, limit).await.ok()
-    });
+fn with_unknown_effect(failure: Failure) -> Failure {
+    Failure { effect: Effect::Unknown, ..failure }
 }
 
 fn has_won(acquired: &Acquired) -> bool {

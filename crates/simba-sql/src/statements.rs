@@ -82,21 +82,11 @@ fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// What identifies a fence together with a key, in characters that need no escape. A row may have a token column for each of two leases.
-fn fence_prefix(names: &Names) -> String {
-    let Names { table, key, token } = names;
-    format!("{table}\0{key}\0{token}")
-        .bytes()
-        .map(|byte| format!("{byte:02x}"))
-        .chain([":".to_owned()])
-        .collect()
-}
-
 /// For PostgreSQL.
 ///
 /// A transaction marks its fences with shared advisory locks, which end with it. They let the next owner terminate it.
 pub mod postgres {
-    use super::{FenceError, FencingToken, Names, Write, fence_prefix, parsed, quoted};
+    use super::{FenceError, FencingToken, Names, Write, parsed, quoted};
 
     /// Counts a mark, and is true if it is one too many. All transactions share one lock table of a fixed size.
     macro_rules! has_too_many_marks {
@@ -115,11 +105,23 @@ pub mod postgres {
     #[cfg(feature = "postgres")]
     pub(crate) const LEASE_MARK: &str = lease_mark!();
 
-    /// The mark of a row is two locks, each with a hash of the row and half of the token. The hashes differ by these bits, which tells them
-    /// from the locks of other programs.
-    pub(crate) const MARK_PAIR: i32 = 0x7369_6d62;
+    /// A write marks itself with two locks before it waits for the row, each with a hash of the row and half of the token. The hashes differ
+    /// by these bits, which tells them from the locks of other programs.
+    pub(crate) const MARK_PAIR: i32 = 0x7369_6d70;
+    /// A third lock, whose hash differs by these bits, says that the transaction has got the row.
+    pub(crate) const MARK_HELD: i32 = 0x7369_6d68;
 
-    /// Creates the row of the key `$1` if it is missing.
+    /// The hash of the row of the alias `row`. Tables of other schemas have the same name, and a row may have a token column for each of
+    /// two leases.
+    fn row_hash(names: &Names, row: &str) -> String {
+        let text = |text: &str| format!("e'{}'", text.replace('\\', "\\\\").replace('\'', "''"));
+        let (table, key) = (text(&quoted(&names.table)), quoted(&names.key));
+        let columns = text(&format!("{key}{}", quoted(&names.token)));
+        format!("hashtext({table}::regclass::oid::text || {columns} || {row}.{key}::text)")
+    }
+
+    /// Creates the row of the key `$1` if it is missing. [Look](look) first: the server checks the new row's constraints even if the key
+    /// exists.
     #[must_use]
     pub fn ensure(names: &Names) -> String {
         let (table, column) = (quoted(&names.table), quoted(&names.key));
@@ -141,7 +143,7 @@ pub mod postgres {
             names.check(column, |one, other| one == other)?;
             write!(sql, ", {} = ${}", quoted(column), index + 3).unwrap_or_default();
         }
-        let row = format!("hashtext('{}' || same.{key}::text)", fence_prefix(names));
+        let (row, written) = (row_hash(names, "same"), row_hash(names, "fenced"));
         let mark = format!(
             "case when {} then false else pg_try_advisory_xact_lock_shared({row}::bigint << 32 | ($1::bigint & 4294967295)) \
              and pg_try_advisory_xact_lock_shared({row} # {MARK_PAIR}, ($1::bigint >> 32)::int) end",
@@ -151,7 +153,9 @@ pub mod postgres {
             sql,
             " where fenced.{key} = $2 and pg_typeof(fenced.{token})::text in ('bigint', 'integer') \
              and coalesce(fenced.{token}, 0) <= $1::bigint \
-             and (select count({mark}) from {table} as same where same.{key} = $2) = 1"
+             and (select count({mark}) from {table} as same where same.{key} = $2) = 1 \
+             returning case when length(current_setting('simba.marks')) > 32 then false \
+             else pg_try_advisory_xact_lock_shared({written} # {MARK_HELD}, 0) end"
         )
         .unwrap_or_default();
         Ok(sql)
@@ -180,42 +184,49 @@ pub mod postgres {
     }
 
     /// Selects whether the term with the token `$2` owns the lease `$1`, and keeps the lease until the transaction ends. The leases of a
-    /// session without a row are free.
+    /// session without a row are free. If the term was already over, it selects no row, and locks nothing.
     pub const CHECK_LEASE: &str = concat!(
         "select l.token = $2 and exists (select from simba_session s where s.id = l.session), case when ",
         has_too_many_marks!(),
         " then false else pg_try_advisory_xact_lock_shared(",
         lease_mark!(),
-        ") end from simba_lease l where l.name = $1 for share of l"
+        ") end from simba_lease l where l.name = $1 and exists (\
+         select from simba_lease p join simba_session s on s.id = p.session where p.name = $1 and p.token = $2) for share of l"
     );
 }
 
 /// For MariaDB and MySQL.
 pub mod mysql {
-    use super::{FenceError, FencingToken, Names, Write, fence_prefix, parsed};
+    use super::{FenceError, FencingToken, Names, Write, Written, parsed};
 
     /// The errors of a [`mark`] that change nothing: the database has no tables of Simba, or the connection may not write them. Go on
     /// without the mark.
     pub const CANNOT_MARK: [u16; 4] = [1100, 1142, 1143, 1146];
 
+    /// The errors with which [`ensure`] rejects the new row before it looks for the key: missing values, constraints, triggers, generated
+    /// columns and privileges. They do not matter if a [`look`] with a lock then finds the row. A look beforehand would either lock the gap
+    /// of a missing row, or fix the transaction's snapshot before the previous owner has committed.
+    pub const NEW_ROW_REJECTED: [u16; 11] =
+        [1048, 1142, 1143, 1364, 1423, 1471, 1644, 1906, 3105, 3819, 4025];
+
     /// Microseconds since 1970, in any time zone.
     pub(crate) const NOW: &str = "timestampdiff(microsecond, '1970-01-01', utc_timestamp(6))";
 
-    /// Marks the transaction, so that the next owner can terminate it. Send it before the statement that locks the fence. The values are
-    /// the token, and the key of a row of `table`, or without a table the name of a lease.
+    /// Locks a lease, and in the same step marks the transaction, so that the next owner can terminate it. The values are the token and the
+    /// name of the lease. Pass `None`: the rows of a `table` have no marks, and the statement for one does nothing.
     ///
-    /// The mark is a row of `simba_session` with a lease duration of 0. It owns nothing, and expires after a minute.
+    /// The mark is a row of `simba_session` with a lease duration of 0. It owns nothing, and an owner deletes it soon after it has committed.
     #[must_use]
     pub fn mark(table: Option<&Names>) -> String {
-        let row =
-            |names| format!("concat('#', sha2(concat('{}', cast(? as binary)), 256))", fence_prefix(names));
-        let fence = table.map_or_else(|| "?".to_owned(), row);
+        if table.is_some() {
+            return "do ?, ?".to_owned();
+        }
         format!(
             "insert into simba_session (id, expires_us, renewed_us, lease_us, version, node, host, pid, client) \
-             select unhex(concat('ffffffff', left(sha2(concat_ws(' ', hex(@@hostname), @@port, connection_id(), hex(fence)), 256), 24))), \
-             instant + 60000000, instant, 0, token, substring_index(fence, '/', -1), left(fence, locate('/', fence) - 1), \
+             select unhex(concat('ffffffff', left(sha2(concat_ws(' ', hex(@@hostname), @@port, connection_id(), hex(l.name)), 256), 24))), \
+             m.instant + 60000000, m.instant, 0, m.token, substring_index(l.name, '/', -1), left(l.name, locate('/', l.name) - 1), \
              connection_id(), left(user(), 255) \
-             from (select cast(? as signed) as token, convert({fence} using ascii) as fence, {NOW} as instant) m \
+             from (select cast(? as signed) as token, {NOW} as instant) m, simba_lease l where l.name = ? for update \
              on duplicate key update expires_us = m.instant + 60000000, renewed_us = m.instant, version = m.token"
         )
     }
@@ -224,27 +235,48 @@ pub mod mysql {
         format!("`{}`", name.replace('`', "``"))
     }
 
-    /// Creates the row of the key `?` if it is missing.
+    /// Creates the row of the key `?` if it is missing. See [`NEW_ROW_REJECTED`].
     #[must_use]
     pub fn ensure(names: &Names) -> String {
         let (table, column) = (quoted(&names.table), quoted(&names.key));
         format!("insert into {table} ({column}) values (?) on duplicate key update {column} = {column}")
     }
 
-    /// Writes. Its values are the token, those of the columns, the key, and the token again. If the write is accepted, the last inserted id
-    /// is the token: a repeated write of the same values changes no row, so the count does not help, and if a row matches, the server
-    /// returns the argument of `last_insert_id`.
+    /// Writes. Its values are the token, those of the columns, the key, and the token again. If it changes a row, the write is accepted.
+    /// Otherwise ask [`unchanged`].
     ///
     /// [Look](look) with a lock first: a real column rounds, and a text one compares as text.
     ///
     /// # Errors
     /// [`FenceError::Reserved`].
+    pub fn write<'a, E>(
+        names: &Names,
+        columns: impl IntoIterator<Item = &'a str>,
+    ) -> Result<String, FenceError<E>> {
+        set(names, "?", columns)
+    }
+
+    /// Like [`write()`]. If the write is accepted, and the table has no trigger, the last inserted ID is the token.
+    ///
+    /// # Errors
+    /// [`FenceError::Reserved`].
+    #[deprecated(
+        note = "use `write` and `unchanged`, which work with triggers, and keep the connection's last_insert_id()"
+    )]
     pub fn update<'a, E>(
         names: &Names,
         columns: impl IntoIterator<Item = &'a str>,
     ) -> Result<String, FenceError<E>> {
+        set(names, "last_insert_id(?)", columns)
+    }
+
+    fn set<'a, E>(
+        names: &Names,
+        value: &str,
+        columns: impl IntoIterator<Item = &'a str>,
+    ) -> Result<String, FenceError<E>> {
         let (table, key, token) = (quoted(&names.table), quoted(&names.key), quoted(&names.token));
-        let mut sql = format!("update {table} set {token} = last_insert_id(?)");
+        let mut sql = format!("update {table} set {token} = {value}");
         for column in columns {
             names.check(column, str::eq_ignore_ascii_case)?;
             write!(sql, ", {} = ?", quoted(column)).unwrap_or_default();
@@ -252,6 +284,18 @@ pub mod mysql {
         // The condition uses the old values of the row.
         write!(sql, " where {key} = ? and coalesce({token}, 0) <= ?").unwrap_or_default();
         Ok(sql)
+    }
+
+    /// Says why a write changed no row, by the token that a [`look`] with a lock finds afterwards. It may have repeated the same values.
+    ///
+    /// # Errors
+    /// As [`Names::refusal`].
+    pub fn unchanged<E>(
+        names: &Names,
+        highest: Option<FencingToken>,
+        token: FencingToken,
+    ) -> Result<Written, FenceError<E>> {
+        if highest == Some(token) { Ok(Written::Accepted) } else { names.refusal(highest, token) }
     }
 
     /// Selects the token as text, and the kind of its column, of the first two rows with a key. The values are the table, the token column
@@ -281,6 +325,13 @@ pub mod mysql {
             _ => Err(names.wrong_kind(kind)),
         }
     }
+
+    /// Selects a row if a term is certainly over. The values are the name of the lease and the token, and then both again. Send it first,
+    /// because it locks nothing: a lock on the missing row of a released key would lock a gap, and stall the other keys of its family.
+    ///
+    /// The transaction's snapshot may be older than the term. The row that counts the tokens shows whether it is.
+    pub const IS_OVER: &str = "select 1 from simba_lease f where f.name = substring_index(?, '=', 1) and f.token >= ? and not exists (\
+        select 1 from simba_lease l join simba_session s on s.id = l.session where l.name = ? and l.token = ?)";
 
     /// Selects the token and the session of the lease `?`, and keeps the lease until the transaction ends.
     pub const LEASE: &str = "select token, session from simba_lease where name = ? for update";

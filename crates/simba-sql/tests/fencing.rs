@@ -55,3 +55,14 @@ fn the_fenced_table_passes_the_fencing_kit() {
     let judged = judge(|| Box::new(Ledger::new()));
     assert_eq!(failed(&judged), [] as [&str; 0], "{judged:#?}");
 }
+
+#[test]
+fn the_trigger_of_the_manual_rejects_a_falling_token() {
+    let page = include_str!("../../../docs/fencing.md");
+    let (_, behind) = page.split_once("-- SQLite\n").expect("a trigger in the manual");
+    let ledger = Ledger::new();
+    let db = ledger.open().expect("the file");
+    db.execute_batch(behind.split("```").next().expect("statements")).expect("a trigger");
+    let save = |token: Option<i64>| db.execute("update ledger set fencing_token = ?1", [token]).is_ok();
+    assert_eq!([Some(8), Some(9), Some(9), Some(8), None].map(save), [true, true, true, false, false]);
+}

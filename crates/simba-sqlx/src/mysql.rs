@@ -10,6 +10,19 @@ use crate::{LeaseCheck, Written, table::fenced_table, values};
 fenced_table!(MySql, MySqlConnection);
 
 impl FencedTable {
+    /// Creates the row of `key` if it is missing, with the other columns at their defaults.
+    ///
+    /// # Errors
+    /// [`FenceError`], for example if the row is missing, and another column has no default and must not be null.
+    pub async fn ensure(&self, db: &mut MySqlConnection, key: Value<'_>) -> Result<(), FenceError> {
+        match query_with(AssertSqlSafe(statements::ensure(&self.0)), values([key])?).execute(&mut *db).await {
+            Err(error) if is_among(&error, &statements::NEW_ROW_REJECTED) => {
+                self.look(db, key, true).await.map(drop).map_err(|_| error.into())
+            }
+            inserted => Ok(inserted.map(drop)?),
+        }
+    }
+
     /// Sets columns of the row of `key`, unless the row has accepted a higher token.
     ///
     /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the token.
@@ -26,16 +39,15 @@ impl FencedTable {
         token: FencingToken,
         set: &[(&str, Value<'_>)],
     ) -> Result<Written, FenceError> {
-        mark(db, Some(&self.0), token, key).await?;
         let _highest = self.look(db, key, true).await?;
-        let sql = statements::update(&self.0, set.iter().map(|(column, _)| *column))?;
+        let sql = statements::write(&self.0, set.iter().map(|(column, _)| *column))?;
         let number = token.as_i64();
         let (first, last): ([Value<'_>; 1], [Value<'_>; 2]) = ([&number], [key, &number]);
         let values = values(first.into_iter().chain(set.iter().map(|(_, value)| *value)).chain(last))?;
-        if query_with(AssertSqlSafe(sql), values).execute(&mut *db).await?.last_insert_id() == token.get() {
+        if query_with(AssertSqlSafe(sql), values).execute(&mut *db).await?.rows_affected() > 0 {
             return Ok(Written::Accepted);
         }
-        self.0.refusal(self.look(db, key, true).await?, token)
+        statements::unchanged(&self.0, self.look(db, key, true).await?, token)
     }
 
     /// The highest token that the row of `key` has accepted, if any.
@@ -66,7 +78,7 @@ impl FencedTable {
 
 /// Checks in the transaction of the work that the term with `token` owns the lease. No other client can acquire the lease before the
 /// transaction ends. The connection must use the database of the leases. Call this first, and keep the transaction short, because
-/// a release of the lease waits for it. When the term is over, the next owner terminates the connection.
+/// a release of the lease waits for it. If it still blocks the lease when the term is over, Simba terminates the connection.
 ///
 /// # Errors
 /// Those of the database.
@@ -77,7 +89,16 @@ pub async fn check_lease(
     token: FencingToken,
 ) -> Result<LeaseCheck, sqlx::Error> {
     let key = namespace.map_or_else(|| name.to_string(), |namespace| format!("{namespace}/{name}"));
-    mark(transaction, None, token, &key).await?;
+    let number = token.as_i64();
+    let over = query_with(statements::IS_OVER, values([&key as Value<'_>, &number, &key, &number])?);
+    if over.fetch_optional(&mut **transaction).await?.is_some() {
+        return Ok(LeaseCheck::Over);
+    }
+    let mark = query_with(AssertSqlSafe(statements::mark(None)), values([&number as Value<'_>, &key])?);
+    match mark.execute(&mut **transaction).await {
+        Err(error) if !is_among(&error, &statements::CANNOT_MARK) => return Err(error),
+        _ => {}
+    }
     let found = query_with(statements::LEASE, values([&key as Value<'_>])?);
     let Some(lease) = found.fetch_optional(&mut **transaction).await? else { return Ok(LeaseCheck::Over) };
     let Some(session) = lease.try_get_unchecked::<Option<Vec<u8>>, _>(1)? else {
@@ -85,24 +106,11 @@ pub async fn check_lease(
     };
     let live = query_with(statements::SESSION, values([&session as Value<'_>])?);
     let live: i64 = live.fetch_one(&mut **transaction).await?.try_get(0)?;
-    let is_owned = lease.try_get::<i64, _>(0)? == token.as_i64() && live == 1;
+    let is_owned = lease.try_get::<i64, _>(0)? == number && live == 1;
     Ok(if is_owned { LeaseCheck::Owned } else { LeaseCheck::Over })
 }
 
-async fn mark(
-    db: &mut MySqlConnection,
-    table: Option<&Names>,
-    token: FencingToken,
-    key: Value<'_>,
-) -> Result<(), sqlx::Error> {
-    let values = values([&token.as_i64() as Value<'_>, key])?;
-    let Err(error) = query_with(AssertSqlSafe(statements::mark(table)), values).execute(db).await else {
-        return Ok(());
-    };
+fn is_among(error: &sqlx::Error, codes: &[u16]) -> bool {
     let server = error.as_database_error().and_then(|error| error.try_downcast_ref::<MySqlDatabaseError>());
-    if server.is_some_and(|server| statements::CANNOT_MARK.contains(&server.number())) {
-        Ok(())
-    } else {
-        Err(error)
-    }
+    server.is_some_and(|server| codes.contains(&server.number()))
 }

@@ -10,6 +10,18 @@ use crate::{LeaseCheck, Written, table::fenced_table, values};
 fenced_table!(Postgres, PgConnection);
 
 impl FencedTable {
+    /// Creates the row of `key` if it is missing, with the other columns at their defaults.
+    ///
+    /// # Errors
+    /// [`FenceError`], for example if the row is missing, and another column has no default and must not be null.
+    pub async fn ensure(&self, db: &mut PgConnection, key: Value<'_>) -> Result<(), FenceError> {
+        let look = query_with(AssertSqlSafe(statements::look(&self.0)), values([key])?);
+        if look.fetch_optional(&mut *db).await?.is_none() {
+            query_with(AssertSqlSafe(statements::ensure(&self.0)), values([key])?).execute(db).await?;
+        }
+        Ok(())
+    }
+
     /// Sets columns of the row of `key`, unless the row has accepted a higher token.
     ///
     /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the token.
@@ -53,7 +65,7 @@ impl FencedTable {
 
 /// Checks in the transaction of the work that the term with `token` owns the lease. No other client can acquire the lease before the
 /// transaction ends. The connection must use the database of the leases. Call this first, and keep the transaction short, because
-/// a release of the lease waits for it. When the term is over, the next owner terminates the connection.
+/// a release of the lease waits for it. If it still blocks the lease when the term is over, Simba terminates the connection.
 ///
 /// # Errors
 /// Those of the database. A transaction that is not read committed also fails if the lease has changed meanwhile.

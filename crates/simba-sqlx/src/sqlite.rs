@@ -10,6 +10,15 @@ use crate::{Written, table::fenced_table, values};
 fenced_table!(Sqlite, SqliteConnection);
 
 impl FencedTable {
+    /// Creates the row of `key` if it is missing, with the other columns at their defaults.
+    ///
+    /// # Errors
+    /// [`FenceError`], for example if the row is missing, and another column has no default and must not be null.
+    pub async fn ensure(&self, db: &mut SqliteConnection, key: Value<'_>) -> Result<(), FenceError> {
+        query_with(AssertSqlSafe(statements::ensure(&self.0)), values([key])?).execute(db).await?;
+        Ok(())
+    }
+
     /// Sets columns of the row of `key`, unless the row has accepted a higher token.
     ///
     /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the token.

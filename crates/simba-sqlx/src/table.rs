@@ -1,6 +1,6 @@
 //! What the fenced tables of all databases share.
 
-/// Defines `FencedTable`, with the `statements` of the calling module. That module adds `write` and `highest`.
+/// Defines `FencedTable`, with the `statements` of the calling module. That module adds `ensure`, `write` and `highest`.
 macro_rules! fenced_table {
     ($database:ty, $connection:ty) => {
         type Value<'v> = &'v dyn crate::Value<$database>;
@@ -24,18 +24,9 @@ macro_rules! fenced_table {
                 self
             }
 
-            /// Creates the row of `key` if it is missing, with the other columns at their defaults.
-            ///
-            /// # Errors
-            /// [`FenceError`], for example if another column has no default and must not be null.
-            pub async fn ensure(&self, db: &mut $connection, key: Value<'_>) -> Result<(), FenceError> {
-                query_with(AssertSqlSafe(statements::ensure(&self.0)), values([key])?).execute(db).await?;
-                Ok(())
-            }
-
             /// Records `token` for the row of `key`, to protect the other writes of the transaction. After [`Written::Stale`], roll the
             /// transaction back. A later owner's write waits until the transaction ends. If the leases are in the same
-            /// PostgreSQL, MariaDB or MySQL database, that owner terminates the transaction's connection at its next renewal.
+            /// PostgreSQL database, that owner terminates the transaction's connection at its next renewal.
             ///
             /// # Errors
             /// As [`write`](Self::write).

@@ -73,6 +73,19 @@ macro_rules! on {
             }
 
             #[test]
+            fn ensure_does_nothing_for_an_existing_row() {
+                let server = <$server>::new();
+                Ledger::new(&server).call(async |db| {
+                    let make = "create table t (id varchar(9) primary key, balance int not null, fencing_token bigint);
+                                insert into t values ('ada', 5, 0)";
+                    raw_sql(make).execute(&mut *db).await.expect("a table");
+                    let table = $fence::FencedTable::new("t", "id");
+                    table.ensure(db, &"ada").await.expect("the row exists");
+                    table.ensure(db, &"bob").await.expect_err("it has no balance");
+                });
+            }
+
+            #[test]
             fn a_token_is_bound_and_read_back() {
                 let server = <$server>::new();
                 Ledger::new(&server).call(async |db| {

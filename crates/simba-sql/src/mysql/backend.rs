@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     additions::Optional,
-    blockers::{self, Scope, Searches},
+    blockers::{self, Searches},
     keyed::KeyedLocks,
     lock_wait::explained,
     names::StoredNames,
@@ -151,14 +151,14 @@ impl Backend for MysqlBackend {
         let known = known.filter(|version| i64::try_from(version.0).is_ok());
         let known = known.map_or_else(|| "null".to_owned(), |version| version.0.to_string());
         let has_owned = self.0.searches.may_own();
-        let marks = if has_owned { locks::notable_marks() } else { String::new() };
-        let text = format!("call simba_keep_alive(x'{session}', {known}){marks}");
+        let signs = if has_owned { locks::signs() } else { String::new() };
+        let text = format!("call simba_keep_alive(x'{session}', {known}){signs}");
         let text = &text;
         let renew = |slot, limit| async move { self.call(&slot, limit, text.clone()).await };
         let holders = |limit| locks::holders(&self.0.admin, limit);
         let mut results = explained(limit, self.0.sessions.hedged(limit, renew), holders).await?;
-        if has_owned && results.pop().is_some_and(|rows| !rows.is_empty()) {
-            blockers::unblock_rows(&self.0.admin, limit);
+        if has_owned {
+            locks::follow_signs(&self.0.admin, &mut results, limit);
         }
         self.0.keyed.sweep_later(limit);
         self.parsed(replies::keep_alive(&results, &self.0.names))
@@ -188,8 +188,10 @@ impl Backend for MysqlBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<Released, Failure> {
-        let call = |part, limit| self.release_part(session, part, limit);
-        parts::release(&self.config().shown(), grants, limit, call).await
+        let at = self.config().shown();
+        let call =
+            |limit| parts::release(&at, grants, limit, |part, limit| self.release_part(session, part, limit));
+        self.0.searches.release(&self.0.leases, (&self.0.names, grants), limit, call).await
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
@@ -223,7 +225,7 @@ impl Backend for MysqlBackend {
     }
 
     async fn blockers(&self, lease: Option<&LeaseName>, limit: Duration) -> Result<Vec<Finding>, Failure> {
-        blockers::report(self.spare(), &Scope::new(&self.0.names, lease), limit).await
+        blockers::report(self.spare(), lease.map(|lease| self.0.names.key(lease)), limit).await
     }
 
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {

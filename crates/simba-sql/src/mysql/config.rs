@@ -26,6 +26,7 @@ pub struct MysqlConfig {
     pub(crate) tls_is_optional: bool,
     pub(crate) namespace: Option<Namespace>,
     pub(crate) create: bool,
+    pub(crate) terminate: bool,
 }
 
 impl MysqlConfig {
@@ -38,6 +39,13 @@ impl MysqlConfig {
     /// Sets whether the first session creates missing tables. By default it does.
     pub const fn create(mut self, create: bool) -> Self {
         self.create = create;
+        self
+    }
+
+    /// Sets whether the store terminates the connection of a fenced transaction whose term is over, if it blocks the next owner or a
+    /// release. By default it does. Otherwise it only names the connection.
+    pub const fn terminate(mut self, terminate: bool) -> Self {
+        self.terminate = terminate;
         self
     }
 

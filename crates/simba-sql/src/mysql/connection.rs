@@ -123,17 +123,17 @@ impl OpenConnection {
 impl Drop for OpenConnection {
     fn drop(&mut self) {
         if self.is_calling {
-            let (host, id, server) = (Arc::clone(&self.host), self.conn.id(), self.server.id.clone());
+            let (host, id, server) = (Arc::clone(&self.host), self.conn.id(), self.server.clone());
             // If it fails, the server is out of reach, or the call has ended.
             self.runtime.spawn(async move { timeout(KILLING, kill(&host, id, &server)).await });
         }
     }
 }
 
-/// Kills a connection of the same user, unless the address leads to another server now.
-async fn kill(host: &MysqlConfig, id: u32, server: &str) -> Option<()> {
+/// Kills a connection of the same user, unless the address leads to another server now, or to one that has restarted.
+async fn kill(host: &MysqlConfig, id: u32, server: &Server) -> Option<()> {
     let (mut conn, found) = log_in(host).await.ok()?;
-    if found.id == server {
+    if found.is_same_process(server) {
         conn.query_drop(format!("kill {id}")).await.ok()?;
     }
     conn.disconnect().await.ok()

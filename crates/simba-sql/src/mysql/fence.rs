@@ -64,9 +64,14 @@ impl FencedTable {
     /// Creates the row of `key` if it is missing, with the other columns at their defaults.
     ///
     /// # Errors
-    /// [`FenceError`], for example if another column has no default and must not be null.
+    /// [`FenceError`], for example if the row is missing, and another column has no default and must not be null.
     pub async fn ensure(&self, db: &mut impl Queryable, key: Value) -> Result<(), FenceError> {
-        Ok(db.exec_drop(statements::ensure(&self.0), Params::Positional(vec![key])).await?)
+        match db.exec_drop(statements::ensure(&self.0), (&key,)).await {
+            Err(error) if is_among(&error, &statements::NEW_ROW_REJECTED) => {
+                self.look(db, key, true).await.map(drop).map_err(|_| error.into())
+            }
+            inserted => Ok(inserted?),
+        }
     }
 
     /// Sets columns of the row of `key`, unless the row has accepted a higher token.
@@ -85,24 +90,23 @@ impl FencedTable {
         token: FencingToken,
         set: Vec<(&str, Value)>,
     ) -> Result<Written, FenceError> {
-        mark(db, Some(&self.0), token, key.clone()).await?;
         let _highest = self.look(db, key.clone(), true).await?;
-        let sql = statements::update(&self.0, set.iter().map(|(column, _)| *column))?;
+        let sql = statements::write(&self.0, set.iter().map(|(column, _)| *column))?;
         let mut values = vec![Value::from(token.as_i64())];
         values.extend(set.into_iter().map(|(_, value)| value));
         values.extend([key.clone(), Value::from(token.as_i64())]);
         let result = db.exec_iter(sql, Params::Positional(values)).await?;
-        let taken = result.last_insert_id();
+        let changed = result.affected_rows();
         result.drop_result().await?;
-        if taken == Some(token.get()) {
+        if changed > 0 {
             return Ok(Written::Accepted);
         }
-        self.0.refusal(self.look(db, key, true).await?, token)
+        statements::unchanged(&self.0, self.look(db, key, true).await?, token)
     }
 
     /// Records `token` for the row of `key`, to protect the other writes of the transaction. After [`Written::Stale`], roll the
     /// transaction back. A later owner's write waits until the transaction ends. If the leases are in the same database, that
-    /// owner terminates the transaction's connection at its next renewal.
+    /// owner logs which connection it waits for.
     ///
     /// # Errors
     /// As [`write`](Self::write).
@@ -144,7 +148,7 @@ impl FencedTable {
 
 /// Checks in the transaction of the work that the term with `token` owns the lease. No other client can acquire the lease before the
 /// transaction ends. The connection must use the database of the leases. Call this first, and keep the transaction short, because
-/// a release of the lease waits for it. When the term is over, the next owner terminates the connection.
+/// a release of the lease waits for it. If it still blocks the lease when the term is over, Simba terminates the connection.
 ///
 /// # Errors
 /// Those of the database.
@@ -155,7 +159,15 @@ pub async fn check_lease(
     token: FencingToken,
 ) -> Result<LeaseCheck, mysql_async::Error> {
     let key = namespace.map_or_else(|| name.to_string(), |namespace| format!("{namespace}/{name}"));
-    mark(transaction, None, token, Value::from(&key)).await?;
+    let number = token.as_i64();
+    if transaction.exec_first::<i64, _, _>(statements::IS_OVER, (&key, number, &key, number)).await?.is_some()
+    {
+        return Ok(LeaseCheck::Over);
+    }
+    match transaction.exec_drop(statements::mark(None), (number, &key)).await {
+        Err(error) if is_among(&error, &statements::CANNOT_MARK) => {}
+        marked => marked?,
+    }
     let sql = statements::LEASE;
     let values = Params::Positional(vec![Value::from(key)]);
     let Some((present, Some(session))): Option<(i64, Option<Vec<u8>>)> =
@@ -166,17 +178,9 @@ pub async fn check_lease(
     let sql = statements::SESSION;
     let values = Params::Positional(vec![Value::from(session)]);
     let live: Option<i64> = transaction.exec_first(sql, values).await?;
-    Ok(if present == token.as_i64() && live == Some(1) { LeaseCheck::Owned } else { LeaseCheck::Over })
+    Ok(if present == number && live == Some(1) { LeaseCheck::Owned } else { LeaseCheck::Over })
 }
 
-async fn mark(
-    db: &mut impl Queryable,
-    table: Option<&Names>,
-    token: FencingToken,
-    key: Value,
-) -> Result<(), mysql_async::Error> {
-    match db.exec_drop(statements::mark(table), (token.as_i64(), key)).await {
-        Err(mysql_async::Error::Server(error)) if statements::CANNOT_MARK.contains(&error.code) => Ok(()),
-        marked => marked,
-    }
+fn is_among(error: &mysql_async::Error, codes: &[u16]) -> bool {
+    matches!(error, mysql_async::Error::Server(error) if codes.contains(&error.code))
 }

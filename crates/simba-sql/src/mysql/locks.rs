@@ -1,56 +1,74 @@
-//! Finds who blocks a lease, a fenced row or a renewal, without the privilege to see the server's locks.
+//! Finds who blocks a lease, a fenced row or a renewal.
 //!
-//! A mark is a row of `simba_session`. Its transaction is open if a dirty read sees a row that an earlier committed read did not.
+//! The mark of `check_lease` is a row of `simba_session`, so it proves an open transaction without the privilege to see the server's locks.
+//! Fenced rows have no marks, which would double the application's writes. Their blockers are only reported.
 
 use std::time::Duration;
 
-use simba_backend::Failure;
+use simba_backend::{Failure, Finding, Level};
+use simba_store::Deadline;
 
-use super::connection::{Access, ConnectionSlot, MysqlConnector, run};
+use super::{
+    connection::{Access, ConnectionSlot, MysqlConnector, run},
+    login::ResultSets,
+};
 use crate::{
-    blockers::{Dialect, Scope, is_among},
+    blockers::{Dialect, Scope},
     statements::mysql::NOW,
 };
 
 /// The marks, which are at the end of the primary key.
 const MARKS: &str = "simba_session where id >= x'ffffffff' and lease_us = 0";
-/// Tells a mark from its earlier versions.
-const STAMP: &str = "concat(' ', pid, ':', renewed_us, ' ')";
+/// The next statement also sees what open transactions have written.
+const DIRTY: &str = "set transaction isolation level read uncommitted; start transaction";
+/// Whether another transaction has locked the mark `m`, and the lease `l`.
+const MARK_IS_LOCKED: &str =
+    "(select 1 from simba_session p where p.id = m.id for update skip locked) is null";
+const LEASE_IS_LOCKED: &str =
+    "(select 1 from simba_lease p where p.name = l.name for update skip locked) is null";
+/// The lease of a mark.
+const LEASE: &str = "concat_ws('/', nullif(host, ''), node)";
+/// Whether the connection `w` has waited for the row of a fenced table for a second.
+const WAITS: &str = r"w.db = database() and w.time >= 1 and w.info like 'select cast(%information\_schema.columns%for update'";
 
-/// Runs `select` with dirty reads. Its table `b` has the marks of open transactions that fulfil `condition`, and for each the highest token
-/// that has come to the same fence since.
-fn with_open_marks(condition: &str, select: &str) -> String {
-    format!(
-        "set group_concat_max_len = 1 << 26;
-        select coalesce(group_concat({STAMP}), '') into @simba_committed from {MARKS} and {condition};
-        set transaction isolation level read uncommitted; start transaction;
-        with m as (
-            select pid, client, renewed_us, version as token, concat_ws('/', nullif(host, ''), node) as fence,
-                max(version) over (partition by host, node order by renewed_us desc) as later
-            from {MARKS}
-        ), b as (
-            select * from m
-            where case when {condition} and (token < later or fence not like '#%') then locate({STAMP}, @simba_committed) = 0 end
-        ) {select}; commit"
-    )
+/// The marks that their connections have not used for five seconds.
+fn unused_marks() -> String {
+    format!("{MARKS} and renewed_us < {NOW} - 5000000")
 }
 
-/// Statements to append to a renewal. They select a row if a fence has marks of two terms, or if marks have expired a minute ago.
-pub(crate) fn notable_marks() -> String {
-    format!(
-        "; set transaction isolation level read uncommitted; start transaction; select 1 from {MARKS} \
-        group by host, node having min(version) < max(version) or min(expires_us) + 60000000 < {NOW} limit 1; commit"
-    )
+/// Statements to append to the renewal of an owner. They ask whether there are unused marks, and whether any connection waits for a row.
+pub(crate) fn signs() -> String {
+    format!("; select 1 from {} limit 1; show status like 'Innodb_row_lock_current_waits'", unused_marks())
+}
+
+/// Removes the results of [`signs`]. In the background, it deletes unused marks and reports blocked writes.
+pub(crate) fn follow_signs(slot: &ConnectionSlot, results: &mut ResultSets, limit: Duration) {
+    let waits = results.pop().and_then(|rows| rows.first()?.get_opt::<String, _>(1)?.ok());
+    let has_marks = results.pop().is_some_and(|rows| !rows.is_empty());
+    let (slot, deadline) = (slot.clone(), Deadline::after(limit));
+    tokio::spawn(async move {
+        if waits.is_some_and(|count| count != "0") {
+            for found in MysqlConnector::report_rows(&slot, deadline).await.unwrap_or_default() {
+                tracing::warn!("{}: {}; {}", slot.connector().config.shown(), found.text, found.advice);
+            }
+        }
+        if has_marks {
+            let delete = format!(
+                "delete s from (select id from {} limit 20000 for update skip locked) m
+                straight_join simba_session s force index (primary) on s.id = m.id",
+                unused_marks()
+            );
+            // The next renewal finds what remains.
+            drop(MysqlConnector::query(&slot, delete, deadline.left()).await);
+        }
+    });
 }
 
 impl Dialect for MysqlConnector {
     const PRIVILEGE: &str = "the privilege CONNECTION_ADMIN (CONNECTION ADMIN on MariaDB)";
 
-    fn delete_marks() -> Option<String> {
-        Some(format!(
-            "delete s from (select id from {MARKS} and expires_us < {NOW} limit 1000000 for update skip locked) m
-            straight_join simba_session s force index (primary) on s.id = m.id"
-        ))
+    fn terminates(&self) -> bool {
+        self.config.terminate
     }
 
     async fn query(slot: &ConnectionSlot, sql: String, limit: Duration) -> Result<Vec<Vec<String>>, Failure> {
@@ -64,21 +82,18 @@ impl Dialect for MysqlConnector {
     }
 
     fn find(scope: &Scope) -> String {
-        let select = match scope {
-            Scope::Rows => "select pid, client, '', token, 'marked' from b where fence like '#%'".to_owned(),
-            // Without a mark, only a lock that is skipped shows that there is a transaction.
-            Scope::Leases(leases) => format!(
-                "select b.pid, b.client, l.name, coalesce(b.token, l.token), if(b.pid is null, '', 'marked')
-                from simba_lease l left join b on b.fence = l.name and b.token <= l.token
-                where {} and case
-                    when (select s.expires_us from simba_session s where s.id = l.session) > {NOW} then false
-                    when b.pid is not null then true
-                    when l.session is not null then (select 1 from simba_lease p where p.name = l.name for update skip locked) is null
-                end",
-                is_among(leases)
-            ),
-        };
-        with_open_marks("true", &select)
+        // A released lease that is locked without a mark just counts as held. A `case` keeps the server from locking other rows.
+        format!(
+            "{DIRTY}; select m.pid, m.client, l.name, l.token, concat(hex(m.id), m.renewed_us) from (
+                select l.name, l.token, l.session from simba_lease l
+                where {is_over} and case when {is_over} and (l.session is not null or l.name in (select {LEASE} from {MARKS}))
+                    then {LEASE_IS_LOCKED} end
+                limit 1000
+            ) l left join simba_session m on m.id >= x'ffffffff' and m.lease_us = 0
+                and case when {LEASE} = l.name and m.version <= l.token then {MARK_IS_LOCKED} end
+            where m.id is not null or l.session is not null; commit",
+            is_over = scope.is_over(&format!("s.expires_us > {NOW}"))
+        )
     }
 
     fn expire(lease: &str) -> String {
@@ -90,31 +105,71 @@ impl Dialect for MysqlConnector {
         )
     }
 
-    fn terminate(scope: &Scope, connection: u64) -> String {
-        let is_over = match scope {
-            Scope::Rows => "where fence like '#%'".to_owned(),
-            Scope::Leases(leases) => format!(
-                "join simba_lease l on b.fence = l.name and b.token <= l.token
-                where {} and not exists (select 1 from simba_session s where s.id = l.session)",
-                is_among(leases)
-            ),
-        };
-        let proof = with_open_marks(
-            &format!("pid = {connection}"),
-            &format!("select count(*) into @simba_proofs from b {is_over}"),
-        );
+    /// The search has seen this version of the mark. If it has not committed now, and is still there afterwards, its transaction is open.
+    fn terminate(scope: &Scope, connection: u64, mark: &str) -> String {
+        let (id, instant) = mark.split_at_checked(32).unwrap_or_default();
+        let (is_mark, is_over) =
+            (format!("m.id = x'{id}' and m.renewed_us = {instant}"), scope.is_over("true"));
         // A proxy would take the number in a plain `kill` for one of its own connections.
         format!(
-            "{proof}; set @simba_kill = if(@simba_proofs > 0, 'kill {connection}', 'do 0');
+            "select count(*) into @simba_committed from simba_session m where {is_mark};
+            {DIRTY}; select count(*) into @simba_proofs from simba_session m join simba_lease l on l.name = {LEASE}
+            where {is_mark} and m.version <= l.token and {is_over} and @simba_committed = 0 and {MARK_IS_LOCKED}; commit;
+            set @simba_kill = if(@simba_proofs > 0, 'kill {connection}', 'do 0');
             prepare simba_kill from @simba_kill; execute simba_kill; deallocate prepare simba_kill;
             select 'terminated' from dual where @simba_proofs > 0"
         )
+    }
+
+    async fn report_rows(slot: &ConnectionSlot, deadline: Deadline) -> Result<Vec<Finding>, Failure> {
+        const WHO: &str = "b.id, concat('connection ', b.id, ' (', b.user, ', ', b.host, ')')";
+        let suspects = format!(
+            "select {WHO} from (select max(w.time) as time from information_schema.processlist w where {WAITS}) w
+            left join information_schema.processlist b on b.db = database() and b.command = 'Sleep' and b.time >= w.time
+            where w.time is not null order by b.time limit 5"
+        );
+        let suspects = Self::query(slot, suspects, deadline.left()).await?;
+        if suspects.is_empty() {
+            return Ok(Vec::new());
+        }
+        // Only MariaDB reads the first comment, and only MySQL the second.
+        let holders = format!(
+            "select distinct {WHO} from information_schema.innodb_trx r join information_schema.innodb_trx h
+            /*M! join information_schema.innodb_lock_waits x on (x.requesting_trx_id, x.blocking_trx_id) = (r.trx_id, h.trx_id) */
+            /*!80000 join performance_schema.data_lock_waits x
+                on (x.requesting_engine_transaction_id, x.blocking_engine_transaction_id) = (r.trx_id, h.trx_id) */
+            join information_schema.processlist w on w.id = r.trx_mysql_thread_id
+            join information_schema.processlist b on b.id = h.trx_mysql_thread_id
+            where {WAITS} and h.trx_state <> 'LOCK WAIT' limit 5"
+        );
+        let holders = Self::query(slot, holders, deadline.left()).await.unwrap_or_default();
+        Ok(vec![blocked_write(&holders, &suspects)])
     }
 
     fn remedy(connection: Option<u64>) -> String {
         let unknown = "`kill ID`, where ID is its trx_mysql_thread_id in information_schema.innodb_trx";
         connection.map_or_else(|| unknown.to_owned(), |id| format!("`kill {id}`"))
     }
+}
+
+/// The rows have the ID and the description of a connection. `holders` is empty if the user may not see the server's locks.
+fn blocked_write(holders: &[Vec<String>], suspects: &[Vec<String>]) -> Finding {
+    let list = |rows: &[Vec<String>]| {
+        rows.iter().filter_map(|row| row.last().cloned()).collect::<Vec<_>>().join(" or ")
+    };
+    let (who, hint) = match (list(holders), list(suspects)) {
+        (holders, _) if !holders.is_empty() => (format!(" on {holders}"), ""),
+        (_, suspects) => (
+            if suspects.is_empty() { suspects } else { format!(", probably on {suspects},") },
+            "; to be sure which it is, run `simba doctor` with the privilege PROCESS, and on MySQL with access to performance_schema",
+        ),
+    };
+    let only = if let [row] = holders { row.first().and_then(|id| id.parse().ok()) } else { None };
+    let advice = format!(
+        "if its owner is paused, terminate it with {}; Simba does not do so automatically on this server{hint}",
+        MysqlConnector::remedy(only)
+    );
+    Finding::new(Level::Warn, format!("an open transaction{who} blocks a fenced write"), advice)
 }
 
 /// Selects how a renewal waits, and the busiest other connections that the user may see. Only a plugin or the performance schema would

@@ -17,6 +17,7 @@ const SET_UP: &str = "\
 set session transaction isolation level read committed; \
 set time_zone = '+00:00', autocommit = 1, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'; \
 select sleep(0.002) + (sysdate(6) = now(6)); \
+select 'now', unix_timestamp(); show status like 'Uptime'; \
 show global variables where variable_name in ('hostname', 'port', 'server_id', 'server_uuid', 'server_uid', 'datadir', 'read_only', \
     'innodb_read_only', 'transaction_read_only', 'tx_read_only', 'wsrep_on', 'group_replication_group_name')";
 
@@ -27,15 +28,23 @@ const READ_ONLY: [&str; 4] = ["read_only", "innodb_read_only", "transaction_read
 pub(crate) const HAS_BECOME_READ_ONLY: &str = "select cast(@@global.read_only as char) not in ('0', 'OFF')";
 
 /// What a server says of itself.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Server {
     /// Tells it from other servers, whatever proxies are in between.
-    pub(crate) id: String,
+    id: String,
     /// Its id, or that of its cluster if all members agree on each write. `None` if it is read-only.
     pub(crate) primary: Option<String>,
+    /// When it started, in seconds, give or take one.
+    started: Option<i64>,
 }
 
 impl Server {
+    /// Whether a connection ID means the same on both. After a restart the server gives the same IDs to other connections.
+    pub(crate) fn is_same_process(&self, other: &Self) -> bool {
+        self.id == other.id
+            && self.started.zip(other.started).is_none_or(|(one, other)| one.abs_diff(other) <= 1)
+    }
+
     fn new(facts: &Facts) -> Self {
         let id = ["hostname", "port", "server_id", "server_uuid", "server_uid", "datadir"];
         let id = id.map(|name| facts.get(name)).join(" ");
@@ -43,7 +52,9 @@ impl Server {
             ["wsrep_cluster_state_uuid", "group_replication_group_name"].map(|name| facts.get(name));
         let primary = clusters.into_iter().find(|cluster| !cluster.is_empty()).unwrap_or(&id).to_owned();
         let writes = READ_ONLY.iter().all(|name| ["", "OFF"].contains(&facts.get(name)));
-        Self { id, primary: writes.then_some(primary) }
+        let [now, uptime] = ["now", "Uptime"].map(|name| facts.get(name).parse::<i64>().ok());
+        let started = now.zip(uptime).map(|(now, uptime)| now - uptime);
+        Self { id, primary: writes.then_some(primary), started }
     }
 }
 

@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{
     additions::Optional,
-    blockers::{self, Scope, Searches},
+    blockers::{self, Searches},
     keyed::KeyedLocks,
     lock_wait::explained,
     names::StoredNames,
@@ -229,7 +229,7 @@ impl Backend for PostgresBackend {
         let holders = |limit| locks::holders(&self.0.connector, limit);
         let rows = explained(limit, self.0.sessions.hedged(limit, renew), holders).await?;
         if rows.first().is_some_and(|row| row.try_get(4).unwrap_or(false)) {
-            blockers::unblock_rows(&self.0.admin, limit);
+            tokio::spawn(locks::unblock_rows(self.0.admin.clone(), limit));
         }
         self.0.keyed.sweep_later(limit);
         self.parsed(replies::keep_alive(&rows, &self.0.names))
@@ -304,8 +304,10 @@ impl Backend for PostgresBackend {
         limit: Duration,
     ) -> Result<Released, Failure> {
         self.0.searches.forget(grants);
-        let call = |part, limit| self.release_part(session, part, limit);
-        parts::release(&self.config().shown(), grants, limit, call).await
+        let at = self.config().shown();
+        let call =
+            |limit| parts::release(&at, grants, limit, |part, limit| self.release_part(session, part, limit));
+        self.0.searches.release(&self.0.leases, (&self.0.names, grants), limit, call).await
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
@@ -355,7 +357,7 @@ impl Backend for PostgresBackend {
     }
 
     async fn blockers(&self, lease: Option<&LeaseName>, limit: Duration) -> Result<Vec<Finding>, Failure> {
-        blockers::report(self.spare(), &Scope::new(&self.0.names, lease), limit).await
+        blockers::report(self.spare(), lease.map(|lease| self.0.names.key(lease)), limit).await
     }
 
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {

@@ -35,6 +35,7 @@ pub struct PostgresConfig {
     pub(crate) broadcast: bool,
     pub(crate) namespace: Option<Namespace>,
     pub(crate) create: bool,
+    pub(crate) terminate: bool,
 }
 
 impl PostgresConfig {
@@ -47,6 +48,13 @@ impl PostgresConfig {
     /// Sets whether the first session creates missing tables. By default it does.
     pub const fn create(mut self, create: bool) -> Self {
         self.create = create;
+        self
+    }
+
+    /// Sets whether the store terminates the connection of a fenced transaction whose term is over, if it blocks the next owner or a
+    /// release. By default it does. Otherwise it only names the connection.
+    pub const fn terminate(mut self, terminate: bool) -> Self {
+        self.terminate = terminate;
         self
     }
 

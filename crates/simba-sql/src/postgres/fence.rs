@@ -65,9 +65,11 @@ impl FencedTable {
     /// Creates the row of `key` if it is missing, with the other columns at their defaults.
     ///
     /// # Errors
-    /// [`FenceError`], for example if another column has no default and must not be null.
+    /// [`FenceError`], for example if the row is missing, and another column has no default and must not be null.
     pub async fn ensure(&self, db: &impl GenericClient, key: Value<'_>) -> Result<(), FenceError> {
-        db.execute(&statements::ensure(&self.0), &[key]).await?;
+        if db.query(&statements::look(&self.0), &[key]).await?.is_empty() {
+            db.execute(&statements::ensure(&self.0), &[key]).await?;
+        }
         Ok(())
     }
 
@@ -129,7 +131,7 @@ impl FencedTable {
 
 /// Checks in the transaction of the work that the term with `token` owns the lease. No other client can acquire the lease before the
 /// transaction ends. The connection must use the database of the leases. Call this first, and keep the transaction short, because
-/// a release of the lease waits for it. When the term is over, the next owner terminates the connection.
+/// a release of the lease waits for it. If it still blocks the lease when the term is over, Simba terminates the connection.
 ///
 /// # Errors
 /// Those of the database. A transaction that is not read committed also fails if the lease has changed meanwhile.

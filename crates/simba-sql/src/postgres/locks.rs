@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use simba_backend::Failure;
+use simba_backend::{Failure, Finding};
 use simba_store::Deadline;
 
 use super::connection::{ConnectionSlot, PostgresConnector, call};
 use crate::{
-    blockers::{Dialect, Scope, is_among},
-    statements::postgres::{LEASE_MARK, MARK_PAIR},
+    blockers::{Dialect, Scope, describe, unblock},
+    statements::postgres::{LEASE_MARK, MARK_HELD, MARK_PAIR},
 };
 
 /// Whether a transaction that may have a mark waits for a lock. Renewals ask this, so it avoids the view, which some servers hide.
@@ -26,42 +26,53 @@ const CLIENT: &str = "coalesce((select concat_ws(', ', a.usename, nullif(a.appli
 /// Selects the blockers. A session counts as alive under the condition `is_alive`.
 fn blockers(scope: &Scope, is_alive: &str) -> String {
     let locks = "locks as materialized (select *, classid::bigint as high, objid::bigint as low from pg_locks where granted and pid > 0)";
-    let Scope::Leases(leases) = scope else {
+    if matches!(scope, Scope::Rows) {
+        // A write that has a mark but not the row is waiting for that row, perhaps behind others.
         return format!(
-            "with {locks}, marks as materialized (
-                select a.pid, a.high as fence, min(b.low << 32 | a.low) as lowest, max(b.low << 32 | a.low) as highest
-                from locks a join locks b on (b.pid, b.locktype, b.mode, b.high) = (a.pid, a.locktype, a.mode, a.high # {MARK_PAIR})
-                where a.locktype = 'advisory' and a.mode = 'ShareLock' and a.objsubid = 1 and b.objsubid = 2 group by 1, 2
+            "with recursive {locks}, shared as materialized (select * from locks where locktype = 'advisory' and mode = 'ShareLock'),
+            marks as materialized (
+                select a.pid, a.virtualtransaction as mark, a.database, a.high as fence,
+                    min(b.low << 32 | a.low) as lowest, max(b.low << 32 | a.low) as highest, bool_or(h.pid is not null) as has_row
+                from shared a join shared b on (b.pid, b.objsubid, b.high) = (a.pid, 2, a.high # {MARK_PAIR})
+                left join shared h on (h.pid, h.objsubid, h.high) = (a.pid, 2, a.high # {MARK_HELD})
+                where a.objsubid = 1 group by 1, 2, 3, 4
+            ), waits (database, fence, token, pid) as (
+                select database, fence, lowest, unnest(pg_blocking_pids(pid)) from marks where not has_row
+                union select database, fence, token, unnest(pg_blocking_pids(pid)) from waits
             )
-            select distinct old.pid, '' as lease, old.highest as token, true as is_marked from marks old join marks new using (fence)
-            where case when old.highest < new.lowest then old.pid = any(pg_blocking_pids(new.pid)) end"
+            select distinct pid, '' as lease, highest as token, mark from marks join waits using (database, fence, pid)
+            where has_row and highest < waits.token"
         );
-    };
+    }
     // The `xmax` of a row is the transaction that has locked it, or a multixact of several. Simba's own calls lock a session first.
     // A released lease that is locked without a mark just counts as held.
     format!(
         "with {locks}, free as materialized (
             select l.name, l.token, case when l.session is not null then l.xmax end as locker, {LEASE_MARK} as mark
             from simba_lease l
-            where {} and l.xmax <> '0' and not exists (select from simba_session s where s.id = l.session and {is_alive})
+            where l.xmax <> '0' and {}
         ), lockers as (
             select name, token, locker from free
             union all select name, token, (pg_get_multixact_members(locker)).xid from free
             where mxid_age(locker) between 1 and (select mxid_age(relminmxid) from pg_class where oid = 'simba_lease'::regclass)
         )
-        select pid, name as lease, token, bool_or(is_marked) as is_marked from (
-            select pid, name, token, true as is_marked from free join locks on mark = (high << 32 | low)
+        select pid, name as lease, token, max(mark) as mark from (
+            select pid, name, token, virtualtransaction as mark from free join locks on free.mark = (high << 32 | low)
             where locktype = 'advisory' and objsubid = 1 and database = (select oid from pg_database where datname = current_database())
-            union all select pid, name, token, false from lockers join locks on transactionid = locker
+            union all select pid, name, token, '' from lockers join locks on transactionid = locker
             where pid in (select pid from locks where relation = 'simba_lease'::regclass)
                 and pid not in (select pid from locks where relation = 'simba_session'::regclass and mode = 'RowShareLock')
         ) found group by 1, 2, 3",
-        is_among(leases)
+        scope.is_over(is_alive)
     )
 }
 
 impl Dialect for PostgresConnector {
     const PRIVILEGE: &str = "the role pg_signal_backend";
+
+    fn terminates(&self) -> bool {
+        self.config().terminate
+    }
 
     async fn query(slot: &ConnectionSlot, sql: String, limit: Duration) -> Result<Vec<Vec<String>>, Failure> {
         call(slot, false, limit, |client| async move {
@@ -73,9 +84,7 @@ impl Dialect for PostgresConnector {
 
     fn find(scope: &Scope) -> String {
         let blockers = blockers(scope, "s.expires_us > simba_now()");
-        format!(
-            "select pid::text, {CLIENT}, lease, token::text, case when is_marked then 'marked' else '' end from ({blockers}) b"
-        )
+        format!("select pid::text, {CLIENT}, lease, token::text, mark from ({blockers}) b")
     }
 
     fn expire(lease: &str) -> String {
@@ -85,15 +94,27 @@ impl Dialect for PostgresConnector {
         )
     }
 
-    fn terminate(scope: &Scope, connection: u64) -> String {
+    fn terminate(scope: &Scope, connection: u64, mark: &str) -> String {
         let blockers = blockers(scope, "true");
         format!(
-            "select pg_terminate_backend(pid)::text from ({blockers}) b where pid = {connection} and is_marked limit 1"
+            "select 'terminated' from (select pid from ({blockers}) b where pid = {connection} and mark = '{mark}' limit 1) b \
+             where pg_terminate_backend(pid)"
         )
+    }
+
+    async fn report_rows(slot: &ConnectionSlot, deadline: Deadline) -> Result<Vec<Finding>, Failure> {
+        describe(slot, &Scope::Rows, deadline).await
     }
 
     fn remedy(connection: Option<u64>) -> String {
         format!("`select pg_terminate_backend({})`", connection.unwrap_or_default())
+    }
+}
+
+/// Unblocks fenced rows, after a renewal has found a sign of a waiting write.
+pub(crate) async fn unblock_rows(slot: ConnectionSlot, limit: Duration) {
+    if let Err(blocked) = unblock(&slot, &Scope::Rows, limit).await {
+        tracing::warn!("{blocked}");
     }
 }
 

@@ -29,7 +29,7 @@ const TLS: TlsParameters =
 const DRIVERS: [&str; 4] = ["application_name", "connect_timeout", "dbname", "options"];
 
 /// Further parameters that are used.
-const USED: [&str; 16] = [
+const USED: [&str; 17] = [
     "broadcast",
     "channel_binding",
     "host",
@@ -45,6 +45,7 @@ const USED: [&str; 16] = [
     "sslmode",
     "sslrootcert",
     "sslsni",
+    "terminate",
     "user",
 ];
 
@@ -152,6 +153,7 @@ impl PostgresConfig {
     /// | `host`, `hostaddr`, `port`, `dbname`, `user`, `password`, `passfile` | what the URL leaves out |
     /// | `options`, `application_name`, `channel_binding`, `connect_timeout` | as for libpq |
     /// | `broadcast` | `on` (the default), or `off` behind a pooler: whether waiting clients are notified of releases |
+    /// | `terminate` | `on` (the default) or `off`: see [`terminate`](Self::terminate) |
     ///
     /// It reads `PGHOST`, `PGPORT`, `PGDATABASE` and `PGUSER` if the URL names no host or no user, and `PGPASSWORD`, `PGPASSFILE`,
     /// `PGCHANNELBINDING` and libpq's `PGSSL..` environment variables for what it leaves out. It refuses a security setting that it cannot
@@ -170,8 +172,11 @@ fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Postgr
     if !matches!(url.scheme, "postgres" | "postgresql") {
         return Err(KIND.refuse("it must begin with postgres or postgresql"));
     }
-    let broadcast = url.parameters.iter().rfind(|(name, _)| name == "broadcast");
-    let broadcast = broadcast.map_or(Ok(true), |(name, value)| KIND.switch(name, value))?;
+    let switch = |parameter: &str| {
+        let given = url.parameters.iter().rfind(|(name, _)| name == parameter);
+        given.map_or(Ok(true), |(name, value)| KIND.switch(name, value))
+    };
+    let (broadcast, terminate) = (switch("broadcast")?, switch("terminate")?);
     // libpq takes an empty value for a missing one.
     let parameters = url.parameters.iter().filter(|(name, value)| !value.is_empty() || name == "ssl");
     let mut given = Given { parameters: parameters.cloned().collect(), variable };
@@ -199,6 +204,7 @@ fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Postgr
         broadcast,
         namespace: None,
         create: true,
+        terminate,
     })
 }
 

@@ -1,12 +1,20 @@
 //! One server: it restarts, stands still, cuts connections, loses everything.
 
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    thread,
+    time::Duration,
+};
+
 use simba_backend::{Effect, FailureKind, InspectQuery};
-use simba_services::{Brand, Mysqld, beside};
+use simba_proxy::Proxy;
+use simba_services::{Brand, Mysqld, beside, wait_until};
 use simba_sql::mysql::{mysql_async::prelude::Queryable, schema};
 use simba_tck::{
-    rig::{Node, PLENTY, SHORT, again, fails, give_up_acquires, grant, name, rush, wait},
+    rig::{LEASE, Node, PLENTY, SHORT, again, fails, give_up_acquires, grant, name, owner, rush, wait},
     trouble,
 };
+use tokio::time::timeout;
 
 use crate::{Database, connect, node, one_and_many::answer_the_same, store};
 
@@ -48,7 +56,7 @@ pub(crate) fn a_connection_that_the_server_ended_in_a_quiet_time_fails_no_call<B
     let node = node(&database.url());
     assert_eq!(node.take("a", PLENTY), Ok(1));
     assert!(database.cut_connections() > 0);
-    std::thread::sleep(std::time::Duration::from_millis(1_100));
+    thread::sleep(Duration::from_millis(1_100));
     assert_eq!(node.take("a", PLENTY), Ok(1));
     assert_eq!(node.owned(PLENTY), Ok(Some(vec![grant("a", 1)])));
 }
@@ -106,6 +114,30 @@ pub(crate) fn b08_rows_that_somebody_has_locked_hold_nobody_up<B: Brand>() {
 }
 
 /// Otherwise it would hold the row of the session, and the owner could not renew it.
+/// The server numbers its connections from 1 again, and the application has got the number of the abandoned one.
+pub(crate) fn a_call_that_was_given_up_kills_nobody_after_a_restart<B: Brand>() {
+    let mut server = Mysqld::<B>::start();
+    server.create_database("leases");
+    let direct = server.url("leases");
+    let proxy = Proxy::start(SocketAddr::from((Ipv4Addr::LOCALHOST, server.port()))).expect("a proxy");
+    // Room for the connections that wait for the restart. The start times must differ by more than their precision.
+    let highest = (0..40).map(|_| connect(&direct).id()).max().expect("an ID") + 20;
+    thread::sleep(Duration::from_secs(2));
+    let node = node(&direct.replace(&format!(":{}", server.port()), &format!(":{}", proxy.addr().port())));
+    proxy.freeze();
+    let owner = owner();
+    let mut call = node.store.open(LEASE, &owner, LEASE);
+    assert!(wait(async { timeout(SHORT, &mut call).await }).is_err(), "the call gets no reply");
+    server.kill();
+    server.start_again();
+    let mut application: Vec<_> = (0..highest).map(|_| connect(&direct)).collect();
+    let before = proxy.counts().connections;
+    wait(async { drop(call) });
+    wait_until("the connection that would kill", || proxy.counts().connections > before);
+    thread::sleep(SHORT);
+    assert!(application.iter_mut().all(|db| wait(db.ping()).is_ok()));
+}
+
 pub(crate) fn a_call_that_was_given_up_ends_on_the_server<B: Brand>() {
     let database = Database::<B>::new();
     let node = node(&database.url());
@@ -128,7 +160,7 @@ pub(crate) fn calls_that_were_given_up_do_not_wait_for_a_backup<B: Brand>() {
         assert_eq!(failure.kind, FailureKind::TimedOut, "{failure:?}");
     }
     let waiting = "select count(*) from information_schema.processlist where user = 'simba' and state like 'Waiting for%'";
-    simba_services::wait_until("no connection waits for the backup", || database.sql(waiting) == "0");
+    wait_until("no connection waits for the backup", || database.sql(waiting) == "0");
 }
 
 /// `simba status` reads page after page.
@@ -167,8 +199,8 @@ pub(crate) fn b16_dropped_calls_leave_no_lock_and_no_transaction<B: Brand>() {
     let theirs =
         "select count(*) from information_schema.processlist where user = 'simba' and db = database()";
     let open = format!("{theirs} and id in (select trx_mysql_thread_id from information_schema.innodb_trx)");
-    simba_services::wait_until("no transaction is left", || database.sql(&open) == "0");
-    simba_services::wait_until("the connections of dropped calls are closed", || {
+    wait_until("no transaction is left", || database.sql(&open) == "0");
+    wait_until("the connections of dropped calls are closed", || {
         database.sql(theirs).parse::<u32>().is_ok_and(|count| count <= 4)
     });
     for held in again("a keep-alive", |limit| a.owned(limit)).expect("the session lives") {

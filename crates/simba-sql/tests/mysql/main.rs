@@ -114,7 +114,18 @@ on! { on_mariadb, MariaDb,
     blockers:
         the_next_owner_terminates_a_transaction_that_checked_an_expired_lease
         a_forced_release_terminates_a_transaction_that_checked_an_expired_lease
-        the_next_owner_terminates_a_transaction_that_was_admitted_with_a_lower_token
+        a_transaction_that_blocks_a_fenced_write_is_named_and_not_terminated
+        a_release_terminates_a_transaction_that_hangs_under_its_term
+        with_termination_off_a_blocker_is_only_named
+        a_transaction_that_blocks_nobody_is_never_terminated
+        a_stale_check_of_a_lease_locks_nothing
+        no_connection_of_a_busy_application_is_terminated
+        ensure_does_nothing_for_an_existing_row
+        the_trigger_of_the_manual_rejects_a_falling_token
+        a_fenced_write_changes_nothing_but_its_row
+        a_committed_mark_proves_nothing_even_if_it_is_locked
+        a_write_that_commits_during_a_search_is_never_terminated
+        a_transaction_that_began_before_the_term_can_check_its_lease
         a_long_transaction_of_a_healthy_owner_is_never_terminated
         a_connection_without_an_open_mark_is_never_terminated
         a_user_who_may_not_terminate_a_blocker_is_told_the_remedy
@@ -128,6 +139,7 @@ on! { on_mariadb, MariaDb,
         b08_rows_that_somebody_has_locked_hold_nobody_up
         b16_dropped_calls_leave_no_lock_and_no_transaction
         a_call_that_was_given_up_ends_on_the_server
+        a_call_that_was_given_up_kills_nobody_after_a_restart
         a_connection_that_the_server_ended_in_a_quiet_time_fails_no_call
         a_page_of_leases_does_not_read_the_others
         calls_that_were_given_up_do_not_wait_for_a_backup
@@ -178,7 +190,18 @@ mod thorough {
         blockers:
             the_next_owner_terminates_a_transaction_that_checked_an_expired_lease
             a_forced_release_terminates_a_transaction_that_checked_an_expired_lease
-            the_next_owner_terminates_a_transaction_that_was_admitted_with_a_lower_token
+            a_transaction_that_blocks_a_fenced_write_is_named_and_not_terminated
+            a_release_terminates_a_transaction_that_hangs_under_its_term
+            with_termination_off_a_blocker_is_only_named
+            a_transaction_that_blocks_nobody_is_never_terminated
+            a_stale_check_of_a_lease_locks_nothing
+            no_connection_of_a_busy_application_is_terminated
+            ensure_does_nothing_for_an_existing_row
+            the_trigger_of_the_manual_rejects_a_falling_token
+            a_fenced_write_changes_nothing_but_its_row
+            a_committed_mark_proves_nothing_even_if_it_is_locked
+            a_write_that_commits_during_a_search_is_never_terminated
+            a_transaction_that_began_before_the_term_can_check_its_lease
             a_long_transaction_of_a_healthy_owner_is_never_terminated
             a_connection_without_an_open_mark_is_never_terminated
             a_user_who_may_not_terminate_a_blocker_is_told_the_remedy

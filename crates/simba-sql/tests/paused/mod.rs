@@ -1,11 +1,15 @@
 //! Transactions that stay open, as those of a paused leader do. The same cases run on each server, as users without special privileges.
 
+mod beside;
+
 use std::thread;
 
 use simba_backend::{FailureKind, FencingToken, Forced, Level};
 use simba_services::wait_until;
 use simba_sql::fence::{LeaseCheck, Written};
-use simba_tck::rig::{Node, PLENTY, name, wait};
+use simba_tck::rig::{Node, PLENTY, SHORT, name, wait};
+
+pub(crate) use self::beside::no_connection_of_a_busy_application_is_terminated;
 
 /// The tables of the application.
 pub(crate) const TABLES: &str =
@@ -19,13 +23,26 @@ pub(crate) trait Shared: Sync {
     const UNMARKED: &str;
     /// What a backup or a migration does.
     const LOCK_TABLE: &str;
+    /// Makes a connection give up soon when it waits for a row.
+    const IMPATIENT: &str;
 
-    fn node(&self, user: &str) -> Node;
-    fn connect(&self) -> Self::Connection;
+    fn url_of(&self, user: &str) -> String;
+    /// Creates another schema with the same tables. Returns its URL for `app`, and how it names the first schema.
+    fn tenant(&self) -> (String, String);
+    fn node_at(url: &str) -> Node;
+    fn connect_to(url: &str) -> Self::Connection;
     /// Runs statements as the administrator.
     fn sql(&self, sql: &str) -> String;
     /// How many connections wait for a row.
     fn waiting(&self) -> usize;
+
+    fn node(&self, user: &str) -> Node {
+        Self::node_at(&self.url_of(user))
+    }
+
+    fn connect(&self) -> Self::Connection {
+        Self::connect_to(&self.url_of("app"))
+    }
 }
 
 /// A connection of the user `app`.
@@ -33,22 +50,30 @@ pub(crate) trait Connection: Send {
     fn id(&mut self) -> String;
     /// Whether the statements succeed.
     fn run(&mut self, sql: &str) -> bool;
-    /// Begins a transaction with `check_lease` of `job`, and leaves it open.
-    fn check_lease(&mut self, token: FencingToken) -> LeaseCheck;
+    /// Begins a transaction with `check_lease`, and leaves it open.
+    fn check(&mut self, lease: &str, token: FencingToken) -> LeaseCheck;
+    /// Commits `then` in a transaction that begins with `check_lease` of the lease, if there is one, and with `admit`.
+    fn commit(&mut self, lease: Option<&str>, key: &str, token: FencingToken, then: &str);
+    /// Whether `ensure` succeeds.
+    fn ensure(&mut self, table: &str, key: &str) -> bool;
     /// Begins a transaction with `admit`, and leaves it open. `None`: it failed.
     fn admit(&mut self, key: &str, token: FencingToken) -> Option<Written>;
     fn write_with(&mut self, column: &str, key: &str, token: FencingToken) -> Option<Written>;
+
+    fn check_lease(&mut self, token: FencingToken) -> LeaseCheck {
+        self.check("job", token)
+    }
 
     fn write(&mut self, key: &str, token: FencingToken) -> Option<Written> {
         self.write_with("fencing_token", key, token)
     }
 }
 
-fn token(value: u64) -> FencingToken {
+pub(crate) fn token(value: u64) -> FencingToken {
     FencingToken::new(value).expect("a token")
 }
 
-fn blockers(node: &Node, lease: Option<&str>) -> String {
+pub(crate) fn blockers(node: &Node, lease: Option<&str>) -> String {
     let found = wait(node.store.blockers(lease.map(name).as_ref(), PLENTY)).expect("an answer");
     found.iter().map(|finding| format!("{}; {}", finding.text, finding.advice)).collect()
 }
@@ -92,24 +117,105 @@ pub(crate) fn a_forced_release_unblocks(shared: &impl Shared) {
     assert!(!paused.run("commit"));
 }
 
-/// A second transaction of the old term is in the queue for the row, and the tokens differ in both halves.
-pub(crate) fn a_fenced_row_passes_on(shared: &impl Shared) {
-    let (old, new) = (token((1 << 40) + 9), token((2 << 40) + 3));
+/// The owner's session lives on, as it does after a progress timeout.
+pub(crate) fn a_release_unblocks(shared: &impl Shared) {
+    let ((owner, mut hung), standby) = (working(shared), shared.node("app"));
+    assert_eq!(owner.take("another", PLENTY), Ok(1));
+    let mut healthy = shared.connect();
+    assert_eq!(healthy.check("another", token(1)), LeaseCheck::Owned);
+    let busy = owner.release("job", 1, SHORT * 4).expect_err("the transaction gets some time to finish");
+    assert!(hung.run("insert into work values (2)"), "{busy}");
+    wait_until("the release", || owner.release("job", 1, SHORT * 4).is_ok());
+    assert_eq!(standby.take("job", PLENTY), Ok(2));
+    assert!(!hung.run("commit") && healthy.run("commit"));
+}
+
+pub(crate) fn termination_can_be_turned_off<S: Shared>(shared: &S) {
+    let [owner, new] = [(); 2].map(|()| S::node_at(&format!("{}?terminate=off", shared.url_of("app"))));
+    let mut paused = shared.connect();
+    assert_eq!(owner.take("job", PLENTY), Ok(1));
+    assert_eq!(paused.check_lease(token(1)), LeaseCheck::Owned);
+    let connection = format!("connection {} (app", paused.id());
+    let is_named = |message: &str| message.contains(&connection) && message.contains("terminate=off");
+    wait_until("a name", || is_named(&owner.release("job", 1, SHORT * 4).expect_err("it waits").message));
+    expire(shared, &owner);
+    assert!(is_named(&new.take("job", PLENTY).expect_err("it is blocked").message));
+    assert!(wait(new.store.force_release(&name("job"), token(1), PLENTY)).is_err());
+    assert!(paused.run("commit"));
+}
+
+/// Renews until the searches that a renewal starts in the background have surely run.
+pub(crate) fn keep_renewing(owner: &Node) {
+    for _round in 0..5 {
+        owner.keep_alive(PLENTY).expect("a renewal");
+        blockers(owner, None);
+        thread::sleep(SHORT / 5);
+    }
+}
+
+/// The write with the higher token has given up.
+pub(crate) fn a_transaction_that_blocks_nobody_is_left_alone<S: Shared>(shared: &S) {
     let owner = shared.node("app");
     assert_eq!(owner.take("job", PLENTY), Ok(1));
-    let [mut paused, mut queued, mut elsewhere, mut next] = [(); 4].map(|()| shared.connect());
-    assert_eq!(paused.admit("eu", old), Some(Written::Accepted));
-    assert_eq!(elsewhere.admit("us", old), Some(Written::Accepted));
-    thread::scope(|scope| {
-        scope.spawn(|| queued.admit("eu", old));
-        wait_until("a queue", || shared.waiting() == 1);
-        let write = scope.spawn(|| next.write("eu", new));
-        wait_until("a blocker", || blockers(&owner, None).contains("blocks a fenced write"));
-        wait_until("the write", || owner.keep_alive(PLENTY).is_ok() && write.is_finished());
-        assert_eq!(write.join().expect("no panic"), Some(Written::Accepted));
+    let [mut slow, mut next] = [(); 2].map(|()| shared.connect());
+    assert_eq!(slow.admit("eu", token(7)), Some(Written::Accepted));
+    assert!(next.run(S::IMPATIENT));
+    assert_eq!(next.write("eu", token(8)), None);
+    keep_renewing(&owner);
+    assert!(slow.run("commit"));
+}
+
+/// The transactions stay open after `Over`. One of the keys has no row any more, and the new keys sort right beside it.
+pub(crate) fn a_stale_check_locks_nothing(shared: &impl Shared) {
+    let owner = shared.node("app");
+    let stale = ["~account=m", "~account=x", "job"].map(|lease| {
+        let over = owner.take(lease, PLENTY).expect("a lease");
+        owner.release(lease, over, PLENTY).expect("a release");
+        (lease, over, shared.connect())
     });
-    assert!(!paused.run("commit"));
-    assert!(elsewhere.run("commit"), "it blocks nobody");
+    let present = owner.take("~account=x", PLENTY).expect("a lease");
+    let stale = stale.map(|(lease, over, mut work)| {
+        assert_eq!(work.check(lease, token(over)), LeaseCheck::Over);
+        work
+    });
+    owner.release("~account=x", present, PLENTY).expect("a release");
+    for lease in ["~account=l", "~account=m", "~account=n", "job"] {
+        assert!(owner.take(lease, PLENTY).expect("a lease") > 0, "{lease}");
+    }
+    assert!(stale.into_iter().all(|mut work| work.run("commit")));
+}
+
+pub(crate) fn ensure_leaves_an_existing_row_alone(shared: &impl Shared) {
+    let mut db = shared.connect();
+    for (table, column) in [("required", "int not null"), ("checked", "int default 0 check (balance > 0)")] {
+        let columns = format!("id varchar(9) primary key, balance {column}, fencing_token bigint");
+        assert!(
+            db.run(&format!("create table {table} ({columns}); insert into {table} values ('ada', 5, 3)"))
+        );
+        assert!(db.ensure(table, "ada"), "{table}");
+        assert!(!db.ensure(table, "bob"), "{table}");
+        assert_eq!(shared.sql(&format!("select concat(id, balance, fencing_token) from {table}")), "ada53");
+    }
+}
+
+/// The statements of the manual under this comment.
+pub(crate) fn trigger_for(database: &str) -> &'static str {
+    let page = include_str!("../../../../docs/fencing.md");
+    let (_, behind) = page.split_once(&format!("-- {database}\n")).expect("a trigger in the manual");
+    behind.split("```").next().expect("statements")
+}
+
+pub(crate) fn a_trigger_rejects_a_falling_token(shared: &impl Shared, database: &str) {
+    let mut db = shared.connect();
+    assert_eq!(shared.sql(trigger_for(database)), "");
+    for accepted in [8, 9, 9] {
+        assert_eq!(db.write("eu", token(accepted)), Some(Written::Accepted));
+    }
+    for saved in ["8", "null"] {
+        assert!(!db.run(&format!("update ledger set fencing_token = {saved} where id = 'eu'")), "{saved}");
+    }
+    assert!(db.run("update ledger set other_token = 1"));
+    assert_eq!(db.write("eu", token(8)), Some(Written::Stale { highest: token(9) }));
 }
 
 pub(crate) fn a_healthy_owner_is_left_alone(shared: &impl Shared) {
@@ -133,11 +239,10 @@ pub(crate) fn a_healthy_owner_is_left_alone(shared: &impl Shared) {
         assert_eq!(standby.take("job", PLENTY), Ok(0));
         owner.keep_alive(PLENTY).expect("a renewal");
         assert_eq!(blockers(&standby, Some("job")), "");
-        // The stale waiter may be named, and terminated.
-        assert!(!blockers(&standby, None).contains(&format!("connection {} ", work.id())));
+        assert!(!blockers(&standby, None).contains("is over"));
         assert!(work.run("commit"));
         assert_eq!(same.join().expect("no panic"), Some(Written::Accepted));
-        assert_ne!(stale.join().expect("no panic"), Some(Written::Accepted));
+        assert_eq!(stale.join().expect("no panic"), Some(Written::Stale { highest: token(5) }));
     });
     assert_eq!(shared.sql("select count(*) from work"), "1");
 }

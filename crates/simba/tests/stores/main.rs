@@ -31,6 +31,8 @@ mod cost;
 mod faults;
 mod group;
 mod heal;
+#[cfg(any(feature = "postgres", feature = "mysql"))]
+mod hung;
 mod keyed;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
