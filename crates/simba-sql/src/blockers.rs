@@ -8,7 +8,7 @@ use std::{
     collections::{HashMap, HashSet},
     future::Future,
     sync::{
-        Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -260,6 +260,20 @@ pub(crate) async fn force_release<D: Dialect, T, F: Future<Output = Result<T, Fa
     forced
 }
 
+/// Logs a blocked write once, although each renewal finds it.
+#[derive(Clone, Default)]
+pub(crate) struct BlockedWrites(Arc<Mutex<Option<String>>>);
+
+impl BlockedWrites {
+    pub(crate) fn found(&self, text: Option<String>) {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(new) = text.as_ref().filter(|_| text != *last) {
+            tracing::warn!("{new}");
+        }
+        *last = text;
+    }
+}
+
 /// Decides when a node looks for blockers.
 #[derive(Default)]
 pub(crate) struct Searches {
@@ -269,6 +283,7 @@ pub(crate) struct Searches {
     next: Mutex<Option<Deadline>>,
     /// Until when a release that was blocked just waits.
     grace_periods: Mutex<HashMap<Grant, Deadline>>,
+    pub(crate) log: BlockedWrites,
 }
 
 impl Searches {

@@ -158,7 +158,7 @@ impl Backend for MysqlBackend {
         let holders = |limit| locks::holders(&self.0.admin, limit);
         let mut results = explained(limit, self.0.sessions.hedged(limit, renew), holders).await?;
         if has_owned {
-            locks::follow_signs(&self.0.admin, &mut results, limit);
+            locks::follow_signs(&self.0.admin, self.0.searches.log.clone(), &mut results, limit);
         }
         self.0.keyed.sweep_later(limit);
         self.parsed(replies::keep_alive(&results, &self.0.names))

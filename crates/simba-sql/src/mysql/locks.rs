@@ -13,7 +13,7 @@ use super::{
     login::ResultSets,
 };
 use crate::{
-    blockers::{Dialect, Scope},
+    blockers::{BlockedWrites, Dialect, Scope},
     statements::mysql::NOW,
 };
 
@@ -42,16 +42,25 @@ pub(crate) fn signs() -> String {
 }
 
 /// Removes the results of [`signs`]. In the background, it deletes unused marks and reports blocked writes.
-pub(crate) fn follow_signs(slot: &ConnectionSlot, results: &mut ResultSets, limit: Duration) {
+pub(crate) fn follow_signs(
+    slot: &ConnectionSlot,
+    log: BlockedWrites,
+    results: &mut ResultSets,
+    limit: Duration,
+) {
     let waits = results.pop().and_then(|rows| rows.first()?.get_opt::<String, _>(1)?.ok());
     let has_marks = results.pop().is_some_and(|rows| !rows.is_empty());
     let (slot, deadline) = (slot.clone(), Deadline::after(limit));
     tokio::spawn(async move {
+        let mut found = None;
         if waits.is_some_and(|count| count != "0") {
-            for found in MysqlConnector::report_rows(&slot, deadline).await.unwrap_or_default() {
-                tracing::warn!("{}: {}; {}", slot.connector().config.shown(), found.text, found.advice);
-            }
+            found = MysqlConnector::report_rows(&slot, deadline).await.unwrap_or_default().pop();
         }
+        log.found(
+            found.map(|found| {
+                format!("{}: {}; {}", slot.connector().config.shown(), found.text, found.advice)
+            }),
+        );
         if has_marks {
             let delete = format!(
                 "delete s from (select id from {} limit 20000 for update skip locked) m

@@ -86,6 +86,14 @@ impl PostgresBackend {
     /// The CA file cannot be used.
     pub fn new(config: PostgresConfig) -> Result<Self, Failure> {
         let names = StoredNames(config.namespace.clone());
+        if let (Some(ca), None) = (&config.tls.files.ca, config.tls.in_effect().0.ca) {
+            tracing::warn!(
+                "{}: the CA file {} does not exist, so the server's certificate is not verified; correct the path, and set \
+                 sslmode=verify-full",
+                config.shown(),
+                ca.display()
+            );
+        }
         let connector = Arc::new(PostgresConnector::new(config)?);
         let [sessions, leases, admin] =
             [Stays::Long, Stays::Briefly, Stays::Briefly].map(|stays| ConnectionSlot::new(&connector, stays));
@@ -229,7 +237,7 @@ impl Backend for PostgresBackend {
         let holders = |limit| locks::holders(&self.0.connector, limit);
         let rows = explained(limit, self.0.sessions.hedged(limit, renew), holders).await?;
         if rows.first().is_some_and(|row| row.try_get(4).unwrap_or(false)) {
-            tokio::spawn(locks::unblock_rows(self.0.admin.clone(), limit));
+            tokio::spawn(locks::unblock_rows(self.0.admin.clone(), self.0.searches.log.clone(), limit));
         }
         self.0.keyed.sweep_later(limit);
         self.parsed(replies::keep_alive(&rows, &self.0.names))

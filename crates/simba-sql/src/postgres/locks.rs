@@ -7,7 +7,7 @@ use simba_store::Deadline;
 
 use super::connection::{ConnectionSlot, PostgresConnector, call};
 use crate::{
-    blockers::{Dialect, Scope, describe, unblock},
+    blockers::{BlockedWrites, Dialect, Scope, describe, unblock},
     statements::postgres::{LEASE_MARK, MARK_HELD, MARK_PAIR},
 };
 
@@ -112,10 +112,8 @@ impl Dialect for PostgresConnector {
 }
 
 /// Unblocks fenced rows, after a renewal has found a sign of a waiting write.
-pub(crate) async fn unblock_rows(slot: ConnectionSlot, limit: Duration) {
-    if let Err(blocked) = unblock(&slot, &Scope::Rows, limit).await {
-        tracing::warn!("{blocked}");
-    }
+pub(crate) async fn unblock_rows(slot: ConnectionSlot, log: BlockedWrites, limit: Duration) {
+    log.found(unblock(&slot, &Scope::Rows, limit).await.err().map(|blocked| blocked.message));
 }
 
 /// Says who holds the locks for which calls on the sessions wait. A new connection asks, without a look at the tables, which may be locked.
