@@ -218,9 +218,9 @@ fn a_transaction_learns_whether_its_term_owns_the_lease() {
     });
 }
 
-/// A former owner is paused in one transaction after `check_lease`, and in another after `admit`.
+/// A former owner is paused in one transaction after `check_lease`, and in another after `admit`. Only PostgreSQL terminates the second.
 macro_rules! paused_on {
-    ($test:ident, $connection:ty, $fence:ident, $server:ty, $backend:ident, $config:ident) => {
+    ($test:ident, $connection:ty, $fence:ident, $server:ty, $backend:ident, $config:ident, $terminates_admit:literal) => {
         #[test]
         fn $test() {
             let server = <$server>::new();
@@ -249,13 +249,20 @@ macro_rules! paused_on {
                 assert_eq!(wait(old.store.evict(old.session, PLENTY)), Ok(true));
                 wait_until("the next term", || new.take("job", PLENTY) == Ok(2));
                 let write = scope.spawn(|| wait(table.write(&mut next, &"main", token(2), &[])));
-                wait_until("the write", || new.keep_alive(PLENTY).is_ok() && write.is_finished());
+                if $terminates_admit {
+                    wait_until("the write", || new.keep_alive(PLENTY).is_ok() && write.is_finished());
+                } else {
+                    wait_until("a report", || {
+                        !wait(new.store.blockers(None, PLENTY)).expect("an answer").is_empty()
+                    });
+                }
+                assert_eq!(wait(admitted.commit()).is_err(), $terminates_admit);
                 assert_eq!(write.join().expect("no panic").expect("an answer"), Written::Accepted);
-                assert!(wait(checked.commit()).is_err() && wait(admitted.commit()).is_err());
+                assert!(wait(checked.commit()).is_err());
             });
         }
     };
 }
 
-paused_on! { a_paused_owner_blocks_nobody_on_postgres, PgConnection, postgres, OnPostgres, PostgresBackend, PostgresConfig }
-paused_on! { a_paused_owner_blocks_nobody_on_mariadb, MySqlConnection, mysql, OnMariaDb, MysqlBackend, MysqlConfig }
+paused_on! { a_paused_owner_blocks_nobody_on_postgres, PgConnection, postgres, OnPostgres, PostgresBackend, PostgresConfig, true }
+paused_on! { a_paused_owner_loses_the_lease_and_is_named_at_a_row_on_mariadb, MySqlConnection, mysql, OnMariaDb, MysqlBackend, MysqlConfig, false }
