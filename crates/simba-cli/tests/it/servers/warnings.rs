@@ -97,7 +97,8 @@ fn on_postgres_each_command_that_terminates_a_connection_says_so_once() {
 #[test]
 fn on_postgres_a_missing_ca_file_is_a_warning() {
     let server = Postgres::start();
-    let console = Console::at(format!("{}?sslmode=prefer&sslrootcert=/no/ca.pem", server.url("postgres")));
+    let mut console =
+        Console::at(format!("{}?sslmode=prefer&sslrootcert=/no/ca.pem", server.url("postgres")));
     let log = console.run(&["run", "job", "--log-format=json", "--", "true"]).err;
     assert_eq!(levels(&log, "/no/ca.pem does not exist"), ["warning"], "{log}");
 }
