@@ -86,14 +86,7 @@ impl PostgresBackend {
     /// The CA file cannot be used.
     pub fn new(config: PostgresConfig) -> Result<Self, Failure> {
         let names = StoredNames(config.namespace.clone());
-        if let (Some(ca), None) = (&config.tls.files.ca, config.tls.in_effect().0.ca) {
-            tracing::warn!(
-                "{}: the CA file {} does not exist, so the server's certificate is not verified; correct the path, and set \
-                 sslmode=verify-full",
-                config.shown(),
-                ca.display()
-            );
-        }
+        config.warn_of_missing_ca();
         let connector = Arc::new(PostgresConnector::new(config)?);
         let [sessions, leases, admin] =
             [Stays::Long, Stays::Briefly, Stays::Briefly].map(|stays| ConnectionSlot::new(&connector, stays));

@@ -1,6 +1,10 @@
 //! The configuration of a store.
 
-use std::path::PathBuf;
+use std::{
+    collections::BTreeSet,
+    path::PathBuf,
+    sync::{Mutex, PoisonError},
+};
 
 use simba_backend::{Failure, Namespace};
 use simba_store::{Address, Tls};
@@ -66,6 +70,21 @@ impl PostgresConfig {
 
     pub(crate) fn encrypts(&self) -> bool {
         self.server.get_ssl_mode() != SslMode::Disable
+    }
+
+    /// libpq goes on without verification in silence. A process may open a store several times, and warns once for each file.
+    pub(crate) fn warn_of_missing_ca(&self) {
+        static WARNED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+        if let (Some(ca), None) = (&self.tls.files.ca, self.tls.in_effect().0.ca)
+            && WARNED.lock().unwrap_or_else(PoisonError::into_inner).insert(ca.clone())
+        {
+            tracing::warn!(
+                "{}: the CA file {} does not exist, so the server's certificate is not verified; correct the path, and set \
+                 sslmode=verify-full",
+                self.shown(),
+                ca.display()
+            );
+        }
     }
 
     /// The driver's TLS, with the files as they are now.
