@@ -173,10 +173,9 @@ fn blocked_write(holders: &[Vec<String>], suspects: &[Vec<String>]) -> Finding {
             "; to be sure which it is, run `simba doctor` with the privilege PROCESS, and on MySQL with access to performance_schema",
         ),
     };
-    let only = if let [row] = holders { row.first().and_then(|id| id.parse().ok()) } else { None };
+    let id = if let [row] = holders { row.first().map_or("ID", String::as_str) } else { "ID" };
     let advice = format!(
-        "if its owner is paused, terminate it with {}; Simba does not do so automatically on this server{hint}",
-        MysqlConnector::remedy(only)
+        "if its owner is paused, terminate it with `kill {id}`; Simba does not do so automatically on this server{hint}"
     );
     Finding::new(Level::Warn, format!("an open transaction{who} blocks a fenced write"), advice)
 }

@@ -10,7 +10,8 @@ const SQL: &str = concat!(include_str!("schema.sql"), include_str!("keyed.sql"),
 
 /// The procedures run with the privileges of the calling user.
 const GRANTS: &str = "\
--- A user with exactly the privileges that Simba needs. Run this in the database of the tables. An existing user keeps its password.
+-- A user with exactly the privileges that Simba needs. Replace the password, then run this in the database of the tables.
+-- An existing user keeps its password: change that with `alter user`.
 create user if not exists simba identified by 'choose the password yourself';
 grant select, insert on simba_meta to simba;
 grant select, insert, update, delete on simba_session to simba;
