@@ -325,6 +325,10 @@ fn the_sql_and_the_adapter_work_on_postgres() {
     let table = "create table ledger (id text unique, last_batch text); insert into ledger values ('eu')";
     assert_eq!(server.sql("postgres", table), "");
     for block in blocks_in("sql") {
+        // The tests of `simba-sql` run these on their own databases.
+        if block.text.starts_with("-- MySQL") || block.text.starts_with("-- SQLite") {
+            continue;
+        }
         let sql = block.text.replace(":id", "'eu'").replace(":batch", "'first'").replace(":token", "7");
         assert_eq!(server.sql("postgres", &sql), "", "{block}");
     }
