@@ -51,17 +51,17 @@ use crate::{
 /// Attempts.
 impl Engine {
     /// Lets an election contend: now if there is a session, or else once there is one.
-    pub(crate) fn contend(&mut self, slot: u32) {
+    pub(crate) fn contend(&mut self, index: u32) {
         let phase = if self.live().is_some() { Phase::Waiting { at: self.now } } else { Phase::Parked };
-        self.elections.set_phase(slot, phase);
+        self.elections.set_phase(index, phase);
     }
 
     /// Ends the handovers and cooldowns whose time is over.
     pub(crate) fn handle_due_elections(&mut self) {
-        while let Some(slot) = self.elections.next_due(self.now) {
-            match self.elections.get(slot).map(|e| e.phase()) {
-                Some(Phase::HandingOver(_)) => self.handover_timed_out(slot),
-                _ => self.contend(slot),
+        while let Some(index) = self.elections.next_due(self.now) {
+            match self.elections.get(index).map(|e| e.phase()) {
+                Some(Phase::HandingOver(_)) => self.handover_timed_out(index),
+                _ => self.contend(index),
             }
         }
     }
@@ -71,18 +71,18 @@ impl Engine {
         let Some(session) = self.live().map(|live| live.id) else { return };
         while self.elections.next_retry().is_some_and(|at| at <= self.now) {
             let room = self.room_for_attempts().min(max_batch(&self.profile));
-            let slots: Few<u32> = self.elections.due_candidates(self.now).take(room).collect();
-            if slots.is_empty() {
+            let indices: Few<u32> = self.elections.due_candidates(self.now).take(room).collect();
+            if indices.is_empty() {
                 return;
             }
             self.attempted();
             let names: Arc<[LeaseName]> =
-                slots.iter().map(|&slot| self.elections.name(slot).clone()).collect();
+                indices.iter().map(|&index| self.elections.name(index).clone()).collect();
             let id = self.calls.next_id();
-            for &slot in slots.iter() {
-                self.elections.set_phase(slot, Phase::attempting(id, Notification::Nothing));
+            for &index in indices.iter() {
+                self.elections.set_phase(index, Phase::attempting(id, Notification::Nothing));
             }
-            let kind = CallKind::Acquire { session, names: Arc::clone(&names), slots };
+            let kind = CallKind::Acquire { session, names: Arc::clone(&names), indices };
             self.call(kind, Request::Acquire { session, names }, self.patience());
         }
     }
@@ -95,21 +95,21 @@ impl Engine {
         (id, sent_at): (CallId, Instant),
         session: SessionId,
         names: &Arc<[LeaseName]>,
-        slots: &[u32],
+        indices: &[u32],
         result: Result<Reply, Failure>,
     ) {
         match result {
             Ok(Reply::Acquired(Acquired::Judged { step, outcomes })) if outcomes.len() == names.len() => {
                 self.apply_step(session, step);
-                self.judge_outcomes((id, sent_at), session, names, slots, outcomes);
+                self.judge_outcomes((id, sent_at), session, names, indices, outcomes);
             }
             Ok(Reply::Acquired(Acquired::Expired)) => {
                 if self.is_current(session) {
                     self.end_session(SessionEnd::Expired);
                 }
             }
-            Ok(_) => self.attempt_failed(id, names, slots, wrong_reply()),
-            Err(failure) => self.attempt_failed(id, names, slots, failure),
+            Ok(_) => self.attempt_failed(id, names, indices, wrong_reply()),
+            Err(failure) => self.attempt_failed(id, names, indices, failure),
         }
     }
 
@@ -128,31 +128,31 @@ impl Engine {
         (id, sent_at): (CallId, Instant),
         session: SessionId,
         names: &[LeaseName],
-        slots: &[u32],
+        indices: &[u32],
         outcomes: Vec<Outcome>,
     ) {
         let mut round = Round::new(self.now.saturating_since(sent_at), names.len());
         let mut releasing: Option<Names> = None;
-        for ((name, &slot), outcome) in names.iter().zip(slots).zip(outcomes) {
-            let current = self.attempt_of(slot, id);
+        for ((name, &index), outcome) in names.iter().zip(indices).zip(outcomes) {
+            let current = self.attempt_of(index, id);
             match outcome {
                 Outcome::Won { token } => {
-                    if self.may_adopt(session, current.is_some(), slot, name, token) {
-                        self.adopt(slot, session, token);
+                    if self.may_adopt(session, current.is_some(), index, name, token) {
+                        self.adopt(index, session, token);
                     } else {
                         self.refuse_win(session, current.is_some(), name, token, &mut releasing);
                         if current.is_some() {
-                            self.wait_after_failure(slot, &mut round);
+                            self.wait_after_failure(index, &mut round);
                         }
                     }
                 }
                 Outcome::Held(held) => {
                     if let Some(notification) = current
-                        && !self.waits_out_reservation(slot, &held)
+                        && !self.waits_out_reservation(index, &held)
                     {
-                        self.wait_after_refusal(slot, &held, notification, &mut round);
+                        self.wait_after_refusal(index, &held, notification, &mut round);
                         if let Some(token) = held.token {
-                            self.see(slot, name, token);
+                            self.see(index, name, token);
                         }
                         // The refusal of an earlier attempt is out of date.
                         self.push(Output::Notice(Notice::Refused { name: name.clone(), held }));
@@ -163,8 +163,8 @@ impl Engine {
     }
 
     /// If this call is the election's current attempt: what came since.
-    fn attempt_of(&self, slot: u32, id: CallId) -> Option<Notification> {
-        match self.elections.get(slot).map(|e| e.phase()) {
+    fn attempt_of(&self, index: u32, id: CallId) -> Option<Notification> {
+        match self.elections.get(index).map(|e| e.phase()) {
             Some(Phase::Attempting(attempt)) if attempt.call == id => Some(attempt.notification),
             _ => None,
         }
@@ -175,7 +175,7 @@ impl Engine {
         &mut self,
         session: SessionId,
         current: bool,
-        slot: u32,
+        index: u32,
         name: &LeaseName,
         token: FencingToken,
     ) -> bool {
@@ -186,30 +186,30 @@ impl Engine {
         if let Some(floor) = self.floors.get(name).filter(|&floor| token <= floor) {
             self.mark(Mark::WinBelowFloor);
             if token < floor {
-                self.refuse_regressed(slot, name, floor, token);
+                self.refuse_regressed(index, name, floor, token);
             }
             return false;
         }
-        let highest = self.elections.get(slot).and_then(|e| e.highest);
+        let highest = self.elections.get(index).and_then(|e| e.highest);
         let highest = highest.max(self.elections.seen.family_floor(name));
         if let Some(seen) = highest.filter(|&seen| token <= seen) {
-            self.refuse_regressed(slot, name, seen, token);
+            self.refuse_regressed(index, name, seen, token);
             return false;
         }
         true
     }
 
     /// The release of the refused win would trigger the next attempt at once.
-    fn refuse_regressed(&mut self, slot: u32, name: &LeaseName, seen: FencingToken, given: FencingToken) {
+    fn refuse_regressed(&mut self, index: u32, name: &LeaseName, seen: FencingToken, given: FencingToken) {
         self.regressed(name, seen, given);
-        if let Some(election) = self.elections.get_mut(slot) {
+        if let Some(election) = self.elections.get_mut(index) {
             election.regressed = true;
         }
     }
 
     /// Compares the token of another owner with those seen before.
-    fn see(&mut self, slot: u32, name: &LeaseName, token: FencingToken) {
-        let Some(election) = self.elections.get_mut(slot) else { return };
+    fn see(&mut self, index: u32, name: &LeaseName, token: FencingToken) {
+        let Some(election) = self.elections.get_mut(index) else { return };
         match election.highest {
             Some(seen) if token < seen => self.regressed(name, seen, token),
             Some(_) | None => election.highest = Some(token),
@@ -223,22 +223,22 @@ impl Engine {
         self.push(Output::Notice(Notice::TokenRegressed { name: name.clone(), seen, given }));
     }
 
-    fn adopt(&mut self, slot: u32, session: SessionId, token: FencingToken) {
+    fn adopt(&mut self, index: u32, session: SessionId, token: FencingToken) {
         let serial = self.next_serial;
         let Some(live) = self.live() else { return };
         debug_assert!(live.id == session);
-        let held = LiveTerm::new(serial, slot, token, live.writer.cell(), self.now);
+        let held = LiveTerm::new(serial, index, token, live.writer.cell(), self.now);
         self.next_serial += 1;
-        let id = self.elections.id(slot);
-        let Some(election) = self.elections.get_mut(slot) else { return };
+        let id = self.elections.id(index);
+        let Some(election) = self.elections.get_mut(index) else { return };
         election.highest = Some(token);
         election.running = election.work;
         election.silent = false;
         election.regressed = false;
         let term = held.term(election.name.clone());
         self.elections.seen.see_family(term.name(), token);
-        self.elections.set_phase(slot, Phase::Holding(held));
-        self.wait_succeeded(slot);
+        self.elections.set_phase(index, Phase::Holding(held));
+        self.wait_succeeded(index);
         self.push(Output::Elected { election: id, term });
     }
 
@@ -280,15 +280,15 @@ impl Engine {
         if self.is_current(session) {
             self.floors.raise(&grant.name, grant.token, self.calls.next_id());
         }
-        self.queued.push_back(QueuedRelease { session, lease: Releasable::unadopted(grant), slot: None });
+        self.queued.push_back(QueuedRelease { session, lease: Releasable::unadopted(grant), index: None });
     }
 
     /// Lets the elections of a failed attempt wait for the next one.
-    fn attempt_failed(&mut self, id: CallId, names: &Arc<[LeaseName]>, slots: &[u32], failure: Failure) {
-        let (mut round, mut is_awaited) = (Round::new(Duration::ZERO, slots.len()), false);
-        for &slot in slots {
-            if self.attempt_of(slot, id).is_some() {
-                self.wait_after_failure(slot, &mut round);
+    fn attempt_failed(&mut self, id: CallId, names: &Arc<[LeaseName]>, indices: &[u32], failure: Failure) {
+        let (mut round, mut is_awaited) = (Round::new(Duration::ZERO, indices.len()), false);
+        for &index in indices {
+            if self.attempt_of(index, id).is_some() {
+                self.wait_after_failure(index, &mut round);
                 is_awaited = true;
             }
         }
@@ -298,10 +298,10 @@ impl Engine {
     }
 
     pub(crate) fn attempt_gave_up(&mut self, id: CallId) {
-        let Some(CallKind::Acquire { names, slots, .. }) = self.calls.get(id).map(|p| &p.kind) else {
+        let Some(CallKind::Acquire { names, indices, .. }) = self.calls.get(id).map(|p| &p.kind) else {
             return;
         };
-        let (names, slots) = (Arc::clone(names), slots.clone());
-        self.attempt_failed(id, &names, &slots, timed_out());
+        let (names, indices) = (Arc::clone(names), indices.clone());
+        self.attempt_failed(id, &names, &indices, timed_out());
     }
 }

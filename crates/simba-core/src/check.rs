@@ -15,8 +15,8 @@ impl Engine {
     /// Describes the first broken invariant. Any error is a fault of this crate.
     pub fn check(&self) -> Result<(), String> {
         self.elections.check()?;
-        for slot in self.elections.in_any_order() {
-            let Some(election) = self.elections.get(slot) else { continue };
+        for index in self.elections.in_any_order() {
+            let Some(election) = self.elections.get(index) else { continue };
             let (name, phase) = (&election.name, election.phase());
             let needs_session = match phase {
                 Phase::Waiting { .. } | Phase::Attempting(_) | Phase::Holding(_) | Phase::HandingOver(_) => {
@@ -35,7 +35,7 @@ impl Engine {
                     Stage::Working { .. } if !election.running => {
                         return Err(format!("{name} waits for work that is not running"));
                     }
-                    Stage::Queued if !self.queued.iter().any(|q| q.slot == Some(slot)) => {
+                    Stage::Queued if !self.queued.iter().any(|q| q.index == Some(index)) => {
                         return Err(format!("{name} waits for a release that is not queued"));
                     }
                     Stage::Releasing(call) if self.calls.get(call).is_none_or(|p| p.abandoned) => {

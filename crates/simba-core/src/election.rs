@@ -20,7 +20,7 @@ use crate::{
 /// The id of an election. A client never uses an id twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ElectionId {
-    pub(crate) slot: u32,
+    pub(crate) index: u32,
     pub(crate) generation: u32,
 }
 
@@ -207,7 +207,7 @@ impl Election {
     }
 }
 
-/// The slots of the phases that wait for a time, in the order of those times.
+/// The indices of the phases that wait for a time, in the order of those times.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Timers {
     /// Candidates. One that is due stays here until the window has room.
@@ -220,13 +220,13 @@ impl Timers {
         if matches!(phase, Phase::Waiting { .. }) { &mut self.retries } else { &mut self.others }
     }
 
-    fn insert(&mut self, slot: u32, phase: &Phase) {
-        self.of(phase).extend(phase.wakes_at().map(|at| (at, slot)));
+    fn insert(&mut self, index: u32, phase: &Phase) {
+        self.of(phase).extend(phase.wakes_at().map(|at| (at, index)));
     }
 
-    fn remove(&mut self, slot: u32, phase: &Phase) {
+    fn remove(&mut self, index: u32, phase: &Phase) {
         if let Some(at) = phase.wakes_at() {
-            self.of(phase).remove(&(at, slot));
+            self.of(phase).remove(&(at, index));
         }
     }
 }
@@ -234,9 +234,9 @@ impl Timers {
 /// The table of elections.
 #[derive(Debug)]
 pub(crate) struct Elections {
-    slots: Vec<Option<Election>>,
+    entries: Vec<Option<Election>>,
     free: Vec<u32>,
-    index: NameIndex,
+    names: NameIndex,
     timers: Timers,
     generation: u32,
     /// What elections that are over had seen.
@@ -246,9 +246,9 @@ pub(crate) struct Elections {
 impl Elections {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
-            slots: Vec::new(),
+            entries: Vec::new(),
             free: Vec::new(),
-            index: NameIndex::new(seed),
+            names: NameIndex::new(seed),
             timers: Timers::default(),
             generation: 0,
             seen: SeenTokens::default(),
@@ -270,68 +270,68 @@ impl Elections {
             silent: false,
             regressed: false,
         };
-        let slot = match self.free.pop() {
-            Some(slot) => {
-                self.slots[slot as usize] = Some(election);
-                slot
+        let index = match self.free.pop() {
+            Some(index) => {
+                self.entries[index as usize] = Some(election);
+                index
             }
             None => {
                 // No machine has the memory for more than 2^32 elections.
-                let slot = u32::try_from(self.slots.len()).map_err(|_| StartError::Closed)?;
-                self.slots.push(Some(election));
-                slot
+                let index = u32::try_from(self.entries.len()).map_err(|_| StartError::Closed)?;
+                self.entries.push(Some(election));
+                index
             }
         };
-        self.index.insert(&name, slot);
-        Ok(ElectionId { slot, generation: self.generation })
+        self.names.insert(&name, index);
+        Ok(ElectionId { index, generation: self.generation })
     }
 
-    pub(crate) fn remove(&mut self, slot: u32) {
-        if let Some(election) = self.slots.get_mut(slot as usize).and_then(Option::take) {
-            self.timers.remove(slot, &election.phase);
-            self.index.remove(&election.name, slot);
-            self.free.push(slot);
+    pub(crate) fn remove(&mut self, index: u32) {
+        if let Some(election) = self.entries.get_mut(index as usize).and_then(Option::take) {
+            self.timers.remove(index, &election.phase);
+            self.names.remove(&election.name, index);
+            self.free.push(index);
             if let Some(highest) = election.highest {
                 self.seen.keep(&election.name, highest);
             }
         }
     }
 
-    pub(crate) fn get(&self, slot: u32) -> Option<&Election> {
-        self.slots.get(slot as usize).and_then(Option::as_ref)
+    pub(crate) fn get(&self, index: u32) -> Option<&Election> {
+        self.entries.get(index as usize).and_then(Option::as_ref)
     }
 
     /// The name of an election that is in one of the indexes.
-    pub(crate) fn name(&self, slot: u32) -> &LeaseName {
-        &self.get(slot).expect("the indexes contain only elections of the table").name
+    pub(crate) fn name(&self, index: u32) -> &LeaseName {
+        &self.get(index).expect("the indexes contain only elections of the table").name
     }
 
     /// To change anything but the phase, which only [`Elections::set_phase`] may do.
-    pub(crate) fn get_mut(&mut self, slot: u32) -> Option<&mut Election> {
-        self.slots.get_mut(slot as usize).and_then(Option::as_mut)
+    pub(crate) fn get_mut(&mut self, index: u32) -> Option<&mut Election> {
+        self.entries.get_mut(index as usize).and_then(Option::as_mut)
     }
 
-    /// The slot of this election, unless it was removed.
+    /// The index of this election, unless it was removed.
     pub(crate) fn find(&self, id: ElectionId) -> Option<u32> {
-        self.get(id.slot).filter(|e| e.generation == id.generation).map(|_| id.slot)
+        self.get(id.index).filter(|e| e.generation == id.generation).map(|_| id.index)
     }
 
     pub(crate) fn by_name(&self, name: &LeaseName) -> Option<u32> {
-        self.index.similar(name).find(|&slot| self.get(slot).is_some_and(|e| e.name == *name))
+        self.names.similar(name).find(|&index| self.get(index).is_some_and(|e| e.name == *name))
     }
 
-    pub(crate) fn id(&self, slot: u32) -> ElectionId {
-        ElectionId { slot, generation: self.get(slot).map_or(0, |e| e.generation) }
+    pub(crate) fn id(&self, index: u32) -> ElectionId {
+        ElectionId { index, generation: self.get(index).map_or(0, |e| e.generation) }
     }
 
     /// Puts an election into its next phase and returns the one before.
-    pub(crate) fn set_phase(&mut self, slot: u32, phase: Phase) -> Phase {
-        let Some(election) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else {
+    pub(crate) fn set_phase(&mut self, index: u32, phase: Phase) -> Phase {
+        let Some(election) = self.entries.get_mut(index as usize).and_then(Option::as_mut) else {
             return phase;
         };
         let before = core::mem::replace(&mut election.phase, phase);
-        self.timers.remove(slot, &before);
-        self.timers.insert(slot, &election.phase);
+        self.timers.remove(index, &before);
+        self.timers.insert(index, &election.phase);
         before
     }
 
@@ -342,7 +342,7 @@ impl Elections {
 
     /// A handover or a cooldown that is due at `now`, if there is one. The caller moves it to another phase.
     pub(crate) fn next_due(&self, now: Instant) -> Option<u32> {
-        self.timers.others.first().filter(|&&(at, _)| at <= now).map(|&(_, slot)| slot)
+        self.timers.others.first().filter(|&&(at, _)| at <= now).map(|&(_, index)| index)
     }
 
     /// The earliest retry time of a candidate.
@@ -352,7 +352,7 @@ impl Elections {
 
     /// The candidates that are due at `now`, the oldest first.
     pub(crate) fn due_candidates(&self, now: Instant) -> impl Iterator<Item = u32> {
-        self.timers.retries.iter().take_while(move |&&(at, _)| at <= now).map(|&(_, slot)| slot)
+        self.timers.retries.iter().take_while(move |&&(at, _)| at <= now).map(|&(_, index)| index)
     }
 
     /// An instant in `[from, to)` at which another candidate tries.
@@ -360,20 +360,20 @@ impl Elections {
         self.timers.retries.range((from, 0)..(to, 0)).next().map(|&(at, _)| at)
     }
 
-    /// The slots, for work whose results have no order.
+    /// The indices, for work whose results have no order.
     pub(crate) fn in_any_order(&self) -> Vec<u32> {
-        self.occupied().map(|(slot, _)| slot).collect()
+        self.occupied().map(|(index, _)| index).collect()
     }
 
-    /// The slots in the order of their names. It sorts them on each call.
+    /// The indices in the order of their names. It sorts them on each call.
     pub(crate) fn in_name_order(&self) -> Vec<u32> {
-        let mut named: Vec<(&LeaseName, u32)> = self.occupied().map(|(slot, e)| (&e.name, slot)).collect();
+        let mut named: Vec<(&LeaseName, u32)> = self.occupied().map(|(index, e)| (&e.name, index)).collect();
         named.sort_unstable();
-        named.into_iter().map(|(_, slot)| slot).collect()
+        named.into_iter().map(|(_, index)| index).collect()
     }
 
     fn occupied(&self) -> impl Iterator<Item = (u32, &Election)> {
-        (0_u32..).zip(&self.slots).filter_map(|(slot, e)| e.as_ref().map(|e| (slot, e)))
+        (0_u32..).zip(&self.entries).filter_map(|(index, e)| e.as_ref().map(|e| (index, e)))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -381,18 +381,18 @@ impl Elections {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.index.len()
+        self.names.len()
     }
 
     /// Compares the indexes with the table itself.
     pub(crate) fn check(&self) -> Result<(), alloc::string::String> {
         let mut timers = Timers::default();
-        self.occupied().for_each(|(slot, e)| timers.insert(slot, &e.phase));
+        self.occupied().for_each(|(index, e)| timers.insert(index, &e.phase));
         if timers != self.timers {
             return Err("the index of wake-ups differs from the phases".to_string());
         }
-        if self.occupied().count() != self.index.len()
-            || self.occupied().any(|(slot, e)| self.by_name(&e.name) != Some(slot))
+        if self.occupied().count() != self.names.len()
+            || self.occupied().any(|(index, e)| self.by_name(&e.name) != Some(index))
         {
             return Err("the index of names differs from the table".to_string());
         }
@@ -408,10 +408,10 @@ mod tests {
     /// Two names with the same hash.
     fn twins(seed: u64) -> [LeaseName; 2] {
         let name = |number: u32| LeaseName::new(&format!("order-{number}")).unwrap();
-        let mut index: NameIndex = NameIndex::new(seed);
+        let mut names: NameIndex = NameIndex::new(seed);
         let meets = |number: u32| {
-            let twin: Option<u32> = index.similar(&name(number)).next();
-            index.insert(&name(number), number);
+            let twin: Option<u32> = names.similar(&name(number)).next();
+            names.insert(&name(number), number);
             twin.map(|twin| [name(twin), name(number)])
         };
         (0..1_000_000).find_map(meets).unwrap()
@@ -421,9 +421,9 @@ mod tests {
     fn names_with_the_same_hash_are_different_elections() {
         let [first, second] = twins(1);
         let mut elections: Elections = Elections::new(1);
-        let earlier: u32 = elections.start(first.clone(), StartOptions::default()).unwrap().slot;
+        let earlier: u32 = elections.start(first.clone(), StartOptions::default()).unwrap().index;
         assert_eq!(elections.by_name(&second), None);
-        let later: u32 = elections.start(second.clone(), StartOptions::default()).unwrap().slot;
+        let later: u32 = elections.start(second.clone(), StartOptions::default()).unwrap().index;
         assert_eq!([elections.by_name(&first), elections.by_name(&second)], [Some(earlier), Some(later)]);
         elections.remove(earlier);
         assert_eq!([elections.by_name(&first), elections.by_name(&second)], [None, Some(later)]);

@@ -81,7 +81,7 @@ pub(crate) struct QueuedRelease {
     pub(crate) session: SessionId,
     pub(crate) lease: Releasable,
     /// The election whose handover waits for it.
-    pub(crate) slot: Option<u32>,
+    pub(crate) index: Option<u32>,
 }
 
 /// Commands of the application.
@@ -138,7 +138,7 @@ impl Engine {
             return Err(StartError::Closed);
         }
         let id = self.elections.start(name, options)?;
-        self.contend(id.slot);
+        self.contend(id.index);
         self.settle();
         Ok(id)
     }
@@ -152,7 +152,7 @@ impl Engine {
         self.advance(now);
         let ticket = self.new_ticket();
         match self.elections.find(election) {
-            Some(slot) => self.stop_election(slot, Some(ticket)),
+            Some(index) => self.stop_election(index, Some(ticket)),
             None => self.push(Output::Finished { ticket }),
         }
         self.settle();
@@ -165,7 +165,7 @@ impl Engine {
         self.advance(now);
         let ticket = self.new_ticket();
         match self.elections.find(election) {
-            Some(slot) => self.step_down_election(slot, self.now.saturating_add(cooldown), Some(ticket)),
+            Some(index) => self.step_down_election(index, self.now.saturating_add(cooldown), Some(ticket)),
             None => self.push(Output::Finished { ticket }),
         }
         self.settle();
@@ -176,8 +176,8 @@ impl Engine {
     /// may. Changes nothing if the election has no cooldown.
     pub fn resume(&mut self, now: Instant, election: ElectionId) {
         self.advance(now);
-        if let Some(slot) = self.elections.find(election) {
-            self.resume_election(slot);
+        if let Some(index) = self.elections.find(election) {
+            self.resume_election(index);
         }
         self.settle();
     }
@@ -192,8 +192,8 @@ impl Engine {
             Some(tickets) => tickets.push(ticket),
             None => {
                 self.closing = Some(alloc::vec![ticket]);
-                for slot in self.elections.in_name_order() {
-                    self.stop_election(slot, None);
+                for index in self.elections.in_name_order() {
+                    self.stop_election(index, None);
                 }
             }
         }
@@ -222,11 +222,11 @@ impl Engine {
         match pending.kind {
             CallKind::Open => self.on_opened(id, &pending, result),
             CallKind::KeepAlive { session } => self.on_kept_alive(id, session, pending.sent_at, result),
-            CallKind::Acquire { session, names, slots } => {
-                self.on_acquired((id, pending.sent_at), session, &names, &slots, result)
+            CallKind::Acquire { session, names, indices } => {
+                self.on_acquired((id, pending.sent_at), session, &names, &indices, result)
             }
-            CallKind::Release { session, grants, slots } => {
-                self.on_released(id, session, &grants, &slots, result)
+            CallKind::Release { session, grants, indices } => {
+                self.on_released(id, session, &grants, &indices, result)
             }
             CallKind::Close => self.on_closed(id),
         }
@@ -339,13 +339,13 @@ impl Engine {
     /// The election of this name, if this client has one.
     #[must_use]
     pub fn election(&self, name: &LeaseName) -> Option<ElectionId> {
-        self.elections.by_name(name).map(|slot| self.elections.id(slot))
+        self.elections.by_name(name).map(|index| self.elections.id(index))
     }
 
     /// A consistent view of everything. The time it takes grows with the number of elections.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
-        let view = |slot: u32| self.elections.get(slot).map(view_election);
+        let view = |index: u32| self.elections.get(index).map(view_election);
         Snapshot {
             session: self.session(),
             elections: self.elections.in_name_order().into_iter().filter_map(view).collect(),

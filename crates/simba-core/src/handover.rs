@@ -46,74 +46,74 @@ use crate::{
 
 /// Commands.
 impl Engine {
-    pub(crate) fn stop_election(&mut self, slot: u32, ticket: Option<Ticket>) {
-        match self.elections.get(slot).map(|e| e.phase()) {
-            Some(Phase::Holding(_)) => self.give_up_term(slot, RevokeReason::Stopped, After::Remove, ticket),
+    pub(crate) fn stop_election(&mut self, index: u32, ticket: Option<Ticket>) {
+        match self.elections.get(index).map(|e| e.phase()) {
+            Some(Phase::Holding(_)) => self.give_up_term(index, RevokeReason::Stopped, After::Remove, ticket),
             Some(Phase::HandingOver(_)) => {
                 self.mark(Mark::StopDuringHandover);
-                self.join_handover(slot, After::Remove, ticket);
+                self.join_handover(index, After::Remove, ticket);
             }
             Some(Phase::Attempting(_)) => {
                 // The attempt continues without its election. If it wins, the engine releases the lease.
                 self.mark(Mark::StopDuringAttempt);
-                self.remove_election(slot, ticket);
+                self.remove_election(index, ticket);
             }
             Some(Phase::Parked | Phase::Waiting { .. } | Phase::Draining(_) | Phase::CoolingDown { .. })
             | None => {
-                self.remove_election(slot, ticket);
+                self.remove_election(index, ticket);
             }
         }
     }
 
-    fn remove_election(&mut self, slot: u32, ticket: Option<Ticket>) {
-        self.stop_waiting(slot);
-        self.elections.remove(slot);
+    fn remove_election(&mut self, index: u32, ticket: Option<Ticket>) {
+        self.stop_waiting(index);
+        self.elections.remove(index);
         self.finish(ticket);
     }
 
-    pub(crate) fn step_down_election(&mut self, slot: u32, until: Instant, ticket: Option<Ticket>) {
-        match self.elections.get(slot).map(|e| e.phase()) {
+    pub(crate) fn step_down_election(&mut self, index: u32, until: Instant, ticket: Option<Ticket>) {
+        match self.elections.get(index).map(|e| e.phase()) {
             Some(Phase::Holding(_)) => {
-                self.give_up_term(slot, RevokeReason::SteppedDown, After::CoolDown(until), ticket);
+                self.give_up_term(index, RevokeReason::SteppedDown, After::CoolDown(until), ticket);
             }
-            Some(Phase::HandingOver(_)) => self.join_handover(slot, After::CoolDown(until), ticket),
+            Some(Phase::HandingOver(_)) => self.join_handover(index, After::CoolDown(until), ticket),
             Some(Phase::Draining(draining)) => {
                 let (serial, until) = (draining.serial, draining.until.max(until));
-                self.elections.set_phase(slot, Phase::Draining(Box::new(Draining { serial, until })));
+                self.elections.set_phase(index, Phase::Draining(Box::new(Draining { serial, until })));
                 self.finish(ticket);
             }
             Some(&Phase::CoolingDown { until: present }) => {
-                self.elections.set_phase(slot, Phase::CoolingDown { until: present.max(until) });
+                self.elections.set_phase(index, Phase::CoolingDown { until: present.max(until) });
                 self.finish(ticket);
             }
             Some(Phase::Parked | Phase::Waiting { .. } | Phase::Attempting(_)) => {
                 self.mark(Mark::StepDownWithoutTerm);
-                self.elections.set_phase(slot, Phase::CoolingDown { until });
-                let wait = self.stop_waiting(slot);
-                self.set_wait(self.elections.id(slot), wait);
+                self.elections.set_phase(index, Phase::CoolingDown { until });
+                let wait = self.stop_waiting(index);
+                self.set_wait(self.elections.id(index), wait);
                 self.finish(ticket);
             }
             None => self.finish(ticket),
         }
     }
 
-    pub(crate) fn resume_election(&mut self, slot: u32) {
+    pub(crate) fn resume_election(&mut self, index: u32) {
         let now = self.now;
-        match self.elections.get(slot).map(|e| e.phase()) {
-            Some(Phase::CoolingDown { .. }) => self.contend(slot),
+        match self.elections.get(index).map(|e| e.phase()) {
+            Some(Phase::CoolingDown { .. }) => self.contend(index),
             // The election still waits for its work and its release.
             Some(Phase::Draining(draining)) => {
                 let serial = draining.serial;
-                self.elections.set_phase(slot, Phase::Draining(Box::new(Draining { serial, until: now })));
+                self.elections.set_phase(index, Phase::Draining(Box::new(Draining { serial, until: now })));
             }
             Some(Phase::HandingOver(_)) => {
-                let Phase::HandingOver(mut handover) = self.elections.set_phase(slot, Phase::Parked) else {
+                let Phase::HandingOver(mut handover) = self.elections.set_phase(index, Phase::Parked) else {
                     return;
                 };
                 if let After::CoolDown(until) = &mut handover.then {
                     *until = now;
                 }
-                self.elections.set_phase(slot, Phase::HandingOver(handover));
+                self.elections.set_phase(index, Phase::HandingOver(handover));
             }
             Some(Phase::Parked | Phase::Waiting { .. } | Phase::Attempting(_) | Phase::Holding(_)) | None => {
             }
@@ -121,33 +121,33 @@ impl Engine {
     }
 
     /// Ends the term, and starts the handover.
-    fn give_up_term(&mut self, slot: u32, reason: RevokeReason, then: After, ticket: Option<Ticket>) {
+    fn give_up_term(&mut self, index: u32, reason: RevokeReason, then: After, ticket: Option<Ticket>) {
         let Some(until) = self.live().map(|live| live.deadline) else { return };
         if self.live().is_some_and(|live| live.suspended) {
             self.mark(Mark::EndedWhileSuspended);
         }
-        let Phase::Holding(held) = self.elections.set_phase(slot, Phase::Parked) else { return };
-        let working = self.elections.get(slot).is_some_and(|e| e.running);
+        let Phase::Holding(held) = self.elections.set_phase(index, Phase::Parked) else { return };
+        let working = self.elections.get(index).is_some_and(|e| e.running);
         let ended = held.end(reason);
         self.push(Output::Ended { term: ended.id, reason });
         let stage = if working { Stage::Working { until } } else { Stage::Queued };
         let tickets = ticket.into_iter().collect();
         let handover = Box::new(Handover { ended, stage, then, tickets });
-        self.elections.set_phase(slot, Phase::HandingOver(handover));
+        self.elections.set_phase(index, Phase::HandingOver(handover));
         if stage == Stage::Queued {
-            self.queue_handover(slot);
+            self.queue_handover(index);
         }
     }
 
     /// Adds another command to a handover.
-    fn join_handover(&mut self, slot: u32, then: After, ticket: Option<Ticket>) {
-        let Phase::HandingOver(mut handover) = self.elections.set_phase(slot, Phase::Parked) else { return };
+    fn join_handover(&mut self, index: u32, then: After, ticket: Option<Ticket>) {
+        let Phase::HandingOver(mut handover) = self.elections.set_phase(index, Phase::Parked) else { return };
         handover.then = match (handover.then, then) {
             (After::Remove, _) | (_, After::Remove) => After::Remove,
             (After::CoolDown(one), After::CoolDown(other)) => After::CoolDown(one.max(other)),
         };
         handover.tickets.extend(ticket);
-        self.elections.set_phase(slot, Phase::HandingOver(handover));
+        self.elections.set_phase(index, Phase::HandingOver(handover));
     }
 
     pub(crate) fn finish(&mut self, ticket: Option<Ticket>) {
@@ -160,7 +160,7 @@ impl Engine {
 /// The end of the work.
 impl Engine {
     pub(crate) fn on_work_exited(&mut self, term: TermId) {
-        let Some(election) = self.elections.get_mut(term.slot) else { return };
+        let Some(election) = self.elections.get_mut(term.index) else { return };
         let serial = match election.phase() {
             Phase::Holding(held) => held.id().serial,
             Phase::HandingOver(handover) => handover.ended.id.serial,
@@ -175,11 +175,11 @@ impl Engine {
         election.running = false;
         match election.phase() {
             Phase::HandingOver(handover) if matches!(handover.stage, Stage::Working { .. }) => {
-                self.queue_handover(term.slot);
+                self.queue_handover(term.index);
             }
             Phase::Draining(draining) => {
                 let until = draining.until;
-                self.contend_from(term.slot, until);
+                self.contend_from(term.index, until);
             }
             Phase::HandingOver(_) | Phase::Holding(_) => {}
             Phase::Parked | Phase::Waiting { .. } | Phase::Attempting(_) | Phase::CoolingDown { .. } => {}
@@ -188,7 +188,7 @@ impl Engine {
 
     pub(crate) fn on_delivery_refused(&mut self, term: TermId) {
         let until = self.now.saturating_add(self.timing.lease());
-        let Some(election) = self.elections.get_mut(term.slot) else { return };
+        let Some(election) = self.elections.get_mut(term.index) else { return };
         let owned = election.phase().owned();
         if owned.is_none_or(|(serial, _)| serial != term.serial) {
             // The term is already lost. Its work never started, so the election has nothing to wait for.
@@ -197,21 +197,21 @@ impl Engine {
         }
         election.silent = true;
         self.mark(Mark::DeliveryRefused);
-        self.step_down_election(term.slot, until, None);
+        self.step_down_election(term.index, until, None);
         self.on_work_exited(term);
     }
 
     /// The deadline as of the stop has passed, and the work has not returned.
-    pub(crate) fn handover_timed_out(&mut self, slot: u32) {
+    pub(crate) fn handover_timed_out(&mut self, index: u32) {
         self.mark(Mark::HandoverTimedOut);
-        self.queue_handover(slot);
+        self.queue_handover(index);
     }
 
-    fn contend_from(&mut self, slot: u32, until: Instant) {
+    fn contend_from(&mut self, index: u32, until: Instant) {
         if until > self.now {
-            self.elections.set_phase(slot, Phase::CoolingDown { until });
+            self.elections.set_phase(index, Phase::CoolingDown { until });
         } else {
-            self.contend(slot);
+            self.contend(index);
         }
     }
 }
@@ -219,16 +219,16 @@ impl Engine {
 /// The release.
 impl Engine {
     /// Queues the release for the next batch. From now on the token is spent.
-    fn queue_handover(&mut self, slot: u32) {
-        let Phase::HandingOver(mut handover) = self.elections.set_phase(slot, Phase::Parked) else { return };
+    fn queue_handover(&mut self, index: u32) {
+        let Phase::HandingOver(mut handover) = self.elections.set_phase(index, Phase::Parked) else { return };
         handover.stage = Stage::Queued;
-        let name = self.elections.get(slot).map(|e| e.name.clone());
+        let name = self.elections.get(index).map(|e| e.name.clone());
         if let (Some(session), Some(name)) = (self.live().map(|live| live.id), name) {
             self.floors.raise(&name, handover.ended.token, self.calls.next_id());
             let lease = Releasable::ended(name, &handover.ended);
-            self.queued.push_back(QueuedRelease { session, lease, slot: Some(slot) });
+            self.queued.push_back(QueuedRelease { session, lease, index: Some(index) });
         }
-        self.elections.set_phase(slot, Phase::HandingOver(handover));
+        self.elections.set_phase(index, Phase::HandingOver(handover));
     }
 
     /// Sends queued releases in their order while the window has room, and notifies the listeners.
@@ -244,18 +244,18 @@ impl Engine {
     }
 
     fn send_release(&mut self, session: SessionId, count: usize) {
-        let slots: Few<u32> = self.queued.iter().take(count).filter_map(|queued| queued.slot).collect();
+        let indices: Few<u32> = self.queued.iter().take(count).filter_map(|queued| queued.index).collect();
         let release = Release::new(session, self.queued.drain(..count).map(|queued| queued.lease));
         let grants = release.grants().iter().cloned().collect();
-        let kind = CallKind::Release { session, grants, slots: slots.clone() };
+        let kind = CallKind::Release { session, grants, indices: indices.clone() };
         let call = self.call(kind, Request::Release(release), self.patience());
-        for &slot in slots.iter() {
-            let Phase::HandingOver(mut handover) = self.elections.set_phase(slot, Phase::Parked) else {
+        for &index in indices.iter() {
+            let Phase::HandingOver(mut handover) = self.elections.set_phase(index, Phase::Parked) else {
                 continue;
             };
             handover.stage = Stage::Releasing(call);
-            self.elections.set_phase(slot, Phase::HandingOver(handover));
-            self.push_revoked(slot);
+            self.elections.set_phase(index, Phase::HandingOver(handover));
+            self.push_revoked(index);
         }
     }
 
@@ -264,7 +264,7 @@ impl Engine {
         id: CallId,
         session: SessionId,
         grants: &[Grant],
-        slots: &[u32],
+        indices: &[u32],
         result: Result<Reply, Failure>,
     ) {
         match result {
@@ -291,7 +291,7 @@ impl Engine {
                 self.push(Output::Notice(Notice::ReleaseFailed { failure }));
             }
         }
-        self.finish_releasing(id, slots);
+        self.finish_releasing(id, indices);
     }
 
     /// The store may still list the lease as ours, so the next keep-alive asks for the list.
@@ -303,13 +303,13 @@ impl Engine {
     }
 
     pub(crate) fn release_gave_up(&mut self, id: CallId) {
-        let Some(CallKind::Release { session, slots, .. }) = self.calls.get(id).map(|p| &p.kind) else {
+        let Some(CallKind::Release { session, indices, .. }) = self.calls.get(id).map(|p| &p.kind) else {
             return;
         };
-        let (session, slots) = (*session, slots.clone());
+        let (session, indices) = (*session, indices.clone());
         self.release_failed(session);
         self.push(Output::Notice(Notice::ReleaseFailed { failure: timed_out() }));
-        self.finish_releasing(id, &slots);
+        self.finish_releasing(id, &indices);
         self.finish_backlog();
     }
 
@@ -320,36 +320,36 @@ impl Engine {
             return;
         }
         self.next_backlog_pass = self.now.saturating_add(self.patience() / 4);
-        for index in self.room_for_releases()..self.queued.len() {
-            if let Some(slot) = self.queued[index].slot.take() {
-                self.push_revoked(slot);
-                self.finish_handover(slot);
+        for position in self.room_for_releases()..self.queued.len() {
+            if let Some(index) = self.queued[position].index.take() {
+                self.push_revoked(index);
+                self.finish_handover(index);
             }
         }
     }
 
-    fn finish_releasing(&mut self, id: CallId, slots: &[u32]) {
-        for &slot in slots {
-            if let Some(Phase::HandingOver(handover)) = self.elections.get(slot).map(|e| e.phase())
+    fn finish_releasing(&mut self, id: CallId, indices: &[u32]) {
+        for &index in indices {
+            if let Some(Phase::HandingOver(handover)) = self.elections.get(index).map(|e| e.phase())
                 && handover.stage == Stage::Releasing(id)
             {
-                self.finish_handover(slot);
+                self.finish_handover(index);
             }
         }
     }
 
     /// Completes a handover: its commands finish, and the election ends or waits for its cooldown.
-    pub(crate) fn finish_handover(&mut self, slot: u32) {
-        let Phase::HandingOver(handover) = self.elections.set_phase(slot, Phase::Parked) else { return };
+    pub(crate) fn finish_handover(&mut self, index: u32) {
+        let Phase::HandingOver(handover) = self.elections.set_phase(index, Phase::Parked) else { return };
         let serial = handover.ended.id.serial;
-        let running = self.elections.get(slot).is_some_and(|e| e.running);
+        let running = self.elections.get(index).is_some_and(|e| e.running);
         match handover.then {
-            After::Remove => self.remove_election(slot, None),
+            After::Remove => self.remove_election(index, None),
             After::CoolDown(until) => {
                 if running {
-                    self.elections.set_phase(slot, Phase::Draining(Box::new(Draining { serial, until })));
+                    self.elections.set_phase(index, Phase::Draining(Box::new(Draining { serial, until })));
                 } else {
-                    self.contend_from(slot, until);
+                    self.contend_from(index, until);
                 }
             }
         }
@@ -359,18 +359,18 @@ impl Engine {
     }
 
     /// Notifies the listener of the end of the term in handover.
-    pub(crate) fn push_revoked(&mut self, slot: u32) {
-        if let Some(Phase::HandingOver(handover)) = self.elections.get(slot).map(|e| e.phase()) {
+    pub(crate) fn push_revoked(&mut self, index: u32) {
+        if let Some(Phase::HandingOver(handover)) = self.elections.get(index).map(|e| e.phase()) {
             let (term, reason) = (handover.ended.id, handover.ended.reason);
-            self.push_revoked_as(slot, term, reason);
+            self.push_revoked_as(index, term, reason);
         }
     }
 
-    pub(crate) fn push_revoked_as(&mut self, slot: u32, term: TermId, reason: RevokeReason) {
-        if self.elections.get(slot).is_some_and(|e| e.silent) {
+    pub(crate) fn push_revoked_as(&mut self, index: u32, term: TermId, reason: RevokeReason) {
+        if self.elections.get(index).is_some_and(|e| e.silent) {
             return;
         }
-        let election = self.elections.id(slot);
+        let election = self.elections.id(index);
         self.push(Output::Revoked { election, term, reason });
     }
 }
@@ -378,20 +378,20 @@ impl Engine {
 /// A lost term.
 impl Engine {
     /// Ends a term that this node has lost.
-    pub(crate) fn lose_term(&mut self, slot: u32, reason: RevokeReason) {
-        let Some(running) = self.elections.get(slot).map(|e| e.running) else { return };
-        let Phase::Holding(held) = self.elections.set_phase(slot, Phase::Parked) else { return };
+    pub(crate) fn lose_term(&mut self, index: u32, reason: RevokeReason) {
+        let Some(running) = self.elections.get(index).map(|e| e.running) else { return };
+        let Phase::Holding(held) = self.elections.set_phase(index, Phase::Parked) else { return };
         let ended = held.end(reason);
         self.push(Output::Ended { term: ended.id, reason });
-        self.push_revoked_as(slot, ended.id, reason);
+        self.push_revoked_as(index, ended.id, reason);
         if running {
             // Two runs of an election must not overlap in one process, so it contends again once this one has returned.
             self.mark(Mark::Draining);
             let draining = Draining { serial: ended.id.serial, until: self.now };
-            self.elections.set_phase(slot, Phase::Draining(Box::new(draining)));
+            self.elections.set_phase(index, Phase::Draining(Box::new(draining)));
         } else if reason == RevokeReason::TakenOver {
             let at = self.retry_at();
-            self.elections.set_phase(slot, Phase::Waiting { at });
+            self.elections.set_phase(index, Phase::Waiting { at });
         }
     }
 }

@@ -1,6 +1,6 @@
-//! Finds the slot of an election by its name.
+//! Finds an election's index in the table by its name.
 //!
-//! Each held lease pays for its entry. So the index has only a hash of the name, and the caller compares the names in the slots.
+//! Each held lease pays for its entry. So an entry has only a hash of the name, and the caller compares the names in its table.
 
 use alloc::collections::BTreeSet;
 use simba_backend::LeaseName;
@@ -11,7 +11,7 @@ use crate::rng::Rng;
 pub(crate) struct NameIndex {
     /// Names may come from a program's users. Without the seed they cannot choose many with the same hash.
     seed: u64,
-    /// The hash of each name, and its slot.
+    /// The hash of each name, and its index.
     entries: BTreeSet<(u32, u32)>,
 }
 
@@ -20,18 +20,18 @@ impl NameIndex {
         Self { seed, entries: BTreeSet::new() }
     }
 
-    pub(crate) fn insert(&mut self, name: &LeaseName, slot: u32) {
-        self.entries.insert((self.hash(name), slot));
+    pub(crate) fn insert(&mut self, name: &LeaseName, index: u32) {
+        self.entries.insert((self.hash(name), index));
     }
 
-    pub(crate) fn remove(&mut self, name: &LeaseName, slot: u32) {
-        self.entries.remove(&(self.hash(name), slot));
+    pub(crate) fn remove(&mut self, name: &LeaseName, index: u32) {
+        self.entries.remove(&(self.hash(name), index));
     }
 
-    /// The slots of all names with the same hash as this one.
+    /// The indices of all names with the same hash as this one.
     pub(crate) fn similar(&self, name: &LeaseName) -> impl Iterator<Item = u32> {
         let hash: u32 = self.hash(name);
-        self.entries.range((hash, 0)..).take_while(move |entry| entry.0 == hash).map(|&(_, slot)| slot)
+        self.entries.range((hash, 0)..).take_while(move |entry| entry.0 == hash).map(|&(_, index)| index)
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -36,8 +36,8 @@ pub(crate) struct Progress {
 pub(crate) enum CallKind {
     Open,
     KeepAlive { session: SessionId },
-    Acquire { session: SessionId, names: Arc<[LeaseName]>, slots: Few<u32> },
-    Release { session: SessionId, grants: Few<Grant>, slots: Few<u32> },
+    Acquire { session: SessionId, names: Arc<[LeaseName]>, indices: Few<u32> },
+    Release { session: SessionId, grants: Few<Grant>, indices: Few<u32> },
     Close,
 }
 

@@ -37,16 +37,16 @@ impl Engine {
         let now = self.now;
         while let Some(due) = self.progress.0.first_entry().filter(|first| first.key().0 <= now) {
             let ((_, election), timeout) = due.remove_entry();
-            let Some(slot) = self.elections.find(election) else { continue };
+            let Some(index) = self.elections.find(election) else { continue };
             // A term that begins later cannot stall before this.
             let mut next = now.saturating_add(timeout);
             if let (Some(Phase::Holding(held)), Some(live)) =
-                (self.elections.get(slot).map(|e| e.phase()), self.live())
+                (self.elections.get(index).map(|e| e.phase()), self.live())
             {
                 match held.progress().expire(now, timeout) {
                     Ok(()) => {
                         let until = live.deadline.saturating_add(self.timing.renew() * 2);
-                        self.step_down_election(slot, until, None);
+                        self.step_down_election(index, until, None);
                     }
                     Err(due) => next = due,
                 }

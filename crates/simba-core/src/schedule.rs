@@ -59,12 +59,16 @@ pub enum Missed {
 
 /// How a schedule handles missed and unfinished runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Manner {
+pub struct Policy {
     /// Instants that passed without a run.
     pub missed: Missed,
     /// Instants that another term has claimed but not finished.
     pub repeat: Repeat,
 }
+
+/// The former name of [`Policy`].
+#[deprecated(since = "0.1.1", note = "use `Policy`")]
+pub type Manner = Policy;
 
 /// What a leader does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,7 +102,7 @@ pub enum Step {
 ///
 /// ```
 /// use simba_backend::{Claimed, FencingToken, PlannedInstant};
-/// use simba_core::schedule::{Agenda, Calendar, Manner, Step, Verdict};
+/// use simba_core::schedule::{Agenda, Calendar, Policy, Step, Verdict};
 ///
 /// /// Every hundred milliseconds.
 /// struct Hundred;
@@ -112,7 +116,7 @@ pub enum Step {
 /// }
 ///
 /// let at = |millis| PlannedInstant::from_millis(millis).unwrap();
-/// let mut agenda = Agenda::new(Hundred, Manner::default(), FencingToken::FIRST, None);
+/// let mut agenda = Agenda::new(Hundred, Policy::default(), FencingToken::FIRST, None);
 /// assert_eq!(agenda.step(at(30)), Step::Begin(at(30)));
 /// assert_eq!(agenda.claimed(at(30), Claimed::Granted, true), Verdict::Run);
 /// agenda.finished(at(30));
@@ -126,7 +130,7 @@ pub enum Step {
 #[derive(Clone, Debug)]
 pub struct Agenda<C> {
     calendar: C,
-    manner: Manner,
+    policy: Policy,
     token: FencingToken,
     /// The last claim. Everything up to here has run or was missed.
     base: Option<PlannedInstant>,
@@ -177,11 +181,11 @@ impl<C: Calendar> Agenda<C> {
     pub const LATE: Duration = Duration::from_secs(60);
 
     /// Creates the agenda of a term that finds this record.
-    pub fn new(calendar: C, manner: Manner, token: FencingToken, last: Option<Claim>) -> Self {
+    pub fn new(calendar: C, policy: Policy, token: FencingToken, last: Option<Claim>) -> Self {
         let (base, unfinished, awaited, superseded) = (None, None, None, None);
         let mut agenda = Self {
             calendar,
-            manner,
+            policy,
             token,
             base,
             passed: None,
@@ -216,7 +220,7 @@ impl<C: Calendar> Agenda<C> {
             self.superseded = Some(last);
         }
         let foreign = !last.finished && last.token.get() < self.token.get();
-        let repeats = matches!(self.manner.repeat, Repeat::Unfinished);
+        let repeats = matches!(self.policy.repeat, Repeat::Unfinished);
         self.unfinished = if foreign && repeats { Some(last.planned) } else { None };
     }
 
@@ -256,10 +260,10 @@ impl<C: Calendar> Agenda<C> {
         let last = self.calendar.last_until(now).map_or(first, |last| last.max(first));
         let late = Duration::from_millis(now.as_millis() - first.as_millis());
         let awaited = self.awaited == Some(first) && late <= Self::LATE;
-        if awaited && (first == last || self.manner.missed == Missed::Skip) {
+        if awaited && (first == last || self.policy.missed == Missed::Skip) {
             return Step::Claim { planned: first, missed: passed };
         }
-        let chosen = match self.manner.missed {
+        let chosen = match self.policy.missed {
             Missed::Once => Some(last),
             Missed::Skip => None,
             Missed::UpTo(most) => Some(self.back(first, last, most)),
@@ -444,14 +448,14 @@ impl<C: Calendar> Agenda<C> {
         let foreign = !last.finished && last.token < self.token;
         let by_hand =
             LastRun::read(last, Some(&self.calendar)).is_some_and(|run| run.by_hand && !run.is_over);
-        let kept = matches!(self.manner.repeat, Repeat::Unfinished) || self.is_beginning(last.planned);
+        let kept = matches!(self.policy.repeat, Repeat::Unfinished) || self.is_beginning(last.planned);
         (foreign && (by_hand || !kept)).then_some(last.planned)
     }
 
     /// Whether an unfinished scheduled time may be claimed again.
     #[must_use]
     pub const fn repeat(&self) -> Repeat {
-        self.manner.repeat
+        self.policy.repeat
     }
 
     /// Takes the store's reply to the claim of a scheduled time, and returns what follows.
@@ -527,11 +531,11 @@ mod tests {
         const MISSED: u32 = 5_000;
         let minute = |n: u32| PlannedInstant::from_millis(u64::from(n) * 60_000).expect("an instant");
         for most in [1, 7, 4_999, 5_000, 5_001, 10_000] {
-            let manner =
-                Manner { missed: Missed::UpTo(NonZeroU32::new(most).expect("some")), repeat: Repeat::Never };
+            let policy =
+                Policy { missed: Missed::UpTo(NonZeroU32::new(most).expect("some")), repeat: Repeat::Never };
             let asked = Asked::default();
             let last = Claim { planned: minute(0), token: FencingToken::FIRST, finished: true };
-            let mut agenda = Agenda::new(&asked, manner, FencingToken::FIRST, Some(last));
+            let mut agenda = Agenda::new(&asked, policy, FencingToken::FIRST, Some(last));
             let mut runs = Vec::new();
             // Every tenth run takes a minute, in which another one becomes due.
             loop {
@@ -565,8 +569,8 @@ mod tests {
     /// A schedule that has run at the first minute, and waits for the second.
     fn waiting(missed: Missed) -> Agenda<Minutes> {
         let last = Claim { planned: minute(1), token: FencingToken::FIRST, finished: true };
-        let manner = Manner { missed, repeat: Repeat::Never };
-        let mut agenda = Agenda::new(Minutes, manner, FencingToken::FIRST, Some(last));
+        let policy = Policy { missed, repeat: Repeat::Never };
+        let mut agenda = Agenda::new(Minutes, policy, FencingToken::FIRST, Some(last));
         assert_eq!(agenda.step(minute(1)), Step::Wait(minute(2)));
         agenda
     }
@@ -604,8 +608,8 @@ mod tests {
         let second = FencingToken::new(2).expect("a token");
         let left = Claim { planned: minute(2), token: FencingToken::FIRST, finished: false };
         let cut_off = |repeat, last| {
-            let manner = Manner { missed: Missed::Once, repeat };
-            Agenda::new(Minutes, manner, second, Some(last)).cut_off(last)
+            let policy = Policy { missed: Missed::Once, repeat };
+            Agenda::new(Minutes, policy, second, Some(last)).cut_off(last)
         };
         assert_eq!(cut_off(Repeat::Never, left), Some(minute(2)));
         assert_eq!(cut_off(Repeat::Never, Claim { finished: true, ..left }), None);
@@ -645,7 +649,7 @@ mod tests {
     fn nothing_runs_for_the_very_moment_of_the_beginning() {
         for now in [60_000, 60_001, 119_999].map(|now| PlannedInstant::from_millis(now).expect("an instant"))
         {
-            let mut agenda = Agenda::new(Minutes, Manner::default(), FencingToken::FIRST, None);
+            let mut agenda = Agenda::new(Minutes, Policy::default(), FencingToken::FIRST, None);
             let Step::Begin(mark) = agenda.step(now) else { panic!("there is no record") };
             assert_eq!(agenda.claimed(mark, Claimed::Granted, true), Verdict::Run);
             agenda.finished(mark);
@@ -658,16 +662,16 @@ mod tests {
     /// never planned.
     #[test]
     fn the_mark_of_a_beginning_is_never_run() {
-        let manner = Manner { missed: Missed::Once, repeat: Repeat::Unfinished };
+        let policy = Policy { missed: Missed::Once, repeat: Repeat::Unfinished };
         let second = FencingToken::new(2).expect("a token");
         for now in [0, 7, 61_000, 61_234, 120_000] {
             let now = PlannedInstant::from_millis(now).expect("an instant");
-            let Step::Begin(planned) = Agenda::new(Minutes, manner, FencingToken::FIRST, None).step(now)
+            let Step::Begin(planned) = Agenda::new(Minutes, policy, FencingToken::FIRST, None).step(now)
             else {
                 panic!("there is no record")
             };
             let left = Claim { planned, token: FencingToken::FIRST, finished: false };
-            let step = Agenda::new(Minutes, manner, second, Some(left)).step(now);
+            let step = Agenda::new(Minutes, policy, second, Some(left)).step(now);
             let due =
                 matches!(step, Step::Claim { planned, .. } if !planned.as_millis().is_multiple_of(60_000));
             assert!(!due, "{now:?}: {step:?}");
@@ -675,7 +679,7 @@ mod tests {
         // A planned instant runs again, even if the pattern has changed since.
         let planned = PlannedInstant::from_millis(61_000).expect("an instant");
         let left = Claim { planned, token: FencingToken::FIRST, finished: false };
-        let step = Agenda::new(Minutes, manner, second, Some(left)).step(planned);
+        let step = Agenda::new(Minutes, policy, second, Some(left)).step(planned);
         assert_eq!(step, Step::Claim { planned, missed: 0 });
     }
 }

@@ -199,9 +199,9 @@ impl Engine {
             let granted = opened.granted;
             self.push(Output::Notice(Notice::LeaseShortened { session, requested, granted, period }));
         }
-        for slot in self.elections.in_any_order() {
-            if matches!(self.elections.get(slot).map(|e| e.phase()), Some(Phase::Parked)) {
-                self.contend(slot);
+        for index in self.elections.in_any_order() {
+            if matches!(self.elections.get(index).map(|e| e.phase()), Some(Phase::Parked)) {
+                self.contend(index);
             }
         }
     }
@@ -329,9 +329,9 @@ impl Engine {
         };
         self.calls.abandon_session(live.id);
         // The store frees the other leases with the session: it has ended there already, or the close below ends it.
-        self.queued.retain(|queued| queued.session != live.id || queued.slot.is_none());
-        for slot in self.elections.in_name_order() {
-            self.session_ended_for(slot, revoke);
+        self.queued.retain(|queued| queued.session != live.id || queued.index.is_none());
+        for index in self.elections.in_name_order() {
+            self.session_ended_for(index, revoke);
         }
         self.floors.clear();
         self.elections.seen.end_session();
@@ -353,19 +353,19 @@ impl Engine {
         }
     }
 
-    fn session_ended_for(&mut self, slot: u32, reason: RevokeReason) {
-        match self.elections.get(slot).map(|e| e.phase()) {
-            Some(Phase::Holding(_)) => self.lose_term(slot, reason),
+    fn session_ended_for(&mut self, index: u32, reason: RevokeReason) {
+        match self.elections.get(index).map(|e| e.phase()) {
+            Some(Phase::Holding(_)) => self.lose_term(index, reason),
             Some(Phase::HandingOver(handover)) => {
                 let notified = matches!(handover.stage, Stage::Releasing(_));
                 self.mark(Mark::SessionEndedInHandover);
                 if !notified {
-                    self.push_revoked(slot);
+                    self.push_revoked(index);
                 }
-                self.finish_handover(slot);
+                self.finish_handover(index);
             }
             Some(Phase::Waiting { .. } | Phase::Attempting(_)) => {
-                self.elections.set_phase(slot, Phase::Parked);
+                self.elections.set_phase(index, Phase::Parked);
             }
             Some(Phase::Parked | Phase::Draining(_) | Phase::CoolingDown { .. }) | None => {}
         }

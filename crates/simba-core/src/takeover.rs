@@ -70,8 +70,8 @@ impl Engine {
 
     fn judge_held(&mut self, listed: &BTreeMap<LeaseName, FencingToken>, later_terms: u64) -> bool {
         let mut complete = true;
-        for slot in self.elections.in_name_order() {
-            let Some(election) = self.elections.get(slot) else { continue };
+        for index in self.elections.in_name_order() {
+            let Some(election) = self.elections.get(index) else { continue };
             let Phase::Holding(held) = election.phase() else { continue };
             let token = held.token();
             match listed.get(&election.name) {
@@ -80,11 +80,11 @@ impl Engine {
                 Some(&raised) if raised > token => {
                     let name = election.name.clone();
                     self.regressed(&name, raised, token);
-                    self.step_down_election(slot, self.now, None);
+                    self.step_down_election(index, self.now, None);
                 }
                 Some(_) | None => {
                     self.mark(Mark::TakenOver);
-                    self.lose_term(slot, RevokeReason::TakenOver);
+                    self.lose_term(index, RevokeReason::TakenOver);
                 }
             }
         }

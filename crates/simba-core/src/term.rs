@@ -81,8 +81,8 @@ impl fmt::Display for RevokeReason {
 pub struct TermId {
     /// Rises with every term of the engine.
     pub(crate) serial: u64,
-    /// The slot of its election. Each use checks `serial` too.
-    pub(crate) slot: u32,
+    /// The index of its election. Each use checks `serial` too.
+    pub(crate) index: u32,
 }
 
 /// One period in which this node owns a lease. Any number of threads may hold and read it.
@@ -100,7 +100,7 @@ pub(crate) struct TermCore {
     serial: u64,
     session: Arc<DeadlineCell>,
     progress: ProgressCell,
-    slot: u32,
+    index: u32,
     reason: AtomicU8,
 }
 
@@ -183,7 +183,7 @@ impl fmt::Debug for Term {
 
 impl TermCore {
     fn id(&self) -> TermId {
-        TermId { serial: self.serial, slot: self.slot }
+        TermId { serial: self.serial, index: self.index }
     }
 
     fn reason(&self) -> Option<RevokeReason> {
@@ -207,13 +207,13 @@ pub(crate) struct LiveTerm(Arc<TermCore>);
 impl LiveTerm {
     pub(crate) fn new(
         serial: u64,
-        slot: u32,
+        index: u32,
         token: FencingToken,
         session: Arc<DeadlineCell>,
         now: Instant,
     ) -> Self {
         let progress = ProgressCell::new(now);
-        Self(Arc::new(TermCore { token, serial, session, progress, slot, reason: AtomicU8::new(0) }))
+        Self(Arc::new(TermCore { token, serial, session, progress, index, reason: AtomicU8::new(0) }))
     }
 
     pub(crate) fn progress(&self) -> &ProgressCell {

@@ -35,14 +35,14 @@ impl Engine {
     /// Takes the outcome of a visit to the turnstile. The candidate tries at once, whatever it is.
     pub fn handle_admission(&mut self, now: Instant, election: ElectionId, visit: Visit) {
         self.advance(now);
-        if let Some(slot) = self.elections.find(election) {
-            self.on_admission(slot, visit);
+        if let Some(index) = self.elections.find(election) {
+            self.on_admission(index, visit);
         }
         self.settle();
     }
 
-    fn on_admission(&mut self, slot: u32, visit: Visit) {
-        let Some(visits) = self.waiting.waiters.get_mut(&slot).map(|waiter| &mut waiter.visits) else {
+    fn on_admission(&mut self, index: u32, visit: Visit) {
+        let Some(visits) = self.waiting.waiters.get_mut(&index).map(|waiter| &mut waiter.visits) else {
             return;
         };
         let (Some((begun, None)), Some(contention)) = (visits.last, &mut self.waiting.contention) else {
@@ -55,39 +55,39 @@ impl Engine {
             Visit::Admitted { has_waited: true } => {
                 contention.record(
                     self.now,
-                    self.elections.name(slot),
+                    self.elections.name(index),
                     Some(self.now.saturating_since(begun)),
                 );
             }
             Visit::Failed => contention.avoided_until = self.now.saturating_add(AVOIDED),
             Visit::Admitted { has_waited: false } | Visit::Missed => {}
         }
-        if matches!(self.elections.get(slot).map(|e| e.phase()), Some(Phase::Waiting { .. })) {
-            self.contend(slot);
+        if matches!(self.elections.get(index).map(|e| e.phase()), Some(Phase::Waiting { .. })) {
+            self.contend(index);
         }
     }
 
     /// The lease has gone to another client while this candidate waited. Returns the same as [`Self::enter_turnstile`].
-    pub(crate) fn on_overtaken(&mut self, slot: u32) -> Option<Instant> {
-        let Wait::Lock { .. } = self.waiting.waiters.get(&slot)?.wait else { return None };
-        self.waiting.contention.as_mut()?.record(self.now, self.elections.name(slot), None);
-        self.enter_turnstile(slot)
+    pub(crate) fn on_overtaken(&mut self, index: u32) -> Option<Instant> {
+        let Wait::Lock { .. } = self.waiting.waiters.get(&index)?.wait else { return None };
+        self.waiting.contention.as_mut()?.record(self.now, self.elections.name(index), None);
+        self.enter_turnstile(index)
     }
 
     /// Sends the candidate of a contended lock to the turnstile. Returns when it tries if the visit has no outcome.
-    pub(crate) fn enter_turnstile(&mut self, slot: u32) -> Option<Instant> {
-        let (now, name) = (self.now, self.elections.name(slot));
+    pub(crate) fn enter_turnstile(&mut self, index: u32) -> Option<Instant> {
+        let (now, name) = (self.now, self.elections.name(index));
         let contention = self.waiting.contention.as_ref().filter(|c| now >= c.avoided_until)?;
         let &(_, waited) =
             contention.locks.get(name).filter(|(at, _)| now.saturating_since(*at) < CONTENDED)?;
-        let waiter = self.waiting.waiters.get_mut(&slot).filter(|waiter| !waiter.visits.is_recent(now))?;
+        let waiter = self.waiting.waiters.get_mut(&index).filter(|waiter| !waiter.visits.is_recent(now))?;
         let Wait::Lock { until } = waiter.wait else { return None };
         let wait = FIRST_WAIT
             .max(waited.saturating_mul(2))
             .saturating_mul(2_u32.saturating_pow(waiter.visits.missed));
         let wait = wait.min(LONGEST_WAIT).min(until.saturating_since(now) / 2);
         waiter.visits.last = Some((now, None));
-        let election = self.elections.id(slot);
+        let election = self.elections.id(index);
         self.waiting.actions.push_back(WaitAction::EnterTurnstile { election, name: name.clone(), wait });
         Some(now.saturating_add(wait + wait / 4))
     }

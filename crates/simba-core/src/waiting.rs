@@ -81,12 +81,12 @@ impl Engine {
     /// Sets how an election waits. Call it right after [`start`](Self::start).
     pub fn set_wait(&mut self, election: ElectionId, wait: Wait) {
         let is_default = wait == Wait::Standby || (wait != Wait::Once && self.waiting.contention.is_none());
-        let Some(slot) = self.elections.find(election).filter(|_| !is_default) else { return };
-        self.waiting.waiters.entry(slot).or_default().wait = wait;
-        if matches!(self.elections.get(slot).map(|e| e.phase()), Some(Phase::Waiting { .. }))
-            && let Some(at) = self.enter_turnstile(slot)
+        let Some(index) = self.elections.find(election).filter(|_| !is_default) else { return };
+        self.waiting.waiters.entry(index).or_default().wait = wait;
+        if matches!(self.elections.get(index).map(|e| e.phase()), Some(Phase::Waiting { .. }))
+            && let Some(at) = self.enter_turnstile(index)
         {
-            self.elections.set_phase(slot, Phase::Waiting { at });
+            self.elections.set_phase(index, Phase::Waiting { at });
         }
     }
 
@@ -99,7 +99,7 @@ impl Engine {
     #[must_use]
     pub fn once_in(&self, request: &Request) -> Vec<LeaseName> {
         let Request::Acquire { names, .. } = request else { return Vec::new() };
-        let is_once = |slot: u32| self.waiting.waiters.get(&slot).is_some_and(|w| w.wait == Wait::Once);
+        let is_once = |index: u32| self.waiting.waiters.get(&index).is_some_and(|w| w.wait == Wait::Once);
         names.iter().filter(|name| self.elections.by_name(name).is_none_or(is_once)).cloned().collect()
     }
 
@@ -144,9 +144,9 @@ impl Engine {
     }
 
     /// Plans the retry after an attempt that failed, or won a token that cannot be adopted.
-    pub(crate) fn wait_after_failure(&mut self, slot: u32, round: &mut Round) {
+    pub(crate) fn wait_after_failure(&mut self, index: u32, round: &mut Round) {
         let at = self.shared_retry(false, round);
-        self.elections.set_phase(slot, Phase::Waiting { at });
+        self.elections.set_phase(index, Phase::Waiting { at });
     }
 
     /// A refusal without an expiry may mean that the lease is reserved for a dead waiter.
@@ -155,22 +155,22 @@ impl Engine {
     }
 
     /// Repeats a single attempt that has found a reservation and has no holder to report. Returns `true` in that case.
-    pub(crate) fn waits_out_reservation(&mut self, slot: u32, held: &Held) -> bool {
+    pub(crate) fn waits_out_reservation(&mut self, index: u32, held: &Held) -> bool {
         let is_reserved = self.is_reserved(held) && held.holder.is_none();
-        let waiter = self.waiting.waiters.get_mut(&slot).filter(|w| is_reserved && w.wait == Wait::Once);
+        let waiter = self.waiting.waiters.get_mut(&index).filter(|w| is_reserved && w.wait == Wait::Once);
         let Some((&pause, waiter)) = waiter.and_then(|w| Some((RECHECKS.get(usize::from(w.rechecks))?, w)))
         else {
             return false;
         };
         waiter.rechecks += 1;
-        self.elections.set_phase(slot, Phase::Waiting { at: self.now.saturating_add(pause) });
+        self.elections.set_phase(index, Phase::Waiting { at: self.now.saturating_add(pause) });
         true
     }
 
     /// Plans the retry after a refusal. `notification` came while the attempt was in flight.
     pub(crate) fn wait_after_refusal(
         &mut self,
-        slot: u32,
+        index: u32,
         held: &Held,
         notification: Notification,
         round: &mut Round,
@@ -182,7 +182,7 @@ impl Engine {
             waiting.actions.push_back(WaitAction::Watch);
         }
         let polls = waiting.knows_store && !notifies;
-        let waiter = waiting.waiters.entry(slot).or_default();
+        let waiter = waiting.waiters.entry(index).or_default();
         let has_moved = waiter.term.take_if(|term| term.token != held.token).is_some();
         let term = waiter.term.get_or_insert(ForeignTerm { token: held.token, since: now, stalled: None });
         let (since, stalled) = (term.since, may_stall.then(|| *term.stalled.get_or_insert(now)));
@@ -192,7 +192,7 @@ impl Engine {
             waiting.moves_until = now.saturating_add(self.timing.renew().saturating_mul(2));
         }
 
-        let visit_ends = if has_moved { self.on_overtaken(slot) } else { None };
+        let visit_ends = if has_moved { self.on_overtaken(index) } else { None };
         let own = visit_ends.unwrap_or_else(|| {
             let normal = self.shared_retry(notifies && (has_moved || !self.excess(round).is_zero()), round);
             let poll =
@@ -207,7 +207,7 @@ impl Engine {
             Notification::Freed => own.min(self.hinted_at()),
             Notification::Turn(at) => own.min(at),
         };
-        self.elections.set_phase(slot, Phase::Waiting { at });
+        self.elections.set_phase(index, Phase::Waiting { at });
     }
 
     /// How much longer an attempt took than on a store without load.
@@ -260,26 +260,26 @@ impl Engine {
 /// The end of a wait.
 impl Engine {
     /// The election has won, so the store has taken it out of the queue. It stays in the turnstile until after its release.
-    pub(crate) fn wait_succeeded(&mut self, slot: u32) {
-        let Some(waiter) = self.waiting.waiters.get_mut(&slot) else { return };
+    pub(crate) fn wait_succeeded(&mut self, index: u32) {
+        let Some(waiter) = self.waiting.waiters.get_mut(&index) else { return };
         waiter.term = None;
         if waiter.wait == Wait::Standby {
-            self.waiting.waiters.remove(&slot);
+            self.waiting.waiters.remove(&index);
         }
     }
 
     /// The election stops waiting, and leaves the queue and the turnstile. Returns how it waited.
-    pub(crate) fn stop_waiting(&mut self, slot: u32) -> Wait {
-        let Some(waiter) = self.waiting.waiters.remove(&slot) else { return Wait::Standby };
+    pub(crate) fn stop_waiting(&mut self, index: u32) -> Wait {
+        let Some(waiter) = self.waiting.waiters.remove(&index) else { return Wait::Standby };
         let may_be_queued = self.waiting.has_watch && waiter.term.is_some() && waiter.wait != Wait::Once;
         // A close ends the session, and its places with it.
         if let Some(session) = self.live().map(|live| live.id).filter(|_| self.closing.is_none())
-            && let Some(election) = self.elections.get(slot).filter(|_| may_be_queued)
+            && let Some(election) = self.elections.get(index).filter(|_| may_be_queued)
         {
             self.waiting.actions.push_back(WaitAction::LeaveQueue { session, name: election.name.clone() });
         }
         if waiter.visits.has_begun() {
-            self.waiting.actions.push_back(WaitAction::LeaveTurnstile { election: self.elections.id(slot) });
+            self.waiting.actions.push_back(WaitAction::LeaveTurnstile { election: self.elections.id(index) });
         }
         waiter.wait
     }
@@ -290,33 +290,33 @@ impl Engine {
     pub(crate) fn on_hint(&mut self, hint: &Hint) {
         match hint {
             Hint::Freed(name) => {
-                if let Some(slot) = self.elections.by_name(name) {
-                    self.hint_election(slot);
+                if let Some(index) = self.elections.by_name(name) {
+                    self.hint_election(index);
                 }
             }
             Hint::Missed => {
-                for slot in self.elections.in_any_order() {
-                    self.hint_election(slot);
+                for index in self.elections.in_any_order() {
+                    self.hint_election(index);
                 }
             }
         }
     }
 
-    fn hint_election(&mut self, slot: u32) {
-        if self.elections.get(slot).is_some_and(|e| e.regressed) {
+    fn hint_election(&mut self, index: u32) {
+        if self.elections.get(index).is_some_and(|e| e.regressed) {
             return;
         }
-        match self.elections.get(slot).map(|e| e.phase()) {
+        match self.elections.get(index).map(|e| e.phase()) {
             Some(&Phase::Waiting { at }) => {
                 let soon = self.hinted_at();
                 if soon < at {
-                    self.elections.set_phase(slot, Phase::Waiting { at: soon });
+                    self.elections.set_phase(index, Phase::Waiting { at: soon });
                 }
             }
             Some(Phase::Attempting(attempt)) if attempt.notification == Notification::Nothing => {
                 let call: CallId = attempt.call;
                 self.mark(Mark::HintDuringAttempt);
-                self.elections.set_phase(slot, Phase::attempting(call, Notification::Freed));
+                self.elections.set_phase(index, Phase::attempting(call, Notification::Freed));
             }
             Some(
                 Phase::Parked
@@ -336,17 +336,17 @@ impl Engine {
             // Another client shares the store's connections, or the session is over and has no turns.
             return true;
         }
-        let Some(slot) = self.elections.by_name(&turn.name) else { return false };
-        let Some(election) = self.elections.get(slot).filter(|e| !e.regressed) else { return false };
+        let Some(index) = self.elections.by_name(&turn.name) else { return false };
+        let Some(election) = self.elections.get(index).filter(|e| !e.regressed) else { return false };
         let turn_at = self.now.saturating_add(turn.after);
         match *election.phase() {
             Phase::Waiting { at } => {
-                self.elections.set_phase(slot, Phase::Waiting { at: at.min(turn_at) });
+                self.elections.set_phase(index, Phase::Waiting { at: at.min(turn_at) });
                 true
             }
             Phase::Attempting(ref attempt) => {
                 let call: CallId = attempt.call;
-                self.elections.set_phase(slot, Phase::attempting(call, Notification::Turn(turn_at)));
+                self.elections.set_phase(index, Phase::attempting(call, Notification::Turn(turn_at)));
                 true
             }
             // It has got the lease by itself.

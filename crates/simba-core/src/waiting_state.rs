@@ -58,7 +58,7 @@ pub enum WaitAction {
 /// All that the engine remembers for waiting.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
-    /// By slot. An uncontended election usually has no entry.
+    /// By index. An uncontended election usually has no entry.
     pub(crate) waiters: BTreeMap<u32, Waiter>,
     pub(crate) actions: VecDeque<WaitAction>,
     /// `None` if the store has no turnstile.

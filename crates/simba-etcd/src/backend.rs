@@ -16,7 +16,7 @@ use simba_backend::{
     KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion,
     RecordWrite, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
-use simba_store::{Deadline, Retries, Retry, Slot, Stays, again_if_cut};
+use simba_store::{Deadline, Pool, Retries, Retry, Stays, again_if_cut};
 
 use crate::{
     admin,
@@ -86,7 +86,7 @@ impl EtcdBackend {
         let config = Arc::new(config);
         let connector =
             Arc::new(EtcdConnector { config: Arc::clone(&config), members: Arc::clone(&members) });
-        let [sessions, leases, admin] = [(); 3].map(|()| Slot::new(&connector, Stays::Long));
+        let [sessions, leases, admin] = [(); 3].map(|()| Pool::new(&connector, Stays::Long));
         let context = Context::new(config, places);
         Ok(Self(Arc::new(Inner { context, members, sessions, leases, admin, renewals: AtomicU32::new(0) })))
     }

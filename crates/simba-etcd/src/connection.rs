@@ -10,7 +10,7 @@ use std::{
 };
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Address, Connector, Deadline, Link, SIGNS_OF_LIFE, Slot, Tls, unreadable, with_sources};
+use simba_store::{Address, Connector, Deadline, Link, Pool, SIGNS_OF_LIFE, Tls, unreadable, with_sources};
 use tokio::time::timeout_at;
 use tonic::transport::{Channel, ClientTlsConfig, Endpoint, Identity};
 
@@ -40,7 +40,7 @@ impl Members {
     }
 }
 
-pub(crate) type Connection = Slot<EtcdConnector>;
+pub(crate) type Connection = Pool<EtcdConnector>;
 
 pub(crate) struct EtcdConnector {
     pub(crate) config: Arc<EtcdConfig>,

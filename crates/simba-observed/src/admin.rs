@@ -15,8 +15,8 @@ use crate::{
         Body, Holder, KEYED, LEASES, Lease, Note, Session, State, Stored, lease_at, lease_key, name_in,
         session_key,
     },
-    observation::Sighting,
-    protocol::{Protocol, Sightings},
+    observation::Observation,
+    protocol::{ObservedSessions, Protocol},
 };
 
 const IDENTITY: &str = "meta/identity";
@@ -56,11 +56,12 @@ impl<S: ObjectStore> Protocol<S> {
         leases.truncate(limit);
         let holders: BTreeSet<SessionId> =
             leases.iter().filter_map(|(.., holder)| Some(holder.as_ref()?.session)).collect();
-        let seen: Sightings = self.sight_all(call, holders).await?;
+        let seen: ObservedSessions = self.read_sessions(call, holders).await?;
         let unix_millis: u64 = self.node.host.unix_millis();
         let held = |holder: Holder| {
-            let sighting: &Sighting = seen.get(&holder.session).filter(|sighting| !sighting.looks_dead())?;
-            let renewed_ago: Duration = sighting.age.unwrap_or(sighting.unchanged);
+            let observed: &Observation =
+                seen.get(&holder.session).filter(|observed| !observed.looks_dead())?;
+            let renewed_ago: Duration = observed.age.unwrap_or(observed.unchanged);
             Some(HeldRecord {
                 session: holder.session,
                 owner: Arc::new(holder.owner),
@@ -81,7 +82,10 @@ impl<S: ObjectStore> Protocol<S> {
     pub(crate) async fn blockers(&self, call: &Call<'_, S>, name: &LeaseName) -> Result<Blockers, Failure> {
         let lease = call.read::<Lease>(&lease_key(name)).await?;
         let Some(holder) = lease.and_then(|lease| lease.body.holder) else { return Ok(Blockers::new()) };
-        if self.sight(call, holder.session).await?.is_some_and(|seen| seen.has_ended() || !seen.looks_dead())
+        if self
+            .read_session(call, holder.session)
+            .await?
+            .is_some_and(|seen| seen.has_ended() || !seen.looks_dead())
         {
             return Ok(Blockers::new());
         }
@@ -100,7 +104,7 @@ impl<S: ObjectStore> Protocol<S> {
         let key: String = lease_key(name);
         let lease: Lease = call.read::<Lease>(&key).await?.map(|stored| stored.body).unwrap_or_default();
         let (Some(holder), Some(present)) = (&lease.holder, lease.token()) else { return Ok(Forced::Free) };
-        if self.sight(call, holder.session).await?.is_none_or(|seen| seen.looks_dead()) {
+        if self.read_session(call, holder.session).await?.is_none_or(|seen| seen.looks_dead()) {
             return Ok(Forced::Free);
         }
         if present != token {
@@ -142,7 +146,7 @@ impl<S: ObjectStore> Protocol<S> {
     }
 
     pub(crate) async fn evict(&self, call: &Call<'_, S>, session: SessionId) -> Result<bool, Failure> {
-        let Some(seen) = self.sight(call, session).await? else { return Ok(false) };
+        let Some(seen) = self.read_session(call, session).await? else { return Ok(false) };
         let was_alive: bool = !seen.looks_dead();
         self.end(call, session, Some(seen.stored)).await?;
         if self.store.features().keyed_locks {

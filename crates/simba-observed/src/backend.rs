@@ -75,9 +75,9 @@ impl<S: ObjectStore> Backend for Observed<S> {
 
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
         let call = self.0.call(limit);
-        let chores = call.half();
+        let maintenance = call.half();
         // A process that runs for a moment makes no keep-alive.
-        tokio::join!(self.0.open(&call, lease, owner), self.0.sweep_if_due(&chores, lease)).0
+        tokio::join!(self.0.open(&call, lease, owner), self.0.sweep_if_due(&maintenance, lease)).0
     }
 
     async fn keep_alive(

@@ -11,9 +11,9 @@ use crate::{
     ObjectStore,
     call::{Call, Write, all, revision},
     objects::{Holder, Lease, Stored, lease_key},
-    observation::Sighting,
+    observation::Observation,
     owned::{Own, lock},
-    protocol::{Protocol, Sightings},
+    protocol::{ObservedSessions, Protocol},
 };
 
 /// The outcome for one name, and whether the session has gained the lease by it.
@@ -31,7 +31,7 @@ impl<S: ObjectStore> Protocol<S> {
         let leases = call.read_all::<Lease>(&keys).await?;
         let holders = leases.iter().flatten().filter_map(|lease| Some(lease.body.holder.as_ref()?.session));
         let others: BTreeSet<SessionId> = holders.filter(|holder| *holder != session).collect();
-        let seen: Sightings = self.sight_all(call, others).await?;
+        let seen: ObservedSessions = self.read_sessions(call, others).await?;
         let attempts: Vec<_> =
             names.iter().zip(leases).map(|(name, found)| self.take(call, &own, name, found, &seen)).collect();
         let judged: Vec<Judged> = all(attempts).await?;
@@ -48,7 +48,7 @@ impl<S: ObjectStore> Protocol<S> {
         own: &Own,
         name: &LeaseName,
         mut found: Option<Stored<Lease>>,
-        seen: &Sightings,
+        seen: &ObservedSessions,
     ) -> Result<Judged, Failure> {
         let _locked = call.in_time(own.lock(name)).await?;
         let key: String = lease_key(name);
@@ -114,7 +114,7 @@ impl<S: ObjectStore> Protocol<S> {
         own: &Own,
         name: &LeaseName,
         found: &mut Option<Stored<Lease>>,
-        seen: &Sightings,
+        seen: &ObservedSessions,
     ) -> Result<Option<Held>, Failure> {
         loop {
             let Some(stored) = found.as_ref() else {
@@ -125,11 +125,11 @@ impl<S: ObjectStore> Protocol<S> {
                 lock(&self.node.observations).saw(name, holder.map(|_| &stored.body), self.now());
             }
             let Some(holder) = holder else { return Ok(None) };
-            let sighting: Option<Sighting> = match seen.get(&holder.session) {
-                Some(sighting) => Some(sighting.clone()),
-                None => self.sight(call, holder.session).await?,
+            let observed: Option<Observation> = match seen.get(&holder.session) {
+                Some(observed) => Some(observed.clone()),
+                None => self.read_session(call, holder.session).await?,
             };
-            if sighting.is_none() {
+            if observed.is_none() {
                 // A close frees the leases before it deletes the session object.
                 let again = call.read::<Lease>(&lease_key(name)).await?;
                 if revision(again.as_ref()) != Some(&stored.revision) {
@@ -137,8 +137,8 @@ impl<S: ObjectStore> Protocol<S> {
                     continue;
                 }
             }
-            let sighting: Sighting = self.judge(call, holder, sighting).await?;
-            return Ok((!sighting.has_ended()).then(|| stored.body.refusal(sighting.remaining())));
+            let observed: Observation = self.judge(call, holder, observed).await?;
+            return Ok((!observed.has_ended()).then(|| stored.body.refusal(observed.remaining())));
         }
     }
 

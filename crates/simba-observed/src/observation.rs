@@ -28,7 +28,7 @@ pub(crate) struct Read {
 
 /// What a node knows about a session after a read.
 #[derive(Clone, Debug)]
-pub(crate) struct Sighting {
+pub(crate) struct Observation {
     pub(crate) stored: Stored<Session>,
     /// How long this node has seen the same write. This is the only proof.
     pub(crate) unchanged: Duration,
@@ -36,7 +36,7 @@ pub(crate) struct Sighting {
     pub(crate) age: Option<Duration>,
 }
 
-impl Sighting {
+impl Observation {
     pub(crate) fn has_ended(&self) -> bool {
         self.stored.body.state == State::Ended
     }
@@ -87,7 +87,7 @@ pub(crate) struct Observations {
 }
 
 impl Observations {
-    pub(crate) fn observe(&mut self, session: SessionId, stored: Stored<Session>, read: Read) -> Sighting {
+    pub(crate) fn observe(&mut self, session: SessionId, stored: Stored<Session>, read: Read) -> Observation {
         prune(&mut self.sessions, |history| history.last_sent);
         let history: &mut History = self.sessions.entry(session).or_default();
         let known = history.writes.iter().find(|(stamp, _)| *stamp == stored.stamp).map(|(_, first)| *first);
@@ -101,7 +101,7 @@ impl Observations {
         let unchanged: Duration = known.map_or(Duration::ZERO, |first| read.received.saturating_sub(first));
         let at_most = history.renewed_after.map(|after| read.received.saturating_sub(after));
         let age = [timestamp_age(&stored, read.unix_millis), at_most].into_iter().flatten().min();
-        Sighting { stored, unchanged, age: age.map(|age| age.max(unchanged)) }
+        Observation { stored, unchanged, age: age.map(|age| age.max(unchanged)) }
     }
 
     /// Remembers who holds a lease, in case somebody deletes its object.
@@ -205,7 +205,7 @@ mod tests {
         for renewed in [NOON - YEAR, NOON + YEAR] {
             let mut seen = Observations::default();
             assert!(seen.observe(ID, write(1, renewed, None), read(0, 0)).remaining().is_some());
-            let second: Sighting = seen.observe(ID, write(2, renewed, None), read(5, 5));
+            let second: Observation = seen.observe(ID, write(2, renewed, None), read(5, 5));
             assert_eq!((second.remaining(), second.looks_dead()), (None, false));
         }
     }

@@ -12,7 +12,7 @@ use crate::{
     Host, ObjectStore,
     call::{Call, Write},
     objects::{Holder, Session, Stored, session_key},
-    observation::{Observations, Read, Sighting},
+    observation::{Observation, Observations, Read},
     owned::{Own, lock},
 };
 
@@ -49,7 +49,7 @@ impl Node {
 }
 
 /// Sessions as they were read. A missing one has no entry.
-pub(crate) type Sightings = BTreeMap<SessionId, Sighting>;
+pub(crate) type ObservedSessions = BTreeMap<SessionId, Observation>;
 
 impl<S: ObjectStore> Protocol<S> {
     pub(crate) fn call(&self, limit: Duration) -> Call<'_, S> {
@@ -66,25 +66,25 @@ impl<S: ObjectStore> Protocol<S> {
     }
 
     /// Records a session object that has just been received.
-    pub(crate) fn observe(&self, session: SessionId, stored: Stored<Session>, sent: Duration) -> Sighting {
+    pub(crate) fn observe(&self, session: SessionId, stored: Stored<Session>, sent: Duration) -> Observation {
         let read = Read { sent, received: self.now(), unix_millis: self.node.host.unix_millis() };
         lock(&self.node.observations).observe(session, stored, read)
     }
 
-    pub(crate) async fn sight(
+    pub(crate) async fn read_session(
         &self,
         call: &Call<'_, S>,
         session: SessionId,
-    ) -> Result<Option<Sighting>, Failure> {
+    ) -> Result<Option<Observation>, Failure> {
         let sent: Duration = self.now();
         Ok(call.read(&session_key(session)).await?.map(|stored| self.observe(session, stored, sent)))
     }
 
-    pub(crate) async fn sight_all(
+    pub(crate) async fn read_sessions(
         &self,
         call: &Call<'_, S>,
         sessions: BTreeSet<SessionId>,
-    ) -> Result<Sightings, Failure> {
+    ) -> Result<ObservedSessions, Failure> {
         let keys: Vec<String> = sessions.iter().copied().map(session_key).collect();
         let sent: Duration = self.now();
         let found = call.read_all(&keys).await?;
@@ -101,14 +101,14 @@ impl<S: ObjectStore> Protocol<S> {
         &self,
         call: &Call<'_, S>,
         holder: &Holder,
-        mut seen: Option<Sighting>,
-    ) -> Result<Sighting, Failure> {
+        mut seen: Option<Observation>,
+    ) -> Result<Observation, Failure> {
         let key: String = session_key(holder.session);
         loop {
             let sent: Duration = self.now();
             let written = match seen {
                 Some(seen) if seen.has_ended() || !seen.has_expired() => return Ok(seen),
-                Some(Sighting { stored, .. }) => {
+                Some(Observation { stored, .. }) => {
                     call.write(&key, stored.body.ended(), Some(&stored.revision)).await?
                 }
                 None => call.write(&key, holder.vanished(), None).await?,

@@ -75,10 +75,10 @@ impl<S: ObjectStore> Protocol<S> {
             return Ok(KeepAlive::Expired);
         }
         // The renewal stands if this fails. The next keep-alive tries again.
-        let chores = call.half();
-        self.verify(&chores, &own).await.ok();
-        self.resolve_doubts(&chores, &own).await.ok();
-        self.sweep_if_due(&chores, own.lease).await;
+        let maintenance = call.half();
+        self.verify(&maintenance, &own).await.ok();
+        self.resolve_doubts(&maintenance, &own).await.ok();
+        self.sweep_if_due(&maintenance, own.lease).await;
         let owned = own.list().owned_since(known);
         Ok(KeepAlive::Alive { remaining: own.lease, owned })
     }

@@ -10,7 +10,7 @@ use crate::{
     call::{Call, all},
     objects::{KEYED, Lease, SESSIONS, Session, Stored, lease_at, name_in},
     owned::lock,
-    protocol::{Protocol, Sightings},
+    protocol::{ObservedSessions, Protocol},
 };
 
 /// A session object stays for this many lease durations after its last write, and a node sweeps that often: 10 minutes by default.
@@ -67,7 +67,7 @@ impl<S: ObjectStore> Protocol<S> {
         let locks = call.read_listed::<Lease>(listed).await?;
         let holders: BTreeSet<SessionId> =
             locks.iter().filter_map(|(_, lock)| Some(lock.body.holder.as_ref()?.session)).collect();
-        let seen: Sightings = self.sight_all(call, holders).await?;
+        let seen: ObservedSessions = self.read_sessions(call, holders).await?;
         all(locks.iter().map(|(key, lock)| self.sweep_lock(call, key, lock, &seen)).collect()).await.map(drop)
     }
 
@@ -76,7 +76,7 @@ impl<S: ObjectStore> Protocol<S> {
         call: &Call<'_, S>,
         key: &str,
         lock: &Stored<Lease>,
-        seen: &Sightings,
+        seen: &ObservedSessions,
     ) -> Result<(), Failure> {
         if let Some(holder) = &lock.body.holder
             && !self.judge(call, holder, seen.get(&holder.session).cloned()).await?.has_ended()

@@ -10,13 +10,13 @@ use simba_backend::{
     RecordWrite, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
 use simba_store::{
-    Deadline, Link, Need, Slot, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
+    Deadline, Link, Need, Pool, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
 };
 
 use crate::{
     admin,
     config::{RedisConfig, Tokens, Topology},
-    connection::{self, ConnectionSlot, RedisConnector},
+    connection::{self, ConnectionPool, RedisConnector},
     doctor, forget, identity,
     replies::{self, Parsed},
     script::{Script, Scripts},
@@ -36,11 +36,11 @@ struct Inner {
     scripts: Scripts,
     link: Arc<Link>,
     /// For opening, renewing and closing sessions, which never wait for a batch of acquires.
-    sessions: ConnectionSlot,
-    leases: ConnectionSlot,
+    sessions: ConnectionPool,
+    leases: ConnectionPool,
     /// For a batch that overlaps another call.
-    more_leases: ConnectionSlot,
-    admin: ConnectionSlot,
+    more_leases: ConnectionPool,
+    admin: ConnectionPool,
     channel: Arc<NotifyChannel>,
 }
 
@@ -71,7 +71,7 @@ impl RedisBackend {
     fn on(config: RedisConfig, link: Arc<Link>, channel: Arc<NotifyChannel>) -> Result<Self, Failure> {
         let config = Arc::new(config);
         let connector = Arc::new(RedisConnector { config: Arc::clone(&config), link: Arc::clone(&link) });
-        let [sessions, leases, more_leases, admin] = [(); 4].map(|()| Slot::new(&connector, Stays::Long));
+        let [sessions, leases, more_leases, admin] = [(); 4].map(|()| Pool::new(&connector, Stays::Long));
         let (prefix, scripts) = (config.prefix(), Scripts::new());
         Ok(Self(Arc::new(Inner {
             config,
@@ -96,29 +96,29 @@ impl RedisBackend {
         script.call(&self.0.prefix)
     }
 
-    fn slot_for(&self, leases: usize) -> &ConnectionSlot {
+    fn pool_for(&self, leases: usize) -> &ConnectionPool {
         if leases >= OVERLAPS_FROM && !self.0.leases.is_free() { &self.0.more_leases } else { &self.0.leases }
     }
 
     async fn run<T: FromRedisValue + Send>(
         &self,
-        slot: &ConnectionSlot,
+        pool: &ConnectionPool,
         script: &Script,
         call: &Cmd,
         limit: Duration,
     ) -> Result<T, Failure> {
-        connection::call(slot, limit, |connection| script.run(connection, call)).await
+        connection::call(pool, limit, |connection| script.run(connection, call)).await
     }
 
     /// For scripts that do nothing the second time.
     async fn repeatable<T: FromRedisValue + Send>(
         &self,
-        slot: &ConnectionSlot,
+        pool: &ConnectionPool,
         script: &Script,
         call: &Cmd,
         limit: Duration,
     ) -> Result<T, Failure> {
-        again_if_cut(limit, |limit| self.run(slot, script, call, limit)).await
+        again_if_cut(limit, |limit| self.run(pool, script, call, limit)).await
     }
 
     /// If a session is over, another server than the one that opened it may have answered.
@@ -172,7 +172,7 @@ impl Backend for RedisBackend {
             call.arg(version.0);
         }
         let call = &call;
-        let renew = |slot, limit| async move { self.run(&slot, script, call, limit).await };
+        let renew = |pool, limit| async move { self.run(&pool, script, call, limit).await };
         let answer = self.0.sessions.hedged(limit, renew).await?;
         let answer = self.parsed(replies::keep_alive(answer))?;
         Ok(self.doubts_master_if(answer == KeepAlive::Expired, answer))
@@ -215,7 +215,7 @@ impl Backend for RedisBackend {
         for name in once.iter().chain(names) {
             call.arg(name.as_str());
         }
-        let answer = self.run(self.slot_for(names.len()), script, &call, limit).await?;
+        let answer = self.run(self.pool_for(names.len()), script, &call, limit).await?;
         let answer = self.parsed(replies::acquired(answer))?;
         Ok(self.doubts_master_if(answer == Acquired::Expired, answer))
     }
@@ -250,7 +250,7 @@ impl Backend for RedisBackend {
         for Grant { name, token } in grants {
             call.write_arg_fmt(format_args!("={name} {}", token.get()));
         }
-        let answer = self.repeatable(self.slot_for(grants.len()), script, &call, limit).await?;
+        let answer = self.repeatable(self.pool_for(grants.len()), script, &call, limit).await?;
         let answer = self.parsed(replies::released(&answer, grants.len()))?;
         Ok(self.doubts_master_if(answer.step.is_none(), answer))
     }
@@ -431,8 +431,8 @@ impl Backend for RedisBackend {
         let (script, deadline) = (&self.0.scripts.identify, Deadline::after(limit));
         let mut call = self.call(script);
         call.arg(new.map_or_else(String::new, |id| id.to_string()));
-        let slot = if new.is_some() { &self.0.sessions } else { &self.0.admin };
-        let (found, is_empty) = self.run(slot, script, &call, limit).await?;
+        let pool = if new.is_some() { &self.0.sessions } else { &self.0.admin };
+        let (found, is_empty) = self.run(pool, script, &call, limit).await?;
         let state = IdentityState::of(self.parsed(identity::parse(found))?, new, is_empty);
         let split =
             identity::split(&self.0.config, Need::Most { own: state.id() }, deadline.left() / 2).await;

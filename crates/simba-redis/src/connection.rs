@@ -4,7 +4,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 
 use redis::RedisError;
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Connector, Deadline, Link, Slot};
+use simba_store::{Connector, Deadline, Link, Pool};
 use tokio::time::timeout_at;
 
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
 /// The shortest time after which a server closes an idle connection: its `timeout` is in whole seconds.
 const SHORTEST_IDLE: Duration = Duration::from_millis(500);
 
-pub(crate) type ConnectionSlot = Slot<RedisConnector>;
+pub(crate) type ConnectionPool = Pool<RedisConnector>;
 
 pub(crate) struct RedisConnector {
     pub(crate) config: Arc<RedisConfig>,
@@ -78,9 +78,9 @@ impl Connector for RedisConnector {
     }
 }
 
-/// Runs `act` on the connection of a slot, within `limit`.
+/// Runs `act` on the connection of a pool, within `limit`.
 pub(crate) async fn call<T, F>(
-    slot: &ConnectionSlot,
+    pool: &ConnectionPool,
     limit: Duration,
     act: impl FnOnce(Commands) -> F,
 ) -> Result<T, Failure>
@@ -88,7 +88,7 @@ where
     F: Future<Output = Result<T, RedisError>>,
 {
     let deadline = Deadline::after(limit);
-    let open = slot.checkout(deadline).await?;
+    let open = pool.checkout(deadline).await?;
     let outcome = timeout_at(deadline.0, act(open.0.commands.clone())).await;
     open.finish(outcome)
 }

@@ -9,19 +9,19 @@ use simba_store::{Deadline, Need, clock_findings, round_trip};
 use crate::{
     commands::Commands,
     config::{RedisConfig, Tokens, Topology},
-    connection::{ConnectionSlot, call},
+    connection::{ConnectionPool, call},
     identity::split,
 };
 
 pub(crate) async fn examine(
     config: &Arc<RedisConfig>,
-    slot: &ConnectionSlot,
+    pool: &ConnectionPool,
     limit: Duration,
 ) -> Examination {
     let deadline = Deadline::after(limit);
     let ping = |limit| {
         call(
-            slot,
+            pool,
             limit,
             |mut connection| async move { redis::cmd("PING").exec_async(&mut connection).await },
         )
@@ -34,7 +34,7 @@ pub(crate) async fn examine(
         "{} reachable, {median:.2} ms median latency of 9 requests",
         config.shown()
     ))];
-    let facts = call(slot, deadline.left(), facts).await.unwrap_or_else(|failure| {
+    let facts = call(pool, deadline.left(), facts).await.unwrap_or_else(|failure| {
         findings.push(Finding::new(
             Level::Note,
             format!("cannot read the server's settings: {}", failure.message),
@@ -46,7 +46,7 @@ pub(crate) async fn examine(
         findings.extend(judge(config, &facts));
     }
     let time = |mut connection| async move { redis::cmd("TIME").query_async(&mut connection).await };
-    if let Ok::<(i64, i64), _>((seconds, micros)) = call(slot, deadline.left(), time).await {
+    if let Ok::<(i64, i64), _>((seconds, micros)) = call(pool, deadline.left(), time).await {
         findings.extend(clock_findings(seconds.saturating_mul(1_000_000).saturating_add(micros)));
     }
     findings.extend(split(config, Need::All, deadline.left()).await);

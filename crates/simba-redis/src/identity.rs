@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use redis::InfoDict;
 use simba_backend::{Failure, Finding, StoreId};
-use simba_store::{Endpoint, Need, Sighting, survey};
+use simba_store::{Endpoint, Need, ServerIdentity, survey};
 
 use crate::{
     config::{RedisConfig, Topology},
@@ -40,7 +40,7 @@ pub(crate) async fn split(config: &RedisConfig, need: Need, limit: Duration) -> 
 }
 
 /// The master to which this Sentinel or node leads.
-async fn behind(config: &RedisConfig, at: &Endpoint) -> Result<Sighting, Failure> {
+async fn behind(config: &RedisConfig, at: &Endpoint) -> Result<ServerIdentity, Failure> {
     let master = locate::ask(config, at).await?;
     let mut connection = locate::connect(config, &master.at, Login::UserInDatabase).await?;
     let mut read = redis::cmd("HGET");
@@ -51,5 +51,5 @@ async fn behind(config: &RedisConfig, at: &Endpoint) -> Result<Sighting, Failure
     let info: Option<InfoDict> = redis::cmd("INFO").query_async(&mut connection.commands).await.ok();
     let primary =
         info.filter(|info| info.get("role") == Some("master".to_owned())).and_then(|info| info.get("run_id"));
-    Ok(Sighting { store: found.and_then(|text| text.parse().ok()), primary })
+    Ok(ServerIdentity { store: found.and_then(|text| text.parse().ok()), primary })
 }

@@ -10,7 +10,7 @@ use std::{
 };
 
 use simba_backend::{Failure, FailureKind, Finding, IfRecords, Level, MissingAdditions, NoRecords};
-use simba_store::{Deadline, Slot};
+use simba_store::{Deadline, Pool};
 
 use crate::blockers::Dialect;
 
@@ -30,13 +30,13 @@ pub(crate) struct Addition {
 pub(crate) trait Installer: Dialect {
     /// Installs an addition, unless another client has done so meanwhile.
     fn install(
-        slot: &Slot<Self>,
+        pool: &Pool<Self>,
         addition: &Addition,
         limit: Duration,
     ) -> impl Future<Output = Result<(), Failure>> + Send;
 
     /// Whether this user could install additions.
-    fn may_install(slot: &Slot<Self>, deadline: Deadline) -> impl Future<Output = bool> + Send;
+    fn may_install(pool: &Pool<Self>, deadline: Deadline) -> impl Future<Output = bool> + Send;
 }
 
 /// An addition, and whether a backend has found it.
@@ -57,13 +57,13 @@ impl Optional {
     /// Returns whether the addition can be used, after installing it if `create` allows that. Once it is found, this makes no call.
     pub(crate) async fn require<D: Installer>(
         &self,
-        slot: &Slot<D>,
+        pool: &Pool<D>,
         create: bool,
         limit: Duration,
     ) -> Result<bool, Failure> {
         if !self.is_found() {
             // In a box, because every call would carry its size.
-            let found = Box::pin(find_or_install(slot, self.addition, create, limit)).await?;
+            let found = Box::pin(find_or_install(pool, self.addition, create, limit)).await?;
             self.is_found.store(found, Ordering::Relaxed);
         }
         Ok(self.is_found())
@@ -80,46 +80,46 @@ impl Optional {
     /// Makes a call of records, if this addition has them. Only writers may `create` it: a claim must not wait for a change of the schema.
     pub(crate) async fn with_records<D: Installer, T, F: Future<Output = Result<T, Failure>>>(
         &self,
-        slot: &Slot<D>,
+        pool: &Pool<D>,
         create: bool,
         limit: Duration,
         call: impl FnOnce(Duration) -> F,
     ) -> Result<IfRecords<T>, Failure> {
         let deadline = Deadline::after(limit);
-        if !self.require(slot, create, limit).await? {
-            return Ok(Err(NoRecords { advice: self.advice(slot) }));
+        if !self.require(pool, create, limit).await? {
+            return Ok(Err(NoRecords { advice: self.advice(pool) }));
         }
         call(deadline.left()).await.map(Ok).map_err(|failure| self.failed(failure))
     }
 
     /// What to tell a user who cannot use the addition.
-    pub(crate) fn advice<D: Installer>(&self, slot: &Slot<D>) -> String {
-        advice(slot, self.addition)
+    pub(crate) fn advice<D: Installer>(&self, pool: &Pool<D>) -> String {
+        advice(pool, self.addition)
     }
 }
 
-fn advice<D: Installer>(slot: &Slot<D>, addition: &Addition) -> String {
+fn advice<D: Installer>(pool: &Pool<D>, addition: &Addition) -> String {
     format!(
         "{}: {} need an addition to Simba's schema, and this user may not create or use it; run `simba schema apply` as the owner of \
          the tables, and grant this user the privileges that `simba schema grants` lists",
-        slot.connector().shown(),
+        pool.connector().shown(),
         addition.feature
     )
 }
 
 async fn find_or_install<D: Installer>(
-    slot: &Slot<D>,
+    pool: &Pool<D>,
     addition: &Addition,
     create: bool,
     limit: Duration,
 ) -> Result<bool, Failure> {
     let deadline = Deadline::after(limit);
-    let find = || async { Ok(!D::query(slot, addition.find.to_owned(), deadline.left()).await?.is_empty()) };
+    let find = || async { Ok(!D::query(pool, addition.find.to_owned(), deadline.left()).await?.is_empty()) };
     let found = find().await?;
     if found || !create {
         return Ok(found);
     }
-    match D::install(slot, addition, deadline.left()).await {
+    match D::install(pool, addition, deadline.left()).await {
         Err(failure) if failure.kind != FailureKind::Denied => Err(failure),
         Ok(()) | Err(_) => find().await,
     }
@@ -127,14 +127,14 @@ async fn find_or_install<D: Installer>(
 
 /// Installs the additions that are missing. A user who may not do that can still use the base schema, and so only gets a warning.
 pub(crate) async fn apply<D: Installer>(
-    slot: &Slot<D>,
+    pool: &Pool<D>,
     additions: &[&Addition],
     deadline: Deadline,
 ) -> Result<(), Failure> {
     for addition in additions {
-        let is_found = find_or_install(slot, addition, true, deadline.left()).await?;
-        if !is_found || lacks_privileges(slot, addition, deadline).await? {
-            tracing::warn!("{}", advice(slot, addition));
+        let is_found = find_or_install(pool, addition, true, deadline.left()).await?;
+        if !is_found || lacks_privileges(pool, addition, deadline).await? {
+            tracing::warn!("{}", advice(pool, addition));
         }
     }
     Ok(())
@@ -142,18 +142,18 @@ pub(crate) async fn apply<D: Installer>(
 
 /// Finds the additions that this user cannot use, or not yet.
 pub(crate) async fn check<D: Installer>(
-    slot: &Slot<D>,
+    pool: &Pool<D>,
     additions: &[&Addition],
     deadline: Deadline,
 ) -> Result<MissingAdditions, Failure> {
     let mut findings = Vec::new();
     for addition in additions {
         let feature = addition.feature;
-        let is_found = find_or_install(slot, addition, false, deadline.left()).await?;
-        if !is_found && D::may_install(slot, deadline).await {
+        let is_found = find_or_install(pool, addition, false, deadline.left()).await?;
+        if !is_found && D::may_install(pool, deadline).await {
             let advice = "run `simba schema apply`, or their first use by this user installs them";
             findings.push(Finding::new(Level::Note, format!("{feature} are not installed yet"), advice));
-        } else if !is_found || lacks_privileges(slot, addition, deadline).await? {
+        } else if !is_found || lacks_privileges(pool, addition, deadline).await? {
             let text = format!(
                 "{feature} are unavailable: they are not installed, or this user lacks privileges on them"
             );
@@ -166,22 +166,22 @@ pub(crate) async fn check<D: Installer>(
 
 /// As [`check`], for the doctor.
 pub(crate) async fn examine<D: Installer>(
-    slot: &Slot<D>,
+    pool: &Pool<D>,
     additions: &[&Addition],
     deadline: Deadline,
 ) -> Vec<Finding> {
-    check(slot, additions, deadline).await.unwrap_or_else(|failure| {
+    check(pool, additions, deadline).await.unwrap_or_else(|failure| {
         vec![Finding::new(Level::Warn, format!("cannot check the additions to the schema: {failure}"), "")]
     })
 }
 
 async fn lacks_privileges<D: Installer>(
-    slot: &Slot<D>,
+    pool: &Pool<D>,
     addition: &Addition,
     deadline: Deadline,
 ) -> Result<bool, Failure> {
     for probe in addition.probes {
-        match D::query(slot, (*probe).to_owned(), deadline.left()).await {
+        match D::query(pool, (*probe).to_owned(), deadline.left()).await {
             Ok(rows) if !rows.is_empty() => return Ok(true),
             Err(failure) if failure.kind == FailureKind::Denied => return Ok(true),
             // A probe may be invalid on purpose, so that it does not run.

@@ -17,7 +17,7 @@ use std::{
 use simba_backend::{
     Acquired, Effect, Failure, FailureKind, Finding, Grant, LeaseName, Level, Outcome, Released,
 };
-use simba_store::{Connector, Deadline, Slot};
+use simba_store::{Connector, Deadline, Pool};
 use tokio::time::sleep;
 
 use crate::names::StoredNames;
@@ -39,7 +39,7 @@ pub(crate) trait Dialect: Connector + Sized {
 
     /// Runs statements that return text, and returns the rows of the last result.
     fn query(
-        slot: &Slot<Self>,
+        pool: &Pool<Self>,
         sql: String,
         limit: Duration,
     ) -> impl Future<Output = Result<Vec<Vec<String>>, Failure>> + Send;
@@ -55,7 +55,7 @@ pub(crate) trait Dialect: Connector + Sized {
 
     /// Describes who blocks the rows of fenced tables.
     fn report_rows(
-        slot: &Slot<Self>,
+        pool: &Pool<Self>,
         deadline: Deadline,
     ) -> impl Future<Output = Result<Vec<Finding>, Failure>> + Send;
 
@@ -134,16 +134,16 @@ impl Blocker {
 
     async fn terminate<D: Dialect>(
         &self,
-        slot: &Slot<D>,
+        pool: &Pool<D>,
         scope: &Scope,
         deadline: Deadline,
     ) -> Result<(), Failure> {
         let Some(connection) = self.connection.filter(|_| !self.mark.is_empty()) else { return Ok(()) };
         if matches!(scope, Scope::Leases(_)) {
-            D::query(slot, D::expire(&self.lease), deadline.left()).await?;
+            D::query(pool, D::expire(&self.lease), deadline.left()).await?;
         }
-        let text = self.finding(&**slot.connector()).text;
-        match D::query(slot, D::terminate(scope, connection, &self.mark), deadline.left()).await {
+        let text = self.finding(&**pool.connector()).text;
+        match D::query(pool, D::terminate(scope, connection, &self.mark), deadline.left()).await {
             Ok(rows) if rows.is_empty() => {}
             Ok(_) => tracing::warn!("{text}; terminated the connection"),
             Err(failure) if failure.effect == Effect::None => return Err(failure),
@@ -162,12 +162,12 @@ async fn settle(deadline: Deadline) {
 
 /// The transactions that block, and still do a moment later. One that is about to finish is not worth the risk of hitting the next one.
 async fn find<D: Dialect>(
-    slot: &Slot<D>,
+    pool: &Pool<D>,
     scope: &Scope,
     deadline: Deadline,
 ) -> Result<Vec<Blocker>, Failure> {
     let look = || async {
-        let rows = D::query(slot, D::find(scope), deadline.left()).await?;
+        let rows = D::query(pool, D::find(scope), deadline.left()).await?;
         Ok::<Vec<_>, Failure>(rows.into_iter().filter_map(Blocker::parse).collect())
     };
     let mut found = look().await?;
@@ -181,44 +181,44 @@ async fn find<D: Dialect>(
 
 /// Describes the blockers, and changes nothing.
 pub(crate) async fn describe<D: Dialect>(
-    slot: &Slot<D>,
+    pool: &Pool<D>,
     scope: &Scope,
     deadline: Deadline,
 ) -> Result<Vec<Finding>, Failure> {
-    let found = find(slot, scope, deadline).await?;
-    Ok(found.iter().map(|blocker| blocker.finding(&**slot.connector())).collect())
+    let found = find(pool, scope, deadline).await?;
+    Ok(found.iter().map(|blocker| blocker.finding(&**pool.connector())).collect())
 }
 
 /// Describes the blockers of a lease, or without one those of fenced rows.
 pub(crate) async fn report<D: Dialect>(
-    slot: &Slot<D>,
+    pool: &Pool<D>,
     lease: Option<String>,
     limit: Duration,
 ) -> Result<Vec<Finding>, Failure> {
     match lease {
-        Some(lease) => describe(slot, &Scope::Leases(vec![lease]), Deadline::after(limit)).await,
-        None => D::report_rows(slot, Deadline::after(limit)).await,
+        Some(lease) => describe(pool, &Scope::Leases(vec![lease]), Deadline::after(limit)).await,
+        None => D::report_rows(pool, Deadline::after(limit)).await,
     }
 }
 
 /// The findings of `simba doctor`.
-pub(crate) async fn examine<D: Dialect>(slot: &Slot<D>, deadline: Deadline) -> Vec<Finding> {
+pub(crate) async fn examine<D: Dialect>(pool: &Pool<D>, deadline: Deadline) -> Vec<Finding> {
     let unknown = |failure: Failure| {
         vec![Finding::new(Level::Note, format!("cannot look for blocking transactions: {failure}"), "")]
     };
     let all = Scope::Leases(Vec::new());
-    let reports = [D::report_rows(slot, deadline).await, describe(slot, &all, deadline).await];
+    let reports = [D::report_rows(pool, deadline).await, describe(pool, &all, deadline).await];
     reports.into_iter().flat_map(|report| report.unwrap_or_else(unknown)).collect()
 }
 
 /// Terminates the marked blockers, and returns whether there were any blockers. It fails only to name one that remains.
 pub(crate) async fn unblock<D: Dialect>(
-    slot: &Slot<D>,
+    pool: &Pool<D>,
     scope: &Scope,
     limit: Duration,
 ) -> Result<bool, Failure> {
-    let (server, deadline) = (&**slot.connector(), Deadline::after(limit));
-    let mut found = find(slot, scope, deadline).await.unwrap_or_default();
+    let (server, deadline) = (&**pool.connector(), Deadline::after(limit));
+    let mut found = find(pool, scope, deadline).await.unwrap_or_default();
     let was_blocked = !found.is_empty();
     // Another transaction of the same term may be next in the queue for the row.
     for _round in 0..3 {
@@ -227,10 +227,10 @@ pub(crate) async fn unblock<D: Dialect>(
         }
         let mut has_failed = false;
         for blocker in &found {
-            has_failed |= blocker.terminate(slot, scope, deadline).await.is_err();
+            has_failed |= blocker.terminate(pool, scope, deadline).await.is_err();
         }
         settle(deadline).await;
-        found = find(slot, scope, deadline).await.unwrap_or(found);
+        found = find(pool, scope, deadline).await.unwrap_or(found);
         if has_failed {
             break;
         }
@@ -247,14 +247,14 @@ fn is_busy<T>(result: &Result<T, Failure>) -> bool {
 
 /// Makes a forced release, and repeats it if the transaction of an expired term was in its way.
 pub(crate) async fn force_release<D: Dialect, T, F: Future<Output = Result<T, Failure>>>(
-    slot: &Slot<D>,
+    pool: &Pool<D>,
     lease: String,
     limit: Duration,
     call: impl Fn(Duration) -> F,
 ) -> Result<T, Failure> {
     let deadline = Deadline::after(limit);
     let forced = call(limit).await;
-    if is_busy(&forced) && unblock(slot, &Scope::Leases(vec![lease]), deadline.left() / 2).await? {
+    if is_busy(&forced) && unblock(pool, &Scope::Leases(vec![lease]), deadline.left() / 2).await? {
         return call(deadline.left()).await;
     }
     forced
@@ -290,7 +290,7 @@ impl Searches {
     /// Makes an acquire, and unblocks the leases that were refused although no live session holds them.
     pub(crate) async fn acquire<D: Dialect, F: Future<Output = Result<Acquired, Failure>>>(
         &self,
-        slot: &Slot<D>,
+        pool: &Pool<D>,
         (stored, names): (&StoredNames, &[LeaseName]),
         limit: Duration,
         call: impl Fn(Duration) -> F,
@@ -306,7 +306,7 @@ impl Searches {
         let locked: Vec<String> = locked.map(|(name, _)| stored.key(name)).collect();
         if !locked.is_empty() && self.is_due() {
             // In a box, because every call would carry its size.
-            match Box::pin(unblock(slot, &Scope::Leases(locked), deadline.left() / 2)).await {
+            match Box::pin(unblock(pool, &Scope::Leases(locked), deadline.left() / 2)).await {
                 // The reply must report the leases that were won. The next attempt deals with the others.
                 _ if has_won(&acquired) => {}
                 Ok(false) => {}
@@ -321,7 +321,7 @@ impl Searches {
     /// Makes a release. If transactions have blocked it for a while, the work hangs in them, and the session would keep the leases for ever.
     pub(crate) async fn release<D: Dialect, F: Future<Output = Result<Released, Failure>>>(
         &self,
-        slot: &Slot<D>,
+        pool: &Pool<D>,
         (stored, grants): (&StoredNames, &[Grant]),
         limit: Duration,
         call: impl Fn(Duration) -> F,
@@ -336,7 +336,7 @@ impl Searches {
         if overdue.is_empty() {
             return released;
         }
-        match Box::pin(unblock(slot, &Scope::Released(overdue), deadline.left() / 2)).await {
+        match Box::pin(unblock(pool, &Scope::Released(overdue), deadline.left() / 2)).await {
             Ok(false) => released,
             // The first call may have released the other leases.
             Ok(true) => Box::pin(call(deadline.left())).await.map_err(with_unknown_effect),

@@ -14,13 +14,13 @@ use std::{
 };
 
 use simba_backend::{Acquired, Effect, Failure, FailureKind, Held, LeaseName, Outcome};
-use simba_store::{Deadline, Slot, Steps};
+use simba_store::{Deadline, Pool, Steps};
 
 use crate::additions::{Addition, Installer, Optional};
 
 pub(crate) struct KeyedLocks<D: Installer> {
     addition: Optional,
-    slot: Slot<D>,
+    pool: Pool<D>,
     /// Whether the addition may be installed.
     create: bool,
     /// The statement that deletes the rows of sessions that are over.
@@ -33,11 +33,11 @@ pub(crate) struct KeyedLocks<D: Installer> {
 const RARELY: u32 = 60;
 
 impl<D: Installer> KeyedLocks<D> {
-    pub(crate) fn new(addition: &'static Addition, slot: &Slot<D>, create: bool, sweep: String) -> Arc<Self> {
+    pub(crate) fn new(addition: &'static Addition, pool: &Pool<D>, create: bool, sweep: String) -> Arc<Self> {
         let (is_used, renewals) = Default::default();
         Arc::new(Self {
             addition: Optional::new(addition),
-            slot: slot.clone(),
+            pool: pool.clone(),
             create,
             sweep,
             is_used,
@@ -58,11 +58,11 @@ impl<D: Installer> KeyedLocks<D> {
         let deadline = Deadline::after(limit);
         let (keys, named): (Vec<_>, Vec<_>) = names.iter().cloned().partition(LeaseName::is_keyed);
         let acquire_keys = async {
-            if !self.addition.require(&self.slot, self.create, deadline.left()).await? {
+            if !self.addition.require(&self.pool, self.create, deadline.left()).await? {
                 return Err(Failure::new(
                     FailureKind::Denied,
                     Effect::None,
-                    self.addition.advice(&self.slot),
+                    self.addition.advice(&self.pool),
                 ));
             }
             self.is_used.store(true, Ordering::Relaxed);
@@ -94,14 +94,14 @@ impl<D: Installer> KeyedLocks<D> {
             || self.is_used.load(Ordering::Relaxed)
         {
             let this = Arc::clone(self);
-            tokio::spawn(async move { this.sweep(&this.slot, Deadline::after(limit)).await });
+            tokio::spawn(async move { this.sweep(&this.pool, Deadline::after(limit)).await });
         }
     }
 
     /// Deletes the rows of sessions that are over. A row that stays is free all the same, and the next sweep deletes it.
-    pub(crate) async fn sweep(&self, slot: &Slot<D>, deadline: Deadline) {
-        if self.addition.require(slot, false, deadline.left()).await == Ok(true) {
-            drop(D::query(slot, self.sweep.clone(), deadline.left()).await);
+    pub(crate) async fn sweep(&self, pool: &Pool<D>, deadline: Deadline) {
+        if self.addition.require(pool, false, deadline.left()).await == Ok(true) {
+            drop(D::query(pool, self.sweep.clone(), deadline.left()).await);
         }
     }
 }

@@ -8,7 +8,7 @@
 //! The count is the last claim of the fire ledger under a lease, such as `GROUP.m:`. Its instant encodes a version and the count, so each
 //! change is a later instant. Only the holder of that lease can write it. The first node writes its own count, and only a resize changes it.
 //!
-//! `register.rs` says what a crash, a delay or a lost reply leaves behind. `group/admission.rs` and [`simba_core::semaphore`] say why a
+//! `register.rs` says what a crash, a delay or a lost reply leaves behind. `group/gate.rs` and [`simba_core::semaphore`] say why a
 //! resize is safe.
 
 use simba_backend::{Effect, Failure, FailureKind, LeaseName, PlannedInstant};

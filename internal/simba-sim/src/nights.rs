@@ -17,7 +17,7 @@ use simba_backend::{
     Acquired, Claimed, Grant, KeepAlive, LeaseName, NodeLabel, Outcome, Owner, PlannedInstant, Repeat,
     SessionId, Version,
 };
-use simba_core::schedule::{Agenda, Calendar, Manner, Missed, Step, Verdict};
+use simba_core::schedule::{Agenda, Calendar, Missed, Policy, Step, Verdict};
 use simba_memory::Store;
 
 use crate::{rng::Rng, world::Violation};
@@ -98,7 +98,7 @@ struct Site {
     owner: Arc<Owner>,
     /// True time, which all clocks show, in milliseconds.
     now: u64,
-    manner: Manner,
+    policy: Policy,
     sessions: u128,
     runs: BTreeMap<PlannedInstant, Runs>,
     /// Those that are paused: at which instant, before which act.
@@ -144,7 +144,7 @@ impl Site {
             owner: Arc::new(Owner { node: label.clone(), host: label, pid: 1, version: "0".into() }),
             now: FIRST,
             // However long nobody leads, no night is passed over.
-            manner: Manner { missed: Missed::UpTo(NonZeroU32::MAX), repeat },
+            policy: Policy { missed: Missed::UpTo(NonZeroU32::MAX), repeat },
             sessions: 0,
             runs: BTreeMap::new(),
             paused: Vec::new(),
@@ -220,7 +220,7 @@ impl Site {
         let Some((version, Outcome::Won { token })) = won else {
             return Err(self.broken("L1", "the lease of a leader that is gone was not to be had".into()));
         };
-        let agenda = Agenda::new(Minutes, self.manner, token, self.store.last_claim(&self.name));
+        let agenda = Agenda::new(Minutes, self.policy, token, self.store.last_claim(&self.name));
         let leader = Leader { session, version, grant: Grant { name: self.name.clone(), token }, agenda };
         self.wake()?;
         Ok(leader)
@@ -325,7 +325,7 @@ impl Site {
     }
 
     fn ask(&mut self, leader: &Leader, planned: PlannedInstant) -> Claimed {
-        self.store.claim(self.nanos(), leader.session, &leader.grant, planned, self.manner.repeat)
+        self.store.claim(self.nanos(), leader.session, &leader.grant, planned, self.policy.repeat)
     }
 
     fn claim(&mut self, leader: &mut Leader, planned: PlannedInstant) -> Verdict {
@@ -345,7 +345,7 @@ impl Site {
         if before.last().is_some_and(|last| *last >= token) {
             return Err(self.broken("I53", format!("{planned:?} is begun by term {token} after {before:?}")));
         }
-        if self.manner.repeat == Repeat::Never && !before.is_empty() {
+        if self.policy.repeat == Repeat::Never && !before.is_empty() {
             return Err(
                 self.broken("at most once", format!("{planned:?} is begun by term {token} after {before:?}"))
             );

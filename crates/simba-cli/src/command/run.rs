@@ -105,7 +105,7 @@ async fn decide_and_run(
     match holding {
         Holding::Lease(election) => election.stop().await,
         // The result already says whether it was lost.
-        Holding::Slot(permit) => drop(permit.release().await),
+        Holding::Permit(permit) => drop(permit.release().await),
     }
     Ok(run)
 }
@@ -113,7 +113,7 @@ async fn decide_and_run(
 /// What keeps the term of a run.
 enum Holding {
     Lease(Election),
-    Slot(Permit),
+    Permit(Permit),
 }
 
 async fn acquire(keeper: &Keeper, args: &RunArgs) -> Result<(Term, Holding), Exit> {
@@ -127,7 +127,7 @@ async fn acquire(keeper: &Keeper, args: &RunArgs) -> Result<(Term, Holding), Exi
         if let Some(timeout) = args.command.progress_timeout {
             permit.set_progress_timeout(timeout);
         }
-        return Ok((permit.term().clone(), Holding::Slot(permit)));
+        return Ok((permit.term().clone(), Holding::Permit(permit)));
     }
     let mut election = args.key.election(&keeper.client, &args.name)?.ends_by_itself();
     if let Some(timeout) = args.command.progress_timeout {

@@ -2,7 +2,7 @@
 
 use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion, Repeat};
 use simba_core::schedule::{
-    Agenda, Calendar, History, Manner, Missed, Pause, RecordedPlan, Run, RunOutcome, Step,
+    Agenda, Calendar, History, Missed, Pause, Policy, RecordedPlan, Run, RunOutcome, Step,
 };
 
 struct Minutes;
@@ -28,7 +28,7 @@ fn token(number: u64) -> FencingToken {
 /// The second term of a schedule whose first one has claimed the first minute.
 fn agenda(missed: Missed, finished: bool) -> Agenda<Minutes> {
     let last = Claim { planned: at(60), token: token(1), finished };
-    Agenda::new(Minutes, Manner { missed, repeat: Repeat::Unfinished }, token(2), Some(last))
+    Agenda::new(Minutes, Policy { missed, repeat: Repeat::Unfinished }, token(2), Some(last))
 }
 
 fn pause(since: u64, resumed: Option<u64>) -> Pause {

@@ -6,7 +6,7 @@ use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::{Deadline, Stays};
 
 use super::{
-    connection::{Access, ConnectionSlot, MysqlConnector, run},
+    connection::{Access, ConnectionPool, MysqlConnector, run},
     doctor, schema,
 };
 use crate::{
@@ -50,8 +50,8 @@ pub(crate) const RECORDS: Addition = Addition {
 
 impl Installer for MysqlConnector {
     /// On a connection of its own, whose end releases the lock that orders several clients.
-    async fn install(slot: &ConnectionSlot, addition: &Addition, limit: Duration) -> Result<(), Failure> {
-        let (own, deadline) = (ConnectionSlot::new(slot.connector(), Stays::Briefly), Deadline::after(limit));
+    async fn install(pool: &ConnectionPool, addition: &Addition, limit: Duration) -> Result<(), Failure> {
+        let (own, deadline) = (ConnectionPool::new(pool.connector(), Stays::Briefly), Deadline::after(limit));
         let lock = format!(
             "select 'yes' from dual where get_lock('simba_schema', {})",
             limit.as_secs().clamp(1, 30)
@@ -59,7 +59,7 @@ impl Installer for MysqlConnector {
         if Self::query(&own, lock, limit).await?.is_empty() {
             let text = format!(
                 "{}: another client is changing the schema; retrying",
-                slot.connector().config.shown()
+                pool.connector().config.shown()
             );
             return Err(Failure::new(FailureKind::Busy, Effect::None, text));
         }
@@ -70,7 +70,7 @@ impl Installer for MysqlConnector {
         Ok(())
     }
 
-    async fn may_install(slot: &ConnectionSlot, deadline: Deadline) -> bool {
-        doctor::may_create(slot, deadline).await
+    async fn may_install(pool: &ConnectionPool, deadline: Deadline) -> bool {
+        doctor::may_create(pool, deadline).await
     }
 }

@@ -13,7 +13,7 @@ use simba_store::{Deadline, Stays, Tls, again_if_cut, lease_micros, new_session_
 use super::{
     additions, admin,
     config::MysqlConfig,
-    connection::{Access, ConnectionSlot, MysqlConnector, literal, run},
+    connection::{Access, ConnectionPool, MysqlConnector, literal, run},
     doctor, identity, locks,
     login::ResultSets,
     records, replies, schema,
@@ -37,10 +37,10 @@ struct Inner {
     connector: Arc<MysqlConnector>,
     names: StoredNames,
     /// For opening, renewing and closing sessions, which never wait for a batch of acquires.
-    sessions: ConnectionSlot,
-    leases: ConnectionSlot,
+    sessions: ConnectionPool,
+    leases: ConnectionPool,
     /// For calls that leases must not wait for.
-    admin: ConnectionSlot,
+    admin: ConnectionPool,
     searches: Searches,
     records: Optional,
     keyed: Arc<KeyedLocks<MysqlConnector>>,
@@ -63,7 +63,7 @@ impl MysqlBackend {
         let names = StoredNames(config.namespace.clone());
         let connector = Arc::new(MysqlConnector::new(config));
         let [sessions, leases, admin] =
-            [Stays::Long, Stays::Briefly, Stays::Briefly].map(|stays| ConnectionSlot::new(&connector, stays));
+            [Stays::Long, Stays::Briefly, Stays::Briefly].map(|stays| ConnectionPool::new(&connector, stays));
         let turnstile: Arc<dyn Turnstile> = Arc::new(NamedLocks::new(&connector));
         let searches = Searches::default();
         let sweep = format!("call simba_keyed_sweep('{}{}')", names.prefix(), LeaseName::KEYED);
@@ -88,25 +88,25 @@ impl MysqlBackend {
 
     async fn call(
         &self,
-        slot: &ConnectionSlot,
+        pool: &ConnectionPool,
         limit: Duration,
         text: String,
     ) -> Result<ResultSets, Failure> {
-        run(slot, text, Access::Write, limit).await
+        run(pool, text, Access::Write, limit).await
     }
 
     /// For calls that do nothing the second time.
     async fn repeatable(
         &self,
-        slot: &ConnectionSlot,
+        pool: &ConnectionPool,
         limit: Duration,
         text: String,
     ) -> Result<ResultSets, Failure> {
-        again_if_cut(limit, |limit| self.call(slot, limit, text.clone())).await
+        again_if_cut(limit, |limit| self.call(pool, limit, text.clone())).await
     }
 
     /// The connection for a short call that can do without one of its own.
-    fn spare(&self) -> &ConnectionSlot {
+    fn spare(&self) -> &ConnectionPool {
         if self.0.leases.is_free() { &self.0.leases } else { &self.0.admin }
     }
 
@@ -154,7 +154,7 @@ impl Backend for MysqlBackend {
         let signs = if has_owned { locks::signs() } else { String::new() };
         let text = format!("call simba_keep_alive(x'{session}', {known}){signs}");
         let text = &text;
-        let renew = |slot, limit| async move { self.call(&slot, limit, text.clone()).await };
+        let renew = |pool, limit| async move { self.call(&pool, limit, text.clone()).await };
         let holders = |limit| locks::holders(&self.0.admin, limit);
         let mut results = explained(limit, self.0.sessions.hedged(limit, renew), holders).await?;
         if has_owned {
@@ -340,15 +340,15 @@ impl Backend for MysqlBackend {
 
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
         // A connection that has seen the tables does not look again.
-        let new = ConnectionSlot::new(&self.0.connector, Stays::Briefly);
+        let new = ConnectionPool::new(&self.0.connector, Stays::Briefly);
         let deadline = Deadline::after(limit);
         run(&new, "do 0".to_owned(), Access::Create, limit).await?;
         crate::additions::apply(&new, additions::ALL, deadline).await
     }
 
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
-        let slot = if new.is_some() { &self.0.sessions } else { &self.0.admin };
-        identity::identify(slot, new, limit).await
+        let pool = if new.is_some() { &self.0.sessions } else { &self.0.admin };
+        identity::identify(pool, new, limit).await
     }
 
     async fn watch(&self, _sink: HintSink) -> Failure {

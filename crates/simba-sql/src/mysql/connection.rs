@@ -10,7 +10,7 @@ use std::{iter::once, sync::Arc, time::Duration};
 
 use mysql_async::{Conn, Error, prelude::Queryable};
 use simba_backend::{Effect, Failure};
-use simba_store::{Connector, Deadline, Link, Slot};
+use simba_store::{Connector, Deadline, Link, Pool};
 use tokio::{
     runtime::Handle,
     time::{timeout, timeout_at},
@@ -29,7 +29,7 @@ const QUIET: Duration = Duration::from_secs(1);
 /// How long the attempt to kill a call may take.
 const KILLING: Duration = Duration::from_secs(5);
 
-pub(crate) type ConnectionSlot = Slot<MysqlConnector>;
+pub(crate) type ConnectionPool = Pool<MysqlConnector>;
 
 pub(crate) struct MysqlConnector {
     pub(crate) config: MysqlConfig,
@@ -150,15 +150,15 @@ pub(crate) enum Access {
     Create,
 }
 
-/// Runs statements on the connection of a slot, within `limit`.
+/// Runs statements on the connection of a pool, within `limit`.
 pub(crate) async fn run(
-    slot: &ConnectionSlot,
+    pool: &ConnectionPool,
     text: String,
     access: Access,
     limit: Duration,
 ) -> Result<ResultSets, Failure> {
-    let (connector, deadline) = (slot.connector(), Deadline::after(limit));
-    let mut checkout = slot.checkout(deadline).await?;
+    let (connector, deadline) = (pool.connector(), Deadline::after(limit));
+    let mut checkout = pool.checkout(deadline).await?;
     let open: &mut OpenConnection = &mut checkout;
     let writes = access >= Access::Write;
     if writes && open.server.primary.is_none() {

@@ -7,7 +7,7 @@ use simba_store::{CertificateCheck, Deadline, Endpoint, Need, clock_findings, ro
 
 use super::{
     config::MysqlConfig,
-    connection::{Access, ConnectionSlot, run},
+    connection::{Access, ConnectionPool, run},
     identity::{find_schema, split},
     schema,
 };
@@ -16,17 +16,17 @@ use crate::{
     server::{Facts, examine_schema, examine_unborn, reachable, unread_settings},
 };
 
-pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examination {
-    let shown = slot.connector().config.shown();
+pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examination {
+    let shown = pool.connector().config.shown();
     let deadline = Deadline::after(limit);
-    let found = find_schema(slot, deadline.left()).await;
-    if found == Ok(SchemaState::Missing) && may_create(slot, deadline).await {
-        return examine_unborn(&shown, split(slot.connector(), Need::All, deadline.left()).await);
+    let found = find_schema(pool, deadline.left()).await;
+    if found == Ok(SchemaState::Missing) && may_create(pool, deadline).await {
+        return examine_unborn(&shown, split(pool.connector(), Need::All, deadline.left()).await);
     }
     if let Some(failed) = examine_schema(&shown, found, schema::VERSION, "run `simba schema apply`") {
         return failed;
     }
-    let ping = |limit| async move { run(slot, "do 1".to_owned(), Access::Read, limit).await.map(drop) };
+    let ping = |limit| async move { run(pool, "do 1".to_owned(), Access::Read, limit).await.map(drop) };
     let median = match round_trip(deadline, ping).await {
         Ok(median) => median,
         Err(failure) => return Examination::failed(failure.message, ""),
@@ -34,29 +34,29 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
     let mut findings = reachable(&shown, median, schema::VERSION);
     findings.push(Finding::ok("sysdate() advances during a statement"));
     findings.push(Finding::ok("transactions are read committed, as each connection sets them"));
-    let facts = facts(slot, deadline.left()).await;
+    let facts = facts(pool, deadline.left()).await;
     match &facts {
-        Ok(facts) => findings.extend(judge(facts, &slot.connector().config)),
+        Ok(facts) => findings.extend(judge(facts, &pool.connector().config)),
         Err(failure) => findings.push(unread_settings(failure)),
     }
-    findings.push(match counts(slot, deadline.left()).await {
+    findings.push(match counts(pool, deadline.left()).await {
         Ok(counts) => counts.counts(),
         Err(failure) => {
             let text = format!("cannot count the sessions and leases: {}", failure.message);
             Finding::new(Level::Note, text, "grant this user the privileges that `simba schema grants` lists")
         }
     });
-    findings.extend(additions::examine(slot, super::additions::ALL, deadline).await);
-    findings.extend(blockers::examine(slot, deadline).await);
-    findings.extend(split(slot.connector(), Need::All, deadline.left()).await);
+    findings.extend(additions::examine(pool, super::additions::ALL, deadline).await);
+    findings.extend(blockers::examine(pool, deadline).await);
+    findings.extend(split(pool.connector(), Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
 }
 
 /// Whether a session could create the tables and procedures. Preparing a statement checks its privileges, and changes nothing.
-pub(super) async fn may_create(slot: &ConnectionSlot, deadline: Deadline) -> bool {
+pub(super) async fn may_create(pool: &ConnectionPool, deadline: Deadline) -> bool {
     let ask = "prepare simba_probe from 'create table simba_probe (a int)'; deallocate prepare simba_probe; \
                select if(@@global.read_only in ('0', 'OFF'), 'writable', ''); show grants";
-    let results = run(slot, ask.to_owned(), Access::Server, deadline.left()).await.unwrap_or_default();
+    let results = run(pool, ask.to_owned(), Access::Server, deadline.left()).await.unwrap_or_default();
     let said: Vec<String> = results.iter().flatten().filter_map(|row| row.get(0)).collect();
     let says = |words: &str| said.iter().any(|line| line.contains(words));
     says("writable") && (says("ALL PRIVILEGES") || says("CREATE ROUTINE"))
@@ -75,16 +75,16 @@ select 'leases', count(*) from simba_lease \
 union all select 'sessions', count(*) from simba_session where lease_us > 0 and expires_us > unix_timestamp(sysdate(6)) * 1000000 \
 union all select 'over', count(*) from simba_session where lease_us > 0 and expires_us <= unix_timestamp(sysdate(6)) * 1000000";
 
-async fn facts(slot: &ConnectionSlot, limit: Duration) -> Result<Facts, Failure> {
-    pairs(slot, ASK, limit).await
+async fn facts(pool: &ConnectionPool, limit: Duration) -> Result<Facts, Failure> {
+    pairs(pool, ASK, limit).await
 }
 
-async fn counts(slot: &ConnectionSlot, limit: Duration) -> Result<Facts, Failure> {
-    pairs(slot, COUNT, limit).await
+async fn counts(pool: &ConnectionPool, limit: Duration) -> Result<Facts, Failure> {
+    pairs(pool, COUNT, limit).await
 }
 
-async fn pairs(slot: &ConnectionSlot, question: &str, limit: Duration) -> Result<Facts, Failure> {
-    let results = run(slot, question.to_owned(), Access::Read, limit).await?;
+async fn pairs(pool: &ConnectionPool, question: &str, limit: Duration) -> Result<Facts, Failure> {
+    let results = run(pool, question.to_owned(), Access::Read, limit).await?;
     let pairs = results.iter().flatten().filter_map(|row| {
         let (name, value): (Option<String>, Option<String>) = (row.get(0)?, row.get(1)?);
         Some((name?.to_ascii_lowercase(), value?))

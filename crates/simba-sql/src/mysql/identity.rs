@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use mysql_async::prelude::Queryable;
 use simba_backend::{Effect, Failure, FailureKind, Finding, Identity, IdentityState, SchemaState, StoreId};
-use simba_store::{Deadline, Endpoint, Need, Sighting, survey, unreadable};
+use simba_store::{Deadline, Endpoint, Need, ServerIdentity, survey, unreadable};
 
 use super::{
     config::MysqlConfig,
-    connection::{Access, ConnectionSlot, MysqlConnector, run},
+    connection::{Access, ConnectionPool, MysqlConnector, run},
     login::{ResultSets, log_in, read_only},
     replies::{column, only},
     schema,
@@ -21,32 +21,32 @@ const FIND: &str = "\
 select (select value from simba_meta where name = 'store'), not exists (select 1 from simba_lease)";
 
 pub(crate) async fn identify(
-    slot: &ConnectionSlot,
+    pool: &ConnectionPool,
     new: Option<StoreId>,
     limit: Duration,
 ) -> Result<Identity, Failure> {
-    let (config, deadline) = (&slot.connector().config, Deadline::after(limit));
+    let (config, deadline) = (&pool.connector().config, Deadline::after(limit));
     let place = match &config.server {
         Endpoint::Tcp(_) => format!("mysql://{}/{}", config.hosts(), config.database),
         Endpoint::Socket(_) => config.plain_url(),
     };
     // Tables must not be made on the wrong one of two.
-    if let Some(found) = split(slot.connector(), Need::Most { own: None }, limit).await {
+    if let Some(found) = split(pool.connector(), Need::Most { own: None }, limit).await {
         return Ok(simba_store::identity(place, IdentityState::Unnamed, Some(found)));
     }
-    if new.is_none() && find_schema(slot, deadline.left()).await? == SchemaState::Missing {
+    if new.is_none() && find_schema(pool, deadline.left()).await? == SchemaState::Missing {
         return Ok(Identity::new(place, IdentityState::Absent));
     }
     let access = if new.is_some() && config.create { Access::Create } else { Access::Read };
     let find = || async {
-        let results = run(slot, FIND.to_owned(), access, deadline.left()).await?;
+        let results = run(pool, FIND.to_owned(), access, deadline.left()).await?;
         found(&results, new).map_err(|what| unreadable(config.shown(), what))
     };
     let mut state = find().await?;
     if let (IdentityState::Unnamed, Some(new)) = (&state, new) {
         // Waits for another client that writes an identity at the same time.
         let give = format!("insert ignore into simba_meta (name, value) values ('store', '{new}')");
-        match run(slot, give, Access::Write, deadline.left()).await {
+        match run(pool, give, Access::Write, deadline.left()).await {
             Ok(_none) => state = find().await?,
             // `simba schema apply`, by the owner of the tables, gives one.
             Err(failure) if failure.kind == FailureKind::Denied => {}
@@ -63,16 +63,16 @@ fn found(results: &ResultSets, new: Option<StoreId>) -> Parsed<IdentityState> {
     Ok(IdentityState::of(id, new, column(row, 1)?))
 }
 
-pub(crate) async fn find_schema(slot: &ConnectionSlot, limit: Duration) -> Result<SchemaState, Failure> {
+pub(crate) async fn find_schema(pool: &ConnectionPool, limit: Duration) -> Result<SchemaState, Failure> {
     let deadline = Deadline::after(limit);
     let there = "select count(*) from information_schema.tables \
                  where table_schema = database() and table_name = 'simba_meta'";
-    let results = run(slot, there.to_owned(), Access::Server, deadline.left()).await?;
+    let results = run(pool, there.to_owned(), Access::Server, deadline.left()).await?;
     let count = results.first().and_then(|rows| rows.first()).and_then(|row| row.get::<i64, _>(0));
     if count != Some(1) {
         return Ok(SchemaState::Missing);
     }
-    let results = run(slot, VERSION.to_owned(), Access::Server, deadline.left()).await?;
+    let results = run(pool, VERSION.to_owned(), Access::Server, deadline.left()).await?;
     let found = results.first().and_then(|rows| rows.first()).and_then(|row| row.get::<String, _>(0));
     Ok(match found {
         Some(version) if version == schema::VERSION.to_string() => SchemaState::Present,
@@ -88,11 +88,11 @@ pub(crate) async fn split(connector: &MysqlConnector, need: Need, limit: Duratio
     survey(asks.into_iter(), need, limit).await
 }
 
-async fn of_host(host: &MysqlConfig) -> Result<Sighting, Failure> {
+async fn of_host(host: &MysqlConfig) -> Result<ServerIdentity, Failure> {
     let (mut conn, server) = log_in(host).await?;
     let primary = server.primary.ok_or_else(|| read_only(host, Effect::None))?;
     // It may have no tables yet.
     let store: Option<String> =
         conn.query_first("select value from simba_meta where name = 'store'").await.unwrap_or_default();
-    Ok(Sighting { store: store.and_then(|text| text.parse().ok()), primary: Some(primary) })
+    Ok(ServerIdentity { store: store.and_then(|text| text.parse().ok()), primary: Some(primary) })
 }

@@ -9,7 +9,7 @@ use simba_backend::{Failure, Finding, Level};
 use simba_store::Deadline;
 
 use super::{
-    connection::{Access, ConnectionSlot, MysqlConnector, run},
+    connection::{Access, ConnectionPool, MysqlConnector, run},
     login::ResultSets,
 };
 use crate::{
@@ -43,22 +43,22 @@ pub(crate) fn signs() -> String {
 
 /// Removes the results of [`signs`]. In the background, it deletes unused marks and reports blocked writes.
 pub(crate) fn follow_signs(
-    slot: &ConnectionSlot,
+    pool: &ConnectionPool,
     log: BlockedWrites,
     results: &mut ResultSets,
     limit: Duration,
 ) {
     let waits = results.pop().and_then(|rows| rows.first()?.get_opt::<String, _>(1)?.ok());
     let has_marks = results.pop().is_some_and(|rows| !rows.is_empty());
-    let (slot, deadline) = (slot.clone(), Deadline::after(limit));
+    let (pool, deadline) = (pool.clone(), Deadline::after(limit));
     tokio::spawn(async move {
         let mut found = None;
         if waits.is_some_and(|count| count != "0") {
-            found = MysqlConnector::report_rows(&slot, deadline).await.unwrap_or_default().pop();
+            found = MysqlConnector::report_rows(&pool, deadline).await.unwrap_or_default().pop();
         }
         log.found(
             found.map(|found| {
-                format!("{}: {}; {}", slot.connector().config.shown(), found.text, found.advice)
+                format!("{}: {}; {}", pool.connector().config.shown(), found.text, found.advice)
             }),
         );
         if has_marks {
@@ -68,7 +68,7 @@ pub(crate) fn follow_signs(
                 unused_marks()
             );
             // The next renewal finds what remains.
-            drop(MysqlConnector::query(&slot, delete, deadline.left()).await);
+            drop(MysqlConnector::query(&pool, delete, deadline.left()).await);
         }
     });
 }
@@ -80,8 +80,8 @@ impl Dialect for MysqlConnector {
         self.config.terminate
     }
 
-    async fn query(slot: &ConnectionSlot, sql: String, limit: Duration) -> Result<Vec<Vec<String>>, Failure> {
-        let rows = run(slot, sql, Access::Read, limit).await?.pop().unwrap_or_default();
+    async fn query(pool: &ConnectionPool, sql: String, limit: Duration) -> Result<Vec<Vec<String>>, Failure> {
+        let rows = run(pool, sql, Access::Read, limit).await?.pop().unwrap_or_default();
         let texts = |row: &mysql_async::Row| {
             (0..row.len())
                 .map(|column| row.get_opt(column).and_then(Result::ok).unwrap_or_default())
@@ -130,14 +130,14 @@ impl Dialect for MysqlConnector {
         )
     }
 
-    async fn report_rows(slot: &ConnectionSlot, deadline: Deadline) -> Result<Vec<Finding>, Failure> {
+    async fn report_rows(pool: &ConnectionPool, deadline: Deadline) -> Result<Vec<Finding>, Failure> {
         const WHO: &str = "b.id, concat('connection ', b.id, ' (', b.user, ', ', b.host, ')')";
         let suspects = format!(
             "select {WHO} from (select max(w.time) as time from information_schema.processlist w where {WAITS}) w
             left join information_schema.processlist b on b.db = database() and b.command = 'Sleep' and b.time >= w.time
             where w.time is not null order by b.time limit 5"
         );
-        let suspects = Self::query(slot, suspects, deadline.left()).await?;
+        let suspects = Self::query(pool, suspects, deadline.left()).await?;
         if suspects.is_empty() {
             return Ok(Vec::new());
         }
@@ -151,7 +151,7 @@ impl Dialect for MysqlConnector {
             join information_schema.processlist b on b.id = h.trx_mysql_thread_id
             where {WAITS} and h.trx_state <> 'LOCK WAIT' limit 5"
         );
-        let holders = Self::query(slot, holders, deadline.left()).await.unwrap_or_default();
+        let holders = Self::query(pool, holders, deadline.left()).await.unwrap_or_default();
         Ok(vec![blocked_write(&holders, &suspects)])
     }
 
@@ -195,8 +195,8 @@ where db = database() and id <> connection_id() and (state like 'Waiting for %lo
 having count(*) > 0";
 
 /// Says what kind of lock a renewal waits for, and who may hold it.
-pub(crate) async fn holders(slot: &ConnectionSlot, limit: Duration) -> Option<String> {
-    let results = run(slot, HOLDERS.to_owned(), Access::Server, limit).await.ok()?;
+pub(crate) async fn holders(pool: &ConnectionPool, limit: Duration) -> Option<String> {
+    let results = run(pool, HOLDERS.to_owned(), Access::Server, limit).await.ok()?;
     let (is_table, others): (bool, Option<String>) =
         mysql_async::from_row_opt(results.into_iter().flatten().next()?).ok()?;
     let (lock, remedy) = if is_table {
@@ -213,6 +213,6 @@ pub(crate) async fn holders(slot: &ConnectionSlot, limit: Duration) -> Option<St
     Some(format!(
         "{}: the renewal waits for {lock}; {remedy}; the server does not report who holds the lock, so look for it as an administrator, \
          with `show processlist`{others}",
-        slot.connector().config.shown()
+        pool.connector().config.shown()
     ))
 }

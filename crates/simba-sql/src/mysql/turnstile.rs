@@ -17,7 +17,7 @@ use simba_backend::{Admission, BoxFuture, Failure, LeaseName, Turnstile};
 use simba_store::{Stays, unreadable};
 
 use super::{
-    connection::{Access, ConnectionSlot, MysqlConnector, run},
+    connection::{Access, ConnectionPool, MysqlConnector, run},
     replies,
 };
 use crate::names::StoredNames;
@@ -29,7 +29,7 @@ const MOST_NAMES: usize = 2;
 const CALL: Duration = Duration::from_secs(1);
 
 /// The connection for one name. It is here only while it has no named lock.
-type LockConnection = Arc<tokio::sync::Mutex<Option<ConnectionSlot>>>;
+type LockConnection = Arc<tokio::sync::Mutex<Option<ConnectionPool>>>;
 
 pub(super) struct NamedLocks {
     connector: Arc<MysqlConnector>,
@@ -66,19 +66,19 @@ impl NamedLocks {
         let Ok(mut connection) = tokio::time::timeout(CALL, connection.lock_owned()).await else {
             return Ok(None);
         };
-        let slot = connection.take().unwrap_or_else(|| ConnectionSlot::new(&self.connector, Stays::Briefly));
+        let pool = connection.take().unwrap_or_else(|| ConnectionPool::new(&self.connector, Stays::Briefly));
         let lock = self.lock_of(name);
         let enter = format!(
             "set wait_timeout = 1; select is_used_lock({lock}) is not null, get_lock({lock}, {seconds}) <=> 1"
         );
-        let results = run(&slot, enter, Access::Server, wait.saturating_add(CALL)).await?;
+        let results = run(&pool, enter, Access::Server, wait.saturating_add(CALL)).await?;
         let (has_waited, is_admitted) =
             replies::admission(&results).map_err(|what| unreadable(self.connector.config.shown(), what))?;
         let leave: BoxFuture<'static, ()> = Box::pin(async move {
             let leave = format!("do release_lock({lock}); set wait_timeout = default");
             // A call that fails closes its connection, which frees the lock too.
-            drop(run(&slot, leave, Access::Server, CALL).await);
-            *connection = Some(slot);
+            drop(run(&pool, leave, Access::Server, CALL).await);
+            *connection = Some(pool);
         });
         if !is_admitted {
             // So the next visit finds the connection open.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use simba_backend::Failure;
 use simba_store::Deadline;
 
-use super::connection::{ConnectionSlot, PostgresConnector, call};
+use super::connection::{ConnectionPool, PostgresConnector, call};
 use crate::{
     additions::{Addition, Installer},
     blockers::Dialect,
@@ -49,7 +49,7 @@ pub(crate) const RECORDS: Addition = Addition {
 
 impl Installer for PostgresConnector {
     /// In one transaction, and in the schema of the tables. It does nothing if the role may not create objects there.
-    async fn install(slot: &ConnectionSlot, addition: &Addition, limit: Duration) -> Result<(), Failure> {
+    async fn install(pool: &ConnectionPool, addition: &Addition, limit: Duration) -> Result<(), Failure> {
         let sql = format!(
             "do $apply$\ndeclare\n\
              place regnamespace := (select relnamespace from pg_class where oid = 'simba_meta'::regclass);\n\
@@ -60,12 +60,12 @@ impl Installer for PostgresConnector {
              if not exists ({}) then\nexecute $schema$\n{}\n$schema$;\nend if;\nend if;\nend $apply$",
             addition.find, addition.sql
         );
-        call(slot, false, limit, |client| async move { client.batch_execute(&sql).await }).await
+        call(pool, false, limit, |client| async move { client.batch_execute(&sql).await }).await
     }
 
-    async fn may_install(slot: &ConnectionSlot, deadline: Deadline) -> bool {
+    async fn may_install(pool: &ConnectionPool, deadline: Deadline) -> bool {
         let ask = "select '' from pg_class where oid = 'simba_meta'::regclass \
                    and pg_has_role(relowner, 'usage') and has_schema_privilege(relnamespace, 'create')";
-        Self::query(slot, ask.to_owned(), deadline.left()).await.is_ok_and(|rows| !rows.is_empty())
+        Self::query(pool, ask.to_owned(), deadline.left()).await.is_ok_and(|rows| !rows.is_empty())
     }
 }

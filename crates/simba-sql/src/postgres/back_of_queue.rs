@@ -33,7 +33,7 @@ const SLOWEST_PACE: Duration = Duration::from_millis(20);
 /// A queue that stands still may resume at full speed, so it raises the assumed time no further than this.
 const STILL_PACE: Duration = Duration::from_millis(4);
 /// Limits the turns that are missed when an overloaded server recovers.
-const LONGEST_NAP: Duration = Duration::from_secs(8);
+const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 
 /// If handovers are further apart, listening costs less than reading.
 const SLOW: Duration = Duration::from_millis(50);
@@ -110,13 +110,13 @@ impl Position {
         let Some(first) = first.filter(|ahead| *ahead >= 2 * FRONT) else { return Ok(false) };
         step(config, client.run_short("unlisten *")).await?;
         let mut estimate = Estimate::new(first);
-        while let Some(nap) = estimate.nap() {
-            if timeout(nap, self.awaited.changed()).await.is_ok() {
+        while let Some(pause) = estimate.pause() {
+            if timeout(pause, self.awaited.changed()).await.is_ok() {
                 break;
             }
             let limit = Deadline::after(STEP);
             let Some(ahead) = step(config, self.ahead(client, names)).await? else { break };
-            estimate.update(nap, ahead, STEP.saturating_sub(limit.left()));
+            estimate.update(pause, ahead, STEP.saturating_sub(limit.left()));
         }
         step(config, client.run_short(&format!("listen simba_freed; listen simba_turn_{}", self.listener)))
             .await?;
@@ -130,7 +130,7 @@ struct Estimate {
     ahead: u32,
     /// The assumed time of a handover.
     pace: Duration,
-    /// Its time during the last nap.
+    /// Its time during the last pause.
     measured: Duration,
     slept: Duration,
     slowest_read: Duration,
@@ -150,21 +150,22 @@ impl Estimate {
 
     /// The time until the next read; `None` if the queue is so slow that the client should listen. More listeners would only add to an
     /// overload, so slow reads make it more patient, and so does a position far back.
-    fn nap(&self) -> Option<Duration> {
+    fn pause(&self) -> Option<Duration> {
         let patience: Duration =
             SLOW.max(self.slowest_read * 4) * (self.first.saturating_sub(self.ahead) + self.ahead / 4);
-        (self.slept <= patience).then(|| LONGEST_NAP.min(self.pace * self.ahead / 2))
+        (self.slept <= patience).then(|| LONGEST_PAUSE.min(self.pace * self.ahead / 2))
     }
 
-    /// Takes the position after a nap, and how long the read took. No handover is quicker than a read.
-    fn update(&mut self, nap: Duration, ahead: u32, read: Duration) {
+    /// Takes the position after a pause, and how long the read took. No handover is quicker than a read.
+    fn update(&mut self, pause: Duration, ahead: u32, read: Duration) {
         let served: u32 = self.ahead.saturating_sub(ahead);
         let measured: Duration =
-            (nap + read).checked_div(served).unwrap_or(STILL_PACE.max(self.pace).max(read));
+            (pause + read).checked_div(served).unwrap_or(STILL_PACE.max(self.pace).max(read));
         // A single slow measurement may contain a standstill.
         let before: Duration = std::mem::replace(&mut self.measured, measured);
         self.pace = measured.min(before).min(self.pace * 2).min(SLOWEST_PACE.max(read));
-        (self.ahead, self.slept, self.slowest_read) = (ahead, self.slept + nap, self.slowest_read.max(read));
+        (self.ahead, self.slept, self.slowest_read) =
+            (ahead, self.slept + pause, self.slowest_read.max(read));
     }
 }
 
@@ -178,10 +179,10 @@ mod tests {
     /// it when it listens again.
     fn approach(first: u32, still: Duration, handover: Duration, read: Duration) -> (u32, u32) {
         let (mut estimate, mut now, mut reads) = (Estimate::new(first), Duration::ZERO, 0);
-        while let Some(nap) = estimate.nap().filter(|_| estimate.ahead >= FRONT) {
-            (now, reads) = (now + nap + read, reads + 1);
+        while let Some(pause) = estimate.pause().filter(|_| estimate.ahead >= FRONT) {
+            (now, reads) = (now + pause + read, reads + 1);
             let served = u32::try_from(now.saturating_sub(still).as_micros() / handover.as_micros()).unwrap();
-            estimate.update(nap, first.saturating_sub(served), read);
+            estimate.update(pause, first.saturating_sub(served), read);
         }
         (reads, estimate.ahead)
     }

@@ -22,7 +22,7 @@ use super::{
     back_of_queue::Awaited,
     calls::{Either, MarkedClient},
     config::PostgresConfig,
-    connection::{self, ConnectionSlot, PostgresConnector},
+    connection::{self, ConnectionPool, PostgresConnector},
     doctor, identity, locks, records,
     replies::{self, Param},
     schema,
@@ -59,12 +59,12 @@ struct Inner {
     connector: Arc<PostgresConnector>,
     names: StoredNames,
     /// For opening, renewing and closing sessions, which never wait for a batch of acquires. It also listens for releases.
-    sessions: ConnectionSlot,
-    leases: ConnectionSlot,
+    sessions: ConnectionPool,
+    leases: ConnectionPool,
     /// When the plans of that connection were discarded.
     planned: Mutex<Option<LastUse>>,
     /// For calls that leases must not wait for.
-    admin: ConnectionSlot,
+    admin: ConnectionPool,
     searches: Searches,
     records: Optional,
     keyed: Arc<KeyedLocks<PostgresConnector>>,
@@ -89,7 +89,7 @@ impl PostgresBackend {
         config.warn_of_missing_ca();
         let connector = Arc::new(PostgresConnector::new(config)?);
         let [sessions, leases, admin] =
-            [Stays::Long, Stays::Briefly, Stays::Briefly].map(|stays| ConnectionSlot::new(&connector, stays));
+            [Stays::Long, Stays::Briefly, Stays::Briefly].map(|stays| ConnectionPool::new(&connector, stays));
         let (planned, channel) = (Mutex::default(), NotifyChannel::default());
         let searches = Searches::default();
         let PostgresConfig { create, broadcast, .. } = *connector.config();
@@ -119,29 +119,29 @@ impl PostgresBackend {
     /// Runs one statement.
     async fn query(
         &self,
-        slot: &ConnectionSlot,
+        pool: &ConnectionPool,
         limit: Duration,
         sql: &str,
         params: &[Param<'_>],
     ) -> Result<Vec<Row>, Failure> {
         let call = |client: Arc<MarkedClient>| async move { client.query_typed(sql, params).await };
-        connection::call(slot, false, limit, call).await
+        connection::call(pool, false, limit, call).await
     }
 
     /// Runs one statement, which depends on whether the tables have queues.
     async fn query_either(
         &self,
-        slot: &ConnectionSlot,
+        pool: &ConnectionPool,
         limit: Duration,
         either: Either,
         params: &[Param<'_>],
     ) -> Result<Vec<Row>, Failure> {
         let call = |client: Arc<MarkedClient>| async move { client.query_either(either, params).await };
-        connection::call(slot, false, limit, call).await
+        connection::call(pool, false, limit, call).await
     }
 
     /// The connection for a short call that can do without one of its own.
-    fn spare(&self) -> &ConnectionSlot {
+    fn spare(&self) -> &ConnectionPool {
         if self.0.leases.is_free() { &self.0.leases } else { &self.0.admin }
     }
 
@@ -226,7 +226,7 @@ impl Backend for PostgresBackend {
                 " from simba_queue_keep_alive($1::text::uuid, $2, $4)"
             ),
         );
-        let renew = |slot, limit| async move { self.query_either(&slot, limit, RENEW, params).await };
+        let renew = |pool, limit| async move { self.query_either(&pool, limit, RENEW, params).await };
         let holders = |limit| locks::holders(&self.0.connector, limit);
         let rows = explained(limit, self.0.sessions.hedged(limit, renew), holders).await?;
         if rows.first().is_some_and(|row| row.try_get(4).unwrap_or(false)) {
@@ -523,8 +523,8 @@ impl Backend for PostgresBackend {
     }
 
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
-        let slot = if new.is_some() { &self.0.sessions } else { &self.0.admin };
-        identity::identify(slot, new, limit).await
+        let pool = if new.is_some() { &self.0.sessions } else { &self.0.admin };
+        identity::identify(pool, new, limit).await
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {
@@ -540,7 +540,7 @@ impl Backend for PostgresBackend {
 }
 
 impl PostgresBackend {
-    async fn end(&self, slot: &ConnectionSlot, session: SessionId, limit: Duration) -> Result<bool, Failure> {
+    async fn end(&self, pool: &ConnectionPool, session: SessionId, limit: Duration) -> Result<bool, Failure> {
         let params: &[Param<'_>] = &[
             (&session.to_string(), Type::TEXT),
             (&self.config().broadcast, Type::BOOL),
@@ -550,7 +550,7 @@ impl PostgresBackend {
             "select simba_close($1::text::uuid, $2, $3)",
             "select simba_queue_close($1::text::uuid, $3)",
         );
-        let rows = self.query_either(slot, limit, CLOSE, params).await?;
+        let rows = self.query_either(pool, limit, CLOSE, params).await?;
         self.parsed(replies::truth(&rows))
     }
 

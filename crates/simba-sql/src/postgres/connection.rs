@@ -13,7 +13,7 @@ use std::{
 };
 
 use simba_backend::{Effect, Failure};
-use simba_store::{Connector, Deadline, Link, Slot, no_answer};
+use simba_store::{Connector, Deadline, Link, Pool, no_answer};
 use tokio::time::timeout_at;
 use tokio_postgres::Error;
 
@@ -25,7 +25,7 @@ use super::{
     tables,
 };
 
-pub(crate) type ConnectionSlot = Slot<PostgresConnector>;
+pub(crate) type ConnectionPool = Pool<PostgresConnector>;
 
 pub(crate) struct PostgresConnector {
     pub(crate) logins: Arc<Logins>,
@@ -77,9 +77,9 @@ impl Connector for PostgresConnector {
     }
 }
 
-/// Runs `act` on the connection of a slot, within `limit`. `create` says whether a new connection may create missing tables.
+/// Runs `act` on the connection of a pool, within `limit`. `create` says whether a new connection may create missing tables.
 pub(crate) async fn call<T, F>(
-    slot: &ConnectionSlot,
+    pool: &ConnectionPool,
     create: bool,
     limit: Duration,
     act: impl FnOnce(Arc<MarkedClient>) -> F,
@@ -87,8 +87,8 @@ pub(crate) async fn call<T, F>(
 where
     F: Future<Output = Result<T, Error>>,
 {
-    let (connector, deadline) = (slot.connector(), Deadline::after(limit));
-    let mut open = slot.checkout(deadline).await?;
+    let (connector, deadline) = (pool.connector(), Deadline::after(limit));
+    let mut open = pool.checkout(deadline).await?;
     let running = RunningCall::new(&connector.logins, &open);
     if !open.has_tables {
         let client = open.client.within(deadline.left());

@@ -8,7 +8,7 @@ use simba_store::{CertificateCheck, Deadline, Need, clock_findings, no_answer, r
 use super::{
     calls::MarkedClient,
     config::{PostgresConfig, is_socket},
-    connection::{ConnectionSlot, call},
+    connection::{ConnectionPool, call},
     failure::before,
     identity::split,
     login::{Listening, OpenConnection},
@@ -25,12 +25,12 @@ use crate::{
 /// How long the doctor waits for its own notification.
 const NOTIFICATION: Duration = Duration::from_secs(3);
 
-pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examination {
-    let config = slot.connector().config();
+pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examination {
+    let config = pool.connector().config();
     let deadline = Deadline::after(limit);
-    let found = find_schema(&slot.connector().logins, deadline.left()).await;
-    if found == Ok(SchemaState::Missing) && may_create(slot, deadline).await == Some(true) {
-        let split = split(&slot.connector().logins, Need::All, deadline.left()).await;
+    let found = find_schema(&pool.connector().logins, deadline.left()).await;
+    if found == Ok(SchemaState::Missing) && may_create(pool, deadline).await == Some(true) {
+        let split = split(&pool.connector().logins, Need::All, deadline.left()).await;
         return examine_unborn(&config.shown(), split);
     }
     let advice = "run `simba schema apply`, or check the user's search_path";
@@ -38,31 +38,31 @@ pub(crate) async fn examine(slot: &ConnectionSlot, limit: Duration) -> Examinati
         return failed;
     }
     let ping =
-        |limit| call(slot, false, limit, |client| async move { client.batch_execute("select 1").await });
+        |limit| call(pool, false, limit, |client| async move { client.batch_execute("select 1").await });
     let median = match round_trip(deadline, ping).await {
         Ok(median) => median,
         Err(failure) => return Examination::failed(failure.message, ""),
     };
     let mut findings = reachable(&config.shown(), median, schema::VERSION);
     // Before the facts, whose time is compared with this host's clock.
-    let releases: Finding = releases(slot, deadline).await;
-    let facts = call(slot, false, deadline.left(), |client| async move { facts(&client).await }).await;
+    let releases: Finding = releases(pool, deadline).await;
+    let facts = call(pool, false, deadline.left(), |client| async move { facts(&client).await }).await;
     match &facts {
         Ok(facts) => findings.extend(judge(facts, releases, config)),
         Err(failure) => findings.push(unread_settings(failure)),
     }
-    findings.extend(additions::examine(slot, super::additions::ALL, deadline).await);
-    findings.extend(blockers::examine(slot, deadline).await);
-    findings.extend(split(&slot.connector().logins, Need::All, deadline.left()).await);
+    findings.extend(additions::examine(pool, super::additions::ALL, deadline).await);
+    findings.extend(blockers::examine(pool, deadline).await);
+    findings.extend(split(&pool.connector().logins, Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
 }
 
 /// Whether a session could create the tables, and work with them.
-async fn may_create(slot: &ConnectionSlot, deadline: Deadline) -> Option<bool> {
+async fn may_create(pool: &ConnectionPool, deadline: Deadline) -> Option<bool> {
     let ask = "select has_schema_privilege(current_schema(), 'create') and current_setting('transaction_read_only') = 'off' \
                and current_setting('transaction_isolation') = 'read committed' \
                and current_setting('server_version_num')::int >= 140000";
-    let open = slot.connector().logins.until(deadline).await.ok()?;
+    let open = pool.connector().logins.until(deadline).await.ok()?;
     let rows = tokio::time::timeout(deadline.left(), open.client.query_typed(ask, &[])).await.ok()?.ok()?;
     rows.first()?.try_get(0).ok()
 }
@@ -159,15 +159,15 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
 }
 
 /// How waiting clients learn of releases.
-async fn releases(slot: &ConnectionSlot, deadline: Deadline) -> Finding {
-    if !slot.connector().config().broadcast {
+async fn releases(pool: &ConnectionPool, deadline: Deadline) -> Finding {
+    if !pool.connector().config().broadcast {
         return Finding::new(
             Level::Note,
             "waiting nodes find released leases by polling (broadcast=off)",
             "",
         );
     }
-    match hears_releases(slot, deadline).await {
+    match hears_releases(pool, deadline).await {
         Ok(true) => Finding::ok("waiting nodes are notified of releases immediately"),
         Ok(false) => Finding::new(
             Level::Warn,
@@ -183,20 +183,20 @@ async fn releases(slot: &ConnectionSlot, deadline: Deadline) -> Finding {
 }
 
 /// Tries what a watch does. A pooler in session mode passes notifications on.
-async fn hears_releases(slot: &ConnectionSlot, deadline: Deadline) -> Result<bool, Failure> {
-    let config: &PostgresConfig = slot.connector().config();
+async fn hears_releases(pool: &ConnectionPool, deadline: Deadline) -> Result<bool, Failure> {
+    let config: &PostgresConfig = pool.connector().config();
     // The other examinations need time too.
     let limit: Duration = deadline.left() / 4;
-    if call(slot, false, limit, |client| async move { Ok(is_direct(&client, limit).await) }).await? {
+    if call(pool, false, limit, |client| async move { Ok(is_direct(&client, limit).await) }).await? {
         return Ok(true);
     }
     let late = || no_answer(config.shown(), Effect::None);
     let step: Deadline = Deadline::after(limit);
-    let open: OpenConnection = slot.connector().logins.until(step).await?;
+    let open: OpenConnection = pool.connector().logins.until(step).await?;
     let (client, mut heard): Listening = open.listen(limit).ok_or_else(late)?;
     let listens = tokio::time::timeout_at(step.0, client.run_short(LISTEN)).await;
     listens.map_err(|_| late())?.map_err(|error| before(config, &error))?;
-    notification_arrives(slot, &mut heard, limit.min(NOTIFICATION)).await
+    notification_arrives(pool, &mut heard, limit.min(NOTIFICATION)).await
 }
 
 /// Each process needs one or two.

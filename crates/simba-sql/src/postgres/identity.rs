@@ -6,12 +6,12 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Failure, FailureKind, Finding, Identity, IdentityState, SchemaState, StoreId};
-use simba_store::{Deadline, Need, Sighting, identity, survey, unreadable};
+use simba_store::{Deadline, Need, ServerIdentity, identity, survey, unreadable};
 use tokio_postgres::{Error, Row, types::Type};
 
 use super::{
     calls::MarkedClient,
-    connection::{ConnectionSlot, call},
+    connection::{ConnectionPool, call},
     login::Logins,
     replies::column,
     tables::find_schema,
@@ -31,11 +31,11 @@ insert into simba_meta (key, value) select 'store', $1 where set_config('synchro
 on conflict do nothing";
 
 pub(crate) async fn identify(
-    slot: &ConnectionSlot,
+    pool: &ConnectionPool,
     new: Option<StoreId>,
     limit: Duration,
 ) -> Result<Identity, Failure> {
-    let (logins, deadline) = (&*slot.connector().logins, Deadline::after(limit));
+    let (logins, deadline) = (&*pool.connector().logins, Deadline::after(limit));
     let config = &logins.config;
     // First, because tables must not be created on the wrong one of two.
     if let found @ Some(_) = split(logins, Need::Most { own: None }, limit).await {
@@ -43,7 +43,7 @@ pub(crate) async fn identify(
     }
     let create = new.is_some() && config.create;
     let find =
-        || call(slot, create, deadline.left(), |client| async move { client.query_typed(FIND, &[]).await });
+        || call(pool, create, deadline.left(), |client| async move { client.query_typed(FIND, &[]).await });
     let read = |rows: &[Row]| found(rows, new).map_err(|what| unreadable(config.shown(), what));
     let rows = match find().await {
         Err(failure) if new.is_none() && failure.kind == FailureKind::Unsuitable => {
@@ -61,7 +61,7 @@ pub(crate) async fn identify(
         let id = new.to_string();
         let give =
             |client: Arc<MarkedClient>| async move { client.query_typed(GIVE, &[(&id, Type::TEXT)]).await };
-        match call(slot, false, deadline.left(), give).await {
+        match call(pool, false, deadline.left(), give).await {
             Ok(_none) => state = read(&find().await?)?.0,
             // `simba schema apply`, by the owner of the tables, gives one.
             Err(failure) if failure.kind == FailureKind::Denied => {}
@@ -89,11 +89,11 @@ pub(crate) async fn split(logins: &Logins, need: Need, limit: Duration) -> Optio
     survey(hosts.map(|host| (logins.config.address(host), of_host(logins, host))), need, limit).await
 }
 
-async fn of_host(logins: &Logins, host: usize) -> Result<Sighting, Failure> {
+async fn of_host(logins: &Logins, host: usize) -> Result<ServerIdentity, Failure> {
     let open = logins.to_host(host).await?;
     // It may have no tables yet.
     let store = id(&open.client).await.unwrap_or_default();
-    Ok(Sighting { store, primary: Some(open.server.clone()) })
+    Ok(ServerIdentity { store, primary: Some(open.server.clone()) })
 }
 
 async fn id(client: &MarkedClient) -> Result<Option<StoreId>, Error> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use simba_backend::{Failure, Finding};
 use simba_store::Deadline;
 
-use super::connection::{ConnectionSlot, PostgresConnector, call};
+use super::connection::{ConnectionPool, PostgresConnector, call};
 use crate::{
     blockers::{BlockedWrites, Dialect, Scope, describe, unblock},
     statements::postgres::{LEASE_MARK, MARK_HELD, MARK_PAIR},
@@ -74,8 +74,8 @@ impl Dialect for PostgresConnector {
         self.config().terminate
     }
 
-    async fn query(slot: &ConnectionSlot, sql: String, limit: Duration) -> Result<Vec<Vec<String>>, Failure> {
-        call(slot, false, limit, |client| async move {
+    async fn query(pool: &ConnectionPool, sql: String, limit: Duration) -> Result<Vec<Vec<String>>, Failure> {
+        call(pool, false, limit, |client| async move {
             let rows = client.query_typed(&sql, &[]).await?;
             rows.iter().map(|row| (0..row.len()).map(|column| row.try_get(column)).collect()).collect()
         })
@@ -102,8 +102,8 @@ impl Dialect for PostgresConnector {
         )
     }
 
-    async fn report_rows(slot: &ConnectionSlot, deadline: Deadline) -> Result<Vec<Finding>, Failure> {
-        describe(slot, &Scope::Rows, deadline).await
+    async fn report_rows(pool: &ConnectionPool, deadline: Deadline) -> Result<Vec<Finding>, Failure> {
+        describe(pool, &Scope::Rows, deadline).await
     }
 
     fn remedy(connection: Option<u64>) -> String {
@@ -112,8 +112,8 @@ impl Dialect for PostgresConnector {
 }
 
 /// Unblocks fenced rows, after a renewal has found a sign of a waiting write.
-pub(crate) async fn unblock_rows(slot: ConnectionSlot, log: BlockedWrites, limit: Duration) {
-    log.found(unblock(&slot, &Scope::Rows, limit).await.err().map(|blocked| blocked.message));
+pub(crate) async fn unblock_rows(pool: ConnectionPool, log: BlockedWrites, limit: Duration) {
+    log.found(unblock(&pool, &Scope::Rows, limit).await.err().map(|blocked| blocked.message));
 }
 
 /// Says who holds the locks for which calls on the sessions wait. A new connection asks, without a look at the tables, which may be locked.

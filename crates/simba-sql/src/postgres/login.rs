@@ -46,7 +46,7 @@ pub(crate) struct Logins {
     pub(crate) config: PostgresConfig,
     pub(crate) link: Link,
     /// What each host accepted last.
-    manners: Vec<Mutex<Manner>>,
+    negotiated: Vec<Mutex<Negotiated>>,
     /// Held while a call is cancelled: a server that answers late may have too many connections.
     cancelling: tokio::sync::Mutex<()>,
     /// Whether this client has yet to look for overdue calls, or has given up a call since.
@@ -55,7 +55,7 @@ pub(crate) struct Logins {
 
 /// What an address accepts.
 #[derive(Clone, Copy, Debug, Default)]
-struct Manner {
+struct Negotiated {
     /// It refuses `options`, as poolers do.
     pooled: bool,
     /// It refuses a plain connection.
@@ -63,14 +63,14 @@ struct Manner {
 }
 
 type Wire = tokio_postgres::Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
-type Found = (Client, Wire, Manner);
+type Found = (Client, Wire, Negotiated);
 
 impl Logins {
     pub(crate) fn new(config: PostgresConfig) -> Result<Self, Failure> {
         config.tls.load()?;
-        let manners = config.hosts.iter().map(|_| Mutex::default()).collect();
+        let negotiated = config.hosts.iter().map(|_| Mutex::default()).collect();
         let (link, cancelling) = Default::default();
-        Ok(Self { config, link, manners, cancelling, may_be_overdue: AtomicBool::new(true) })
+        Ok(Self { config, link, negotiated, cancelling, may_be_overdue: AtomicBool::new(true) })
     }
 
     /// For a new connection. The search reads the state of all server processes, so a client must not repeat it at each login.
@@ -80,7 +80,7 @@ impl Logins {
         }
     }
 
-    /// A connection that belongs to no slot.
+    /// A connection that belongs to no pool.
     pub(crate) async fn until(&self, deadline: Deadline) -> Result<OpenConnection, Failure> {
         timeout_at(deadline.0, self.to_primary())
             .await
@@ -88,7 +88,7 @@ impl Logins {
     }
 
     pub(crate) async fn to_primary(&self) -> Result<OpenConnection, Failure> {
-        self.link.hosts.dial(self.manners.len(), |host| self.to_host(host)).await
+        self.link.hosts.dial(self.negotiated.len(), |host| self.to_host(host)).await
     }
 
     /// Fails unless the host is a primary.
@@ -108,11 +108,12 @@ impl Logins {
         if let Some(password) = config.filed_password(host) {
             server.password(password);
         }
-        let last = || self.manners[host].lock().unwrap_or_else(PoisonError::into_inner);
+        let last = || self.negotiated[host].lock().unwrap_or_else(PoisonError::into_inner);
         let way =
-            Way { manner: *last(), if_refused: config.encrypts_if_refused, tls: config.tls_connector()? };
-        let (client, wire, manner) = way.connect(server).await.map_err(|error| self.not_connected(&error))?;
-        *last() = manner;
+            Way { negotiated: *last(), if_refused: config.encrypts_if_refused, tls: config.tls_connector()? };
+        let (client, wire, negotiated) =
+            way.connect(server).await.map_err(|error| self.not_connected(&error))?;
+        *last() = negotiated;
         let mut open = OpenConnection::new(MarkedClient::new(client)?, wire, host);
         open.server = role::of_primary(config, &open.client).await?;
         Ok(open)
@@ -228,7 +229,7 @@ impl Drop for RunningCall {
 /// How to connect to an address.
 struct Way {
     /// What it accepted last.
-    manner: Manner,
+    negotiated: Negotiated,
     /// Whether to encrypt after a refusal.
     if_refused: bool,
     tls: MakeRustlsConnect,
@@ -236,32 +237,32 @@ struct Way {
 
 impl Way {
     async fn connect(&self, mut server: Config) -> Result<Found, Error> {
-        if self.manner.encrypted {
+        if self.negotiated.encrypted {
             server.ssl_mode(SslMode::Require);
         }
-        let refused = match self.connect_as_is(&server, self.manner).await {
+        let refused = match self.connect_as_is(&server, self.negotiated).await {
             Err(error) if self.if_refused && may_refuse_plain(&error) => error,
             connected => return connected,
         };
-        if self.manner.encrypted || matches!(server.get_hosts(), [Host::Unix(_)]) {
+        if self.negotiated.encrypted || matches!(server.get_hosts(), [Host::Unix(_)]) {
             return Err(refused);
         }
-        let encrypted = Manner { encrypted: true, ..self.manner };
+        let encrypted = Negotiated { encrypted: true, ..self.negotiated };
         // If the server has no TLS, its first answer says more.
         let better = |error: Error| if error.as_db_error().is_some() { error } else { refused };
         self.connect_as_is(server.ssl_mode(SslMode::Require), encrypted).await.map_err(better)
     }
 
-    async fn connect_as_is(&self, server: &Config, manner: Manner) -> Result<Found, Error> {
-        if !manner.pooled {
+    async fn connect_as_is(&self, server: &Config, negotiated: Negotiated) -> Result<Found, Error> {
+        if !negotiated.pooled {
             let own = server.get_options().map(|own| format!("{own} ")).unwrap_or_default();
             match server.clone().options(format!("{own}{OPTIONS}")).connect(self.tls.clone()).await {
                 Err(error) if may_refuse_options(&error) => {}
-                connected => return connected.map(|(client, wire)| (client, wire, manner)),
+                connected => return connected.map(|(client, wire)| (client, wire, negotiated)),
             }
         }
         let (client, wire) = server.connect(self.tls.clone()).await?;
-        Ok((client, wire, Manner { pooled: true, ..manner }))
+        Ok((client, wire, Negotiated { pooled: true, ..negotiated }))
     }
 }
 

@@ -13,7 +13,7 @@ use tokio_postgres::types::Type;
 
 use super::{
     calls::MarkedClient,
-    connection::{ConnectionSlot, call},
+    connection::{ConnectionPool, call},
 };
 
 /// The prefix of the test notification. No lease name has this character.
@@ -30,7 +30,7 @@ pub(crate) async fn is_direct(client: &MarkedClient, limit: Duration) -> bool {
 
 /// Sends a notification through `sender`, and returns whether it is `heard`. Sending and waiting may each take `limit`.
 pub(crate) async fn notification_arrives(
-    sender: &ConnectionSlot,
+    sender: &ConnectionPool,
     heard: &mut UnboundedReceiver<String>,
     limit: Duration,
 ) -> Result<bool, Failure> {

@@ -15,7 +15,7 @@ use super::{
     back_of_queue::{Awaited, LONG_QUEUE},
     calls::MarkedClient,
     config::PostgresConfig,
-    connection::{ConnectionSlot, STEP, call, step},
+    connection::{ConnectionPool, STEP, call, step},
     failure::during,
     login::{Listening, OpenConnection},
     pooler::{is_direct, notification_arrives},
@@ -34,8 +34,8 @@ pub(crate) type NotifyChannel = CallAddress<i64>;
 
 /// `spare` returns a connection for a short call.
 pub(crate) async fn watch<'a>(
-    sessions: &ConnectionSlot,
-    spare: impl Fn() -> &'a ConnectionSlot + Send,
+    sessions: &ConnectionPool,
+    spare: impl Fn() -> &'a ConnectionPool + Send,
     (channel, awaited): (&NotifyChannel, &Awaited),
     names: &StoredNames,
     sink: &HintSink,
@@ -58,8 +58,8 @@ pub(crate) async fn watch<'a>(
 
 /// Returns when the connection has ended.
 async fn listen<'a>(
-    sessions: &ConnectionSlot,
-    spare: &(impl Fn() -> &'a ConnectionSlot + Send),
+    sessions: &ConnectionPool,
+    spare: &(impl Fn() -> &'a ConnectionPool + Send),
     (channel, awaited): (&NotifyChannel, &Awaited),
     names: &StoredNames,
     sink: &HintSink,
@@ -96,16 +96,16 @@ async fn listen<'a>(
     }
 }
 
-/// Returns the connection to listen on, and its slot if it is a new one. Returns `None` if that has ended at once.
+/// Returns the connection to listen on, and its pool if it is a new one. Returns `None` if that has ended at once.
 async fn connection(
-    sessions: &ConnectionSlot,
-) -> Result<Option<(Listening, Option<ConnectionSlot>)>, Failure> {
+    sessions: &ConnectionPool,
+) -> Result<Option<(Listening, Option<ConnectionPool>)>, Failure> {
     // A new connection may find queues that were added meanwhile.
     let with_queues = |open: &OpenConnection| open.client.has_queues.then(|| open.listen(STEP)).flatten();
     if let Some(listening) = sessions.with_idle(STEP, with_queues).flatten() {
         return Ok(Some((listening, None)));
     }
-    let new = ConnectionSlot::new(sessions.connector(), Stays::Long);
+    let new = ConnectionPool::new(sessions.connector(), Stays::Long);
     call(&new, false, STEP, |_| async { Ok(()) }).await?;
     let listening = new.with_idle(STEP, |open| open.listen(STEP)).flatten();
     Ok(listening.map(|listening| (listening, Some(new))))

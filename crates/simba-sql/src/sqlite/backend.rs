@@ -14,7 +14,7 @@ use simba_store::{new_session_id, next_token};
 use super::{
     clock::{Limit, StoreClock},
     config::SqliteConfig,
-    connection::{ConnectionSlot, Create, Durability},
+    connection::{Create, Durability, LazyConnection},
     doctor,
     failure::unsuitable,
     file::check_file,
@@ -86,8 +86,8 @@ impl SqliteBackend {
     ) -> Result<T, Failure> {
         let (config, statements) = (Arc::clone(&self.0.config), Arc::clone(&self.0.statements));
         worker
-            .call(limit, move |slot, limit| {
-                let (value, has_announcement) = slot.write(how.0, how.1, limit, |tx| {
+            .call(limit, move |db, limit| {
+                let (value, has_announcement) = db.write(how.0, how.1, limit, |tx| {
                     let before: i64 = newest(tx)?;
                     let Applied { value, freed } = act(&statements, tx)?;
                     if freed {
@@ -110,7 +110,7 @@ impl SqliteBackend {
         act: impl FnOnce(&Statements, &Connection) -> rusqlite::Result<T> + Send + 'static,
     ) -> Result<T, Failure> {
         let statements = Arc::clone(&self.0.statements);
-        let read = move |slot: &mut ConnectionSlot, limit| slot.read(limit, |conn| act(&statements, conn));
+        let read = move |db: &mut LazyConnection, limit| db.read(limit, |conn| act(&statements, conn));
         self.0.leases.call(limit, read).await
     }
 }
@@ -342,8 +342,8 @@ impl Backend for SqliteBackend {
         let examined = self
             .0
             .leases
-            .call(limit, move |slot, limit| {
-                Ok(doctor::examine(&inner.config.followed(), &inner.statements, slot, limit))
+            .call(limit, move |db, limit| {
+                Ok(doctor::examine(&inner.config.followed(), &inner.statements, db, limit))
             })
             .await;
         examined.unwrap_or_else(|failure| Examination::failed(failure.message, "see the message"))
@@ -361,13 +361,13 @@ impl Backend for SqliteBackend {
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
         self.0
             .leases
-            .call(limit, |slot, limit| slot.write(Create::Yes, Durability::Synced, limit, |_| Ok(())))
+            .call(limit, |db, limit| db.write(Create::Yes, Durability::Synced, limit, |_| Ok(())))
             .await
     }
 
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
         let config = Arc::clone(&self.0.config);
-        let identify = move |slot: &mut ConnectionSlot, limit| identity::identify(&config, slot, new, limit);
+        let identify = move |db: &mut LazyConnection, limit| identity::identify(&config, db, new, limit);
         self.0.sessions.call(limit, identify).await
     }
 

@@ -41,7 +41,7 @@ pub(crate) enum Create {
 }
 
 /// A connection that is opened when a call needs it.
-pub(crate) struct ConnectionSlot {
+pub(crate) struct LazyConnection {
     config: Arc<SqliteConfig>,
     open: Option<OpenConnection>,
     /// When to interrupt the running statement, on [`wait_clock`].
@@ -53,7 +53,7 @@ struct OpenConnection {
     durability: Durability,
 }
 
-impl ConnectionSlot {
+impl LazyConnection {
     pub(crate) fn new(config: Arc<SqliteConfig>) -> Self {
         Self { config, open: None, stop_at: Arc::new(AtomicU64::new(u64::MAX)) }
     }
@@ -67,10 +67,10 @@ impl ConnectionSlot {
         limit: Limit,
         act: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>,
     ) -> Result<T, Failure> {
-        self.limited(limit, |slot| {
-            let config = Arc::clone(&slot.config);
+        self.limited(limit, |connection| {
+            let config = Arc::clone(&connection.config);
             let path = config.path();
-            let open = slot.opened(create, limit)?;
+            let open = connection.opened(create, limit)?;
             // Opening may have taken long, and a call that is late must not change anything.
             check_limit(path, limit)?;
             if open.durability != durability {
@@ -104,9 +104,9 @@ impl ConnectionSlot {
         limit: Limit,
         act: impl FnOnce(&Connection) -> rusqlite::Result<T>,
     ) -> Result<T, Failure> {
-        self.limited(limit, |slot| {
-            let config = Arc::clone(&slot.config);
-            let open = slot.opened(Create::No, limit)?;
+        self.limited(limit, |connection| {
+            let config = Arc::clone(&connection.config);
+            let open = connection.opened(Create::No, limit)?;
             let tx = open.conn.unchecked_transaction().map_err(|e| before(config.path(), &e))?;
             act(&tx).map_err(|e| before(config.path(), &e))
         })

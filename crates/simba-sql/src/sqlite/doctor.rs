@@ -8,7 +8,7 @@ use simba_backend::{Examination, Failure, Finding, Level, SchemaState, Survives,
 use super::{
     clock::{Limit, StoreClock, wait_clock},
     config::SqliteConfig,
-    connection::{ConnectionSlot, Create, Durability},
+    connection::{Create, Durability, LazyConnection},
     failure::before,
     file::{beside, check_access, check_file, wake_path},
     log::FileConnection,
@@ -28,10 +28,10 @@ pub(crate) fn find_schema(config: &SqliteConfig, limit: Limit) -> Result<SchemaS
 pub(crate) fn examine(
     config: &SqliteConfig,
     statements: &Statements,
-    slot: &mut ConnectionSlot,
+    connection: &mut LazyConnection,
     limit: Limit,
 ) -> Examination {
-    let median = match round_trip(slot, limit) {
+    let median = match round_trip(connection, limit) {
         Ok(median) => median.as_secs_f64() * 1e3,
         Err(failure) => return Examination::failed(failure.message, ""),
     };
@@ -48,7 +48,7 @@ pub(crate) fn examine(
         }
         Err(failure) => Finding::fail(failure.message, ""),
     });
-    findings.extend(counts(statements, slot, limit));
+    findings.extend(counts(statements, connection, limit));
     findings.push(wake_finding(config));
     findings.push(space(config));
     findings.extend(log_size(config));
@@ -59,11 +59,11 @@ pub(crate) fn examine(
     Examination { findings, tokens: Some(promise(config)) }
 }
 
-fn round_trip(slot: &mut ConnectionSlot, limit: Limit) -> Result<Duration, Failure> {
+fn round_trip(connection: &mut LazyConnection, limit: Limit) -> Result<Duration, Failure> {
     let mut times = [Duration::ZERO; 9];
     for time in &mut times {
         let start = wait_clock();
-        slot.write(Create::No, Durability::Synced, limit, |tx| {
+        connection.write(Create::No, Durability::Synced, limit, |tx| {
             tx.execute("update simba_meta set value = value where key = 'schema'", [])
         })?;
         *time = Duration::from_nanos(wait_clock().saturating_sub(start));
@@ -72,9 +72,9 @@ fn round_trip(slot: &mut ConnectionSlot, limit: Limit) -> Result<Duration, Failu
     Ok(times[4])
 }
 
-fn counts(statements: &Statements, slot: &mut ConnectionSlot, limit: Limit) -> Vec<Finding> {
+fn counts(statements: &Statements, connection: &mut LazyConnection, limit: Limit) -> Vec<Finding> {
     let now = statements.clock.now();
-    let counted = slot.read(limit, |conn| {
+    let counted = connection.read(limit, |conn| {
         let (mut live, mut over) = (0, 0);
         let mut sessions = conn.prepare("select clock, expires_ns from simba_session")?;
         let mut rows = sessions.query([])?;

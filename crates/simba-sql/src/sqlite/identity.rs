@@ -6,21 +6,21 @@ use simba_backend::{Failure, Identity, IdentityState, SchemaState, StoreId};
 use super::{
     clock::Limit,
     config::SqliteConfig,
-    connection::{ConnectionSlot, Create, Durability},
+    connection::{Create, Durability, LazyConnection},
     doctor::find_schema,
     statements::bad_column,
 };
 
 pub(crate) fn identify(
     config: &SqliteConfig,
-    slot: &mut ConnectionSlot,
+    connection: &mut LazyConnection,
     new: Option<StoreId>,
     limit: Limit,
 ) -> Result<Identity, Failure> {
     let state = match new {
         None if find_schema(&config.followed(), limit)? == SchemaState::Missing => IdentityState::Absent,
-        None => slot.read(limit, |conn| find(conn, None))?,
-        Some(new) => give(slot, new, limit)?,
+        None => connection.read(limit, |conn| find(conn, None))?,
+        Some(new) => give(connection, new, limit)?,
     };
     Ok(Identity::new(format!("sqlite:{}", config.leads_to().display()), state))
 }
@@ -35,13 +35,13 @@ fn find(conn: &Connection, new: Option<StoreId>) -> rusqlite::Result<IdentitySta
 }
 
 /// Gives the identity to a store that has none, in one transaction. A missing file or table is created first.
-fn give(slot: &mut ConnectionSlot, new: StoreId, limit: Limit) -> Result<IdentityState, Failure> {
+fn give(connection: &mut LazyConnection, new: StoreId, limit: Limit) -> Result<IdentityState, Failure> {
     // Most stores have one, and reading it waits for nobody. If the read fails, the transaction reports why.
-    match slot.read(limit, |conn| find(conn, Some(new))) {
+    match connection.read(limit, |conn| find(conn, Some(new))) {
         Ok(IdentityState::Unnamed) | Err(_) => {}
         Ok(found) => return Ok(found),
     }
-    slot.write(Create::Yes, Durability::Synced, limit, |tx| insert(tx, new))
+    connection.write(Create::Yes, Durability::Synced, limit, |tx| insert(tx, new))
 }
 
 /// Another process may have given the identity since this one read that there is none.

@@ -16,14 +16,14 @@ use tokio::sync::oneshot;
 use super::{
     clock::Limit,
     config::SqliteConfig,
-    connection::{ConnectionSlot, check_limit},
+    connection::{LazyConnection, check_limit},
     failure::unsuitable,
 };
 
 /// How often an idle thread checks whether it must close its connection, so that others can open the file.
 const IDLE_CHECK: Duration = Duration::from_secs(5);
 
-type Call = Box<dyn FnOnce(&mut ConnectionSlot) + Send>;
+type Call = Box<dyn FnOnce(&mut LazyConnection) + Send>;
 
 /// The first call starts the thread. It ends with the last handle.
 pub(crate) struct Worker {
@@ -42,7 +42,7 @@ impl Worker {
     pub(crate) async fn call<T: Send + 'static>(
         &self,
         limit: Duration,
-        act: impl FnOnce(&mut ConnectionSlot, Limit) -> Result<T, Failure> + Send + 'static,
+        act: impl FnOnce(&mut LazyConnection, Limit) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
         if process::id() != self.pid {
             return Err(unsuitable(
@@ -52,11 +52,11 @@ impl Worker {
         let limit = Limit::after(limit);
         let (reply, answer) = oneshot::channel();
         let config = Arc::clone(&self.config);
-        let call: Call = Box::new(move |slot| {
+        let call: Call = Box::new(move |connection| {
             if reply.is_closed() {
                 return;
             }
-            let result = check_limit(config.path(), limit).and_then(|()| act(slot, limit));
+            let result = check_limit(config.path(), limit).and_then(|()| act(connection, limit));
             // The caller may have given up. A later call finds what was done.
             drop(reply.send(result));
         });
@@ -80,11 +80,11 @@ impl Worker {
         let (sender, calls) = mpsc::channel::<Call>();
         let config = Arc::clone(&self.config);
         thread::Builder::new().name(self.name.to_owned()).spawn(move || {
-            let mut slot = ConnectionSlot::new(config);
+            let mut connection = LazyConnection::new(config);
             loop {
                 match calls.recv_timeout(IDLE_CHECK) {
-                    Ok(call) => call(&mut slot),
-                    Err(mpsc::RecvTimeoutError::Timeout) => slot.close_if_gone(),
+                    Ok(call) => call(&mut connection),
+                    Err(mpsc::RecvTimeoutError::Timeout) => connection.close_if_gone(),
                     Err(mpsc::RecvTimeoutError::Disconnected) => return,
                 }
             }

@@ -58,13 +58,13 @@ pub async fn other_store<F>(
 where
     F: Future<Output = Result<Option<StoreId>, Failure>> + Send + 'static,
 {
-    let sighting = async |ask: F| Ok(Sighting { store: ask.await?, primary: None });
-    survey(servers.map(|(server, ask)| (server, sighting(ask))), need, limit).await
+    let identify = async |ask: F| Ok(ServerIdentity { store: ask.await?, primary: None });
+    survey(servers.map(|(server, ask)| (server, identify(ask))), need, limit).await
 }
 
 /// What a server that accepts writes says of itself.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Sighting {
+pub struct ServerIdentity {
     /// The identity of its store.
     pub store: Option<StoreId>,
     /// What distinguishes it from other primaries; the same for all members of a cluster with synchronous writes. `None` on stores in which
@@ -72,7 +72,7 @@ pub struct Sighting {
     pub primary: Option<String>,
 }
 
-impl Sighting {
+impl ServerIdentity {
     fn conflict(&self, other: &Self) -> Option<(String, &'static str)> {
         let primaries = self.primary.as_ref().zip(other.primary.as_ref());
         // One primary may have got its identity between the two questions.
@@ -89,11 +89,11 @@ impl Sighting {
 }
 
 /// A server and what it says, unless it has refused the login.
-type Answer = Option<(String, Sighting)>;
+type Answer = Option<(String, ServerIdentity)>;
 
 /// As [`other_store`], and also returns a finding if two different servers accept writes. The question fails for a replica.
 pub async fn survey(
-    servers: impl Iterator<Item = (String, impl Future<Output = Result<Sighting, Failure>>)>,
+    servers: impl Iterator<Item = (String, impl Future<Output = Result<ServerIdentity, Failure>>)>,
     need: Need,
     limit: Duration,
 ) -> Option<Finding> {
@@ -109,7 +109,7 @@ pub async fn survey(
         return None;
     }
     // Primaries without an identity need not be the same store.
-    let is_own = |seen: &Sighting| {
+    let is_own = |seen: &ServerIdentity| {
         need == Need::Most { own: seen.store } && (seen.store.is_some() || seen.primary.is_none())
     };
     let has_majority =
@@ -119,7 +119,7 @@ pub async fn survey(
     };
     let grace = if need == Need::All { DOCTORS_GRACE } else { GRACE };
     let answers = gather(asks.into_iter(), has_quorum, grace, limit).await;
-    let is_outvoted = |seen: &Sighting| has_majority(&answers) && !is_own(seen);
+    let is_outvoted = |seen: &ServerIdentity| has_majority(&answers) && !is_own(seen);
     let mut answers: Vec<_> = answers.iter().flatten().filter(|(_, seen)| !is_outvoted(seen)).collect();
     answers.sort_unstable();
     let mut pairs = answers.iter().flat_map(|one| answers.iter().map(move |other| (one, other)));
@@ -146,8 +146,10 @@ mod tests {
     /// Each server as its store's identity, 0 for none, and its primary.
     async fn finding(need: Need, servers: &[(u128, &str)]) -> String {
         let asks = servers.iter().enumerate().map(|(n, &(store, primary))| {
-            let seen =
-                Sighting { store: (store > 0).then(|| StoreId::new(store)), primary: Some(primary.into()) };
+            let seen = ServerIdentity {
+                store: (store > 0).then(|| StoreId::new(store)),
+                primary: Some(primary.into()),
+            };
             (format!("h{n}"), async { Ok(seen) })
         });
         survey(asks, need, Duration::from_secs(5)).await.map(|found| found.text).unwrap_or_default()

@@ -43,11 +43,11 @@ impl Stays {
 pub struct Kept<C> {
     line: Arc<Line>,
     stays: Stays,
-    state: Arc<Mutex<SlotState<C>>>,
+    state: Arc<Mutex<State<C>>>,
 }
 
 #[derive(Debug)]
-struct SlotState<C> {
+struct State<C> {
     idle: Option<(C, LastUse)>,
     /// When the last call has ended.
     ended: Option<LastUse>,
@@ -56,51 +56,51 @@ struct SlotState<C> {
     closing: Option<JoinHandle<()>>,
 }
 
-/// The turn of one call. The connection is the call's own until it puts it back.
+/// Exclusive access for one call. The connection is the call's own until it puts it back.
 #[derive(Debug)]
-pub struct Turn<C> {
+pub struct KeptGuard<C> {
     line: Arc<Line>,
-    state: OwnedMutexGuard<SlotState<C>>,
+    state: OwnedMutexGuard<State<C>>,
 }
 
 impl<C: Send + 'static> Kept<C> {
     /// Keeps no connection yet.
     #[must_use]
     pub fn new(line: &Arc<Line>, stays: Stays) -> Self {
-        let state = SlotState { idle: None, ended: None, stays: stays.least(), closing: None };
+        let state = State { idle: None, ended: None, stays: stays.least(), closing: None };
         Self { line: Arc::clone(line), stays, state: Arc::new(Mutex::new(state)) }
     }
 
-    /// Waits until no other call has its turn.
-    pub async fn turn(&self) -> Turn<C> {
+    /// Waits until no other call holds the guard.
+    pub async fn lock(&self) -> KeptGuard<C> {
         self.begin(Arc::clone(&self.state).lock_owned().await)
     }
 
-    /// The turn, unless another call has it.
+    /// The guard, unless another call holds it.
     #[must_use]
-    pub fn try_turn(&self) -> Option<Turn<C>> {
+    pub fn try_lock(&self) -> Option<KeptGuard<C>> {
         Arc::clone(&self.state).try_lock_owned().ok().map(|state| self.begin(state))
     }
 
-    fn begin(&self, state: OwnedMutexGuard<SlotState<C>>) -> Turn<C> {
-        let mut turn = Turn { line: Arc::clone(&self.line), state };
+    fn begin(&self, state: OwnedMutexGuard<State<C>>) -> KeptGuard<C> {
+        let mut guard = KeptGuard { line: Arc::clone(&self.line), state };
         // Calls come in bursts, such as an acquire and its release. The pause before the burst still counts.
-        let left: Duration = turn.state.stays.saturating_sub(turn.pause());
-        turn.state.stays = self.stays.after(turn.pause()).max(left);
-        turn
+        let left: Duration = guard.state.stays.saturating_sub(guard.pause());
+        guard.state.stays = self.stays.after(guard.pause()).max(left);
+        guard
     }
 
-    /// Takes over the connection that another one keeps, unless a call has its turn here.
+    /// Takes over the connection that another one keeps, unless a call is running here.
     pub fn inherit(&self, from: &Self) {
-        if let Some(connection) = from.try_turn().and_then(|mut turn| turn.state.idle.take())
-            && let Some(mut turn) = self.try_turn()
+        if let Some(connection) = from.try_lock().and_then(|mut guard| guard.state.idle.take())
+            && let Some(mut guard) = self.try_lock()
         {
-            turn.put(connection.0);
+            guard.put(connection.0);
         }
     }
 }
 
-impl<C: Send + 'static> Turn<C> {
+impl<C: Send + 'static> KeptGuard<C> {
     /// Takes the connection, if there is one that may be used again.
     #[must_use]
     pub fn take(&mut self) -> Option<C> {
@@ -133,7 +133,7 @@ impl<C: Send + 'static> Turn<C> {
 }
 
 /// Closes the connection once it has been idle for its time. One such task serves any number of calls.
-async fn close<C>(state: Weak<Mutex<SlotState<C>>>, mut left: Duration) {
+async fn close<C>(state: Weak<Mutex<State<C>>>, mut left: Duration) {
     while !left.is_zero() {
         tokio::time::sleep(left).await;
         let Some(state) = state.upgrade() else { return };
@@ -152,9 +152,9 @@ mod tests {
     /// Makes a call, `pause` after the one before. Returns whether the connection was still open.
     async fn call(kept: &Kept<u32>, pause: u64) -> bool {
         tokio::time::sleep(Duration::from_secs(pause)).await;
-        let mut turn = kept.turn().await;
-        let open = turn.take().is_some();
-        turn.put(1);
+        let mut guard = kept.lock().await;
+        let open = guard.take().is_some();
+        guard.put(1);
         open
     }
 
@@ -166,7 +166,7 @@ mod tests {
         assert!(!call(&kept, 20).await, "nobody could know that there would be another one");
         assert!(call(&kept, 30).await, "such pauses are usual");
         tokio::time::sleep(QUIET * 2).await;
-        assert!(kept.turn().await.state.idle.is_none(), "it is closed, not only left unused");
+        assert!(kept.lock().await.state.idle.is_none(), "it is closed, not only left unused");
         assert!(!call(&kept, 3_600).await);
         assert!(!call(&kept, 4).await, "an old pause says nothing");
     }
@@ -185,10 +185,10 @@ mod tests {
     async fn a_connection_stays_open_for_a_call_that_is_expected_soon() {
         for (within, pause, is_open) in [(5, 5, true), (5, 11, false), (3_600, 5, false)] {
             let kept: Kept<u32> = Kept::new(&Arc::default(), Stays::Briefly);
-            let mut turn: Turn<u32> = kept.turn().await;
-            turn.expect_call(Duration::from_secs(within));
-            turn.put(1);
-            drop(turn);
+            let mut guard: KeptGuard<u32> = kept.lock().await;
+            guard.expect_call(Duration::from_secs(within));
+            guard.put(1);
+            drop(guard);
             assert_eq!(call(&kept, pause).await, is_open, "{pause} s of {within} s");
         }
     }
@@ -197,11 +197,11 @@ mod tests {
     async fn a_long_call_keeps_its_connection() {
         let kept = Kept::new(&Arc::default(), Stays::Briefly);
         call(&kept, 0).await;
-        let mut turn = kept.turn().await;
-        let connection = turn.take().expect("an open connection");
+        let mut guard = kept.lock().await;
+        let connection = guard.take().expect("an open connection");
         tokio::time::sleep(Duration::from_secs(30)).await;
-        turn.put(connection);
-        drop(turn);
+        guard.put(connection);
+        drop(guard);
         assert!(call(&kept, 1).await);
     }
 

@@ -19,11 +19,11 @@ pub(super) const RUNS: &[f64] =
 pub(crate) struct Histogram {
     bounds: &'static [f64],
     /// One more than bounds, for what is longer than all of them.
-    buckets: Box<[Slot]>,
+    buckets: Box<[AtomicBucket]>,
 }
 
 #[derive(Debug, Default)]
-struct Slot {
+struct AtomicBucket {
     count: AtomicU64,
     nanos: AtomicU64,
 }
@@ -43,7 +43,7 @@ pub(crate) type Reading = Vec<Bucket>;
 
 impl Histogram {
     pub(crate) fn new(bounds: &'static [f64]) -> Self {
-        Self { bounds, buckets: (0..=bounds.len()).map(|_| Slot::default()).collect() }
+        Self { bounds, buckets: (0..=bounds.len()).map(|_| AtomicBucket::default()).collect() }
     }
 
     pub(crate) fn observe(&self, time: Duration) {
@@ -61,10 +61,10 @@ impl Histogram {
 
     pub(crate) fn read(&self) -> Reading {
         let bounds = self.bounds.iter().copied().chain([f64::INFINITY]);
-        let bucket = |(most, slot): (f64, &Slot)| Bucket {
+        let bucket = |(most, bucket): (f64, &AtomicBucket)| Bucket {
             most,
-            count: slot.count.load(Ordering::Relaxed),
-            sum: Duration::from_nanos(slot.nanos.load(Ordering::Relaxed)).as_secs_f64(),
+            count: bucket.count.load(Ordering::Relaxed),
+            sum: Duration::from_nanos(bucket.nanos.load(Ordering::Relaxed)).as_secs_f64(),
         };
         bounds.zip(&self.buckets).map(bucket).collect()
     }

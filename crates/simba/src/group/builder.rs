@@ -7,8 +7,8 @@ use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    admission::Admission,
     assignment::{Assignment, GroupTask, Partition},
+    gate::Gate,
     member::{Member, Start},
     membership::Membership,
     stalls::Stalls,
@@ -143,31 +143,26 @@ impl Group {
             OnError::Stop => OnError::StepDown,
             other => other,
         };
-        let (work, admission) = (Arc::new(work), Admission::default());
+        let (work, gate) = (Arc::new(work), Gate::default());
         let stalls = progress_timeout.map(Stalls::new);
         let start: Start = {
-            let (client, admission, state) = (client.clone(), admission.clone(), Arc::new(state));
+            let (client, gate, state) = (client.clone(), gate.clone(), Arc::new(state));
             let (group, stalls) = (name.clone(), stalls.clone());
             Box::new(move |index| {
-                let state = (Arc::clone(&state), Arc::clone(&work), admission.clone(), stalls.clone());
-                let run = move |term: Term,
-                                (state, work, admission, stalls): (
-                    Arc<S>,
-                    Arc<F>,
-                    Admission,
-                    Option<Stalls>,
-                )| async move {
-                    if !admission.reaches(&term).await {
-                        return Ok(Flow::StepDown(renew));
-                    }
-                    let _run = stalls.map(|stalls| stalls.begin(index, &term));
-                    // Cloned here, where a panic is one of this partition's work.
-                    let state = S::clone(&state);
-                    match work(Partition { index, of: partitions, term }, state).await.into_flow() {
-                        Ok(Flow::Stop(())) => Ok(Flow::StepDown(renew)),
-                        other => other,
-                    }
-                };
+                let state = (Arc::clone(&state), Arc::clone(&work), gate.clone(), stalls.clone());
+                let run =
+                    move |term: Term, (state, work, gate, stalls): (Arc<S>, Arc<F>, Gate, Option<Stalls>)| async move {
+                        if !gate.reaches(&term).await {
+                            return Ok(Flow::StepDown(renew));
+                        }
+                        let _run = stalls.map(|stalls| stalls.begin(index, &term));
+                        // Cloned here, where a panic is one of this partition's work.
+                        let state = S::clone(&state);
+                        match work(Partition { index, of: partitions, term }, state).await.into_flow() {
+                            Ok(Flow::Stop(())) => Ok(Flow::StepDown(renew)),
+                            other => other,
+                        }
+                    };
                 let mut election = client.election(&partition_name(group.as_str(), index))?;
                 election.progress_timeout = progress_timeout;
                 election.interrupt(interrupt).on_error(on_error).run_while_leader(state, run)
@@ -180,7 +175,7 @@ impl Group {
             name.clone(),
             partitions,
             (grace, moves),
-            (start, admission, stalls),
+            (start, gate, stalls),
             (assignment, membership),
         );
         let joined = Joined { shared, name, _left: left.clone().drop_guard() };

@@ -18,9 +18,7 @@ use std::{
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    admission::Admission, assignment::Assignment, membership::Membership, stalls::Stalls, view::View,
-};
+use super::{assignment::Assignment, gate::Gate, membership::Membership, stalls::Stalls, view::View};
 use crate::{
     client::{Inspector, Simba},
     count,
@@ -41,7 +39,7 @@ pub(super) struct Member {
     partitions: u32,
     moves: usize,
     start: Start,
-    admission: Admission,
+    gate: Gate,
     /// Only with a progress timeout.
     stalls: Option<Stalls>,
     assignment: watch::Sender<Assignment>,
@@ -81,7 +79,7 @@ impl Member {
         group: LeaseName,
         partitions: u32,
         (grace, moves): (Duration, usize),
-        (start, admission, stalls): (Start, Admission, Option<Stalls>),
+        (start, gate, stalls): (Start, Gate, Option<Stalls>),
         (assignment, membership): (watch::Sender<Assignment>, Arc<Membership>),
     ) -> Self {
         let inspector = client.inspect_unchecked();
@@ -93,7 +91,7 @@ impl Member {
             partitions,
             moves,
             start,
-            admission,
+            gate,
             stalls,
             assignment,
             roster,
@@ -204,7 +202,7 @@ impl Member {
 
     /// One look, and what follows from it; whether anything moves.
     async fn round(&mut self) -> bool {
-        // The record, then the members: see `admission.rs`.
+        // The record, then the members: see `gate.rs`.
         let recorded = self.recorded().await;
         let Some(view) = self.look(&record_name(self.group.as_str())).await else { return false };
         match recorded {
@@ -225,7 +223,7 @@ impl Member {
             }
             Ok(Some(_)) => {}
         }
-        let admitted = self.slot.as_ref().is_some_and(|slot| self.admission.is_of(slot.term()));
+        let admitted = self.slot.as_ref().is_some_and(|slot| self.gate.is_of(slot.term()));
         if let Some(theirs) = view.others(self.partitions).filter(|_| !admitted) {
             let why = format!(
                 "members configured with {theirs} partitions are still alive; this one has {}, and waits until they have left",
@@ -235,7 +233,7 @@ impl Member {
         }
         self.assignment.send_if_modified(|last| last.waits_for.take().is_some());
         let Some(slot) = &self.slot else { return self.take_a_slot(&view).await };
-        self.admission.grant(slot.term());
+        self.gate.grant(slot.term());
         if self.rests(&view) {
             self.reported = None;
             return false;

@@ -55,9 +55,9 @@
 //! call [`Group::resize`]. Then members with the old number leave, and members with the new one start when the last of them has left.
 //!
 
-mod admission;
 mod assignment;
 mod builder;
+mod gate;
 mod listing;
 mod member;
 mod membership;

@@ -1,7 +1,7 @@
 //! Starting a schedule.
 
 use simba_backend::{LeaseName, Repeat};
-use simba_core::schedule::{Manner, Missed};
+use simba_core::schedule::{Missed, Policy};
 use simba_schedule::When;
 use std::{
     fmt,
@@ -34,7 +34,7 @@ pub struct Schedule {
     client: Simba,
     name: LeaseName,
     when: When,
-    manner: Manner,
+    policy: Policy,
     interrupt: Interrupt,
     jitter: Duration,
     initial_delay: Option<Duration>,
@@ -58,7 +58,7 @@ impl Simba {
             client: self.clone(),
             name: LeaseName::new(name)?,
             when,
-            manner: Manner::default(),
+            policy: Policy::default(),
             interrupt: Interrupt::default(),
             jitter: Duration::ZERO,
             initial_delay: None,
@@ -74,7 +74,7 @@ impl Schedule {
     /// Sets what happens to scheduled times that passed without a run. The default is [`Missed::Once`]. It has no effect with
     /// [`When::after`], which misses nothing.
     pub const fn missed(mut self, missed: Missed) -> Self {
-        self.manner.missed = missed;
+        self.policy.missed = missed;
         self
     }
 
@@ -86,7 +86,7 @@ impl Schedule {
     ///
     /// It has no effect with [`When::after`].
     pub const fn at_least_once(mut self) -> Self {
-        self.manner.repeat = Repeat::Unfinished;
+        self.policy.repeat = Repeat::Unfinished;
         self
     }
 
@@ -216,7 +216,7 @@ impl Schedule {
             client,
             name,
             when,
-            manner,
+            policy,
             jitter,
             initial_delay,
             max_restarts,
@@ -230,7 +230,7 @@ impl Schedule {
         let journal = Journal::new(client.shared(), &name);
         Arc::new(Plan {
             when,
-            manner,
+            policy,
             jitter,
             initial_delay,
             max_restarts,

@@ -12,7 +12,7 @@ use simba_backend::{
 };
 use simba_core::{
     Term, TermId,
-    schedule::{Agenda, Calendar, Manner, Missed, Pause, Step, Verdict},
+    schedule::{Agenda, Calendar, Missed, Pause, Policy, Step, Verdict},
 };
 
 use super::{
@@ -122,10 +122,10 @@ impl World {
         self.options.schedule_ms > 0 && name == SCHEDULED
     }
 
-    fn manner(&self) -> Manner {
+    fn policy(&self) -> Policy {
         let repeat = if self.options.at_least_once == 1 { Repeat::Unfinished } else { Repeat::Never };
         let most = NonZeroU32::new(u32::try_from(self.options.seed % 3).unwrap_or(0));
-        Manner { missed: most.map_or(Missed::Once, Missed::UpTo), repeat }
+        Policy { missed: most.map_or(Missed::Once, Missed::UpTo), repeat }
     }
 
     /// Whether the term's work is in a run, or is no schedule.
@@ -268,7 +268,7 @@ impl World {
     }
 
     fn record(&mut self, entry: LedgerCall, session: SessionId, grant: &Grant) -> LedgerReply {
-        let repeat = self.manner().repeat;
+        let repeat = self.policy().repeat;
         let (_, now) = self.store.now(self.at);
         let (store, model) = (&mut self.store.store, &mut self.store.model);
         let wall = PlannedInstant::from_millis(self.at / 1_000_000).unwrap_or(PlannedInstant::MAX);
@@ -315,13 +315,13 @@ impl World {
     }
 
     fn told(&mut self, node: usize, entry: LedgerCall, told: LedgerReply) {
-        let (manner, period) = (self.manner(), self.options.schedule_ms);
+        let (policy, period) = (self.policy(), self.options.schedule_ms);
         let Some(term) = self.nodes[node].runner.as_ref().map(|runner| runner.term.clone()) else { return };
         let (valid, now) = (self.read(node, &term), self.wall_clock(node));
         let Some(runner) = &mut self.nodes[node].runner else { return };
         match (entry, told, &mut runner.agenda) {
             (LedgerCall::Last, LedgerReply::Last(last), place @ None) => {
-                *place = Some(Agenda::new(Grid(period), manner, term.token(), last));
+                *place = Some(Agenda::new(Grid(period), policy, term.token(), last));
                 self.read_pause(node);
             }
             (LedgerCall::Pause(asked_at), LedgerReply::Pause(version, pause), Some(agenda)) => {

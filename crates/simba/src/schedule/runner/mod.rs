@@ -19,7 +19,7 @@
 mod ledger;
 
 use simba_backend::{PlannedInstant, Roughly};
-use simba_core::schedule::{Agenda, Calendar, LastRun, Manner, RecordedPlan, Run, RunEnd, RunOutcome, Step};
+use simba_core::schedule::{Agenda, Calendar, LastRun, Policy, RecordedPlan, Run, RunEnd, RunOutcome, Step};
 use simba_schedule::When;
 use std::{
     sync::{Arc, Mutex},
@@ -52,7 +52,7 @@ const AHEAD: u64 = 60_000;
 /// What a schedule is made of.
 pub(super) struct Plan<R> {
     pub(super) when: When,
-    pub(super) manner: Manner,
+    pub(super) policy: Policy,
     pub(super) jitter: Duration,
     pub(super) initial_delay: Option<Duration>,
     pub(super) max_restarts: Option<u32>,
@@ -146,7 +146,7 @@ impl<R: Runs> Lead<'_, R> {
                 Some(Run::of_claim(LastRun::read(last, Some(&self.plan.when))?, last.token))
             }),
         );
-        let mut agenda = Agenda::new(self.plan.when.clone(), self.plan.manner, self.term.token(), last);
+        let mut agenda = Agenda::new(self.plan.when.clone(), self.plan.policy, self.term.token(), last);
         if let Some(planned) = last.and_then(|last| agenda.cut_off(last)) {
             self.publish(Event::RunCutOff { name: self.term.name().clone(), planned });
         }

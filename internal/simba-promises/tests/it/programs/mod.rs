@@ -4,6 +4,7 @@
 //! Only assertions on the wording of messages were taken out. If one of these no longer compiles, programs of users do not
 //! either: put the old function or type back beside the new one, and leave this text as it is.
 #![allow(unused, reason = "documentation shows how to call something, and seldom uses the result")]
+#![allow(deprecated, reason = "a deprecated item must keep working")]
 
 mod added_in_738f9b85;
 mod added_in_7b17a35;

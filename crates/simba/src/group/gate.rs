@@ -15,7 +15,7 @@
 //! between their readings, and the one who read later looked after that: it has seen the slot of the other, who keeps it until its
 //! last work is out, and loses it only with its session and all partitions. So it was not admitted.
 //!
-//! An admission is the term of the slot. The work of a partition begins only if its own term belongs to the same session; until
+//! The gate holds the term of the admitted slot. The work of a partition begins only if its own term belongs to the same session; until
 //! then it holds the lease and waits.
 //!
 //! # Its limits
@@ -28,9 +28,9 @@ use crate::election::Term;
 
 /// The slot with which a member was admitted last, for the work of its partitions to wait for.
 #[derive(Clone, Default)]
-pub(super) struct Admission(Arc<watch::Sender<Option<Term>>>);
+pub(super) struct Gate(Arc<watch::Sender<Option<Term>>>);
 
-impl Admission {
+impl Gate {
     pub(super) fn grant(&self, slot: &Term) {
         if !self.is_of(slot) {
             self.0.send_replace(Some(slot.clone()));

@@ -1,9 +1,9 @@
-//! One connection for one call at a time, opened when a call needs it.
+//! A pool of one connection, which serves one call at a time and is opened when a call needs it.
 //!
 //! A call checks the connection out, and returns it only when it has finished. A call that is dropped or times out closes its
 //! connection. So no call reads the late answer of another, and the next one looks for the primary again.
 //!
-//! A store supplies a [`Connector`]. The slot waits for its turn, closes idle connections, notices half-open ones, hedges
+//! A store supplies a [`Connector`]. The pool queues calls, closes idle connections, notices half-open ones, hedges
 //! keep-alives, lets slow logins finish, and keeps all connections on one primary.
 //!
 //! On a slow link a call may fit its limit only without a login. Then one timeout would cause the next, forever. So if a call got no reply
@@ -26,7 +26,7 @@ use super::{
     call::Deadline,
     failure::no_answer,
     hosts::Hosts,
-    kept::{Kept, Stays, Turn},
+    kept::{Kept, KeptGuard, Stays},
     late_login::{LateLogin, WAITS},
     line::Line,
     primary::Primary,
@@ -80,7 +80,7 @@ pub trait Connector: Send + Sync + 'static {
 
 /// The connection for one kind of calls. Clones share it.
 #[derive(Debug)]
-pub struct Slot<C: Connector>(Arc<Inner<C>>);
+pub struct Pool<C: Connector>(Arc<Inner<C>>);
 
 struct Inner<C: Connector> {
     connector: Arc<C>,
@@ -102,14 +102,14 @@ struct Open<T> {
     epoch: u64,
 }
 
-impl<C: Connector> Clone for Slot<C> {
+impl<C: Connector> Clone for Pool<C> {
     fn clone(&self) -> Self {
         Self(Arc::clone(&self.0))
     }
 }
 
-impl<C: Connector> Slot<C> {
-    /// A slot without a connection.
+impl<C: Connector> Pool<C> {
+    /// A pool without a connection.
     pub fn new(connector: &Arc<C>, stays: Stays) -> Self {
         let kept = Kept::new(&connector.link().line, stays);
         Self(Arc::new(Inner {
@@ -129,7 +129,7 @@ impl<C: Connector> Slot<C> {
     /// Whether no call runs on the connection.
     #[must_use]
     pub fn is_free(&self) -> bool {
-        self.0.kept.try_turn().is_some()
+        self.0.kept.try_lock().is_some()
     }
 
     /// Waits for the connection, or opens one.
@@ -138,24 +138,24 @@ impl<C: Connector> Slot<C> {
     /// A failure without effect.
     pub async fn checkout(&self, deadline: Deadline) -> Result<Checkout<'_, C>, Failure> {
         let (connector, is_unanswered) = (&*self.0.connector, &self.0.is_unanswered);
-        let turn = timeout_at(deadline.0, self.0.kept.turn()).await;
-        let mut turn = turn.map_err(|_| connector.timed_out(Effect::None))?;
-        if let Some(mut open) = turn.take().filter(|open| open.epoch == connector.link().primary.epoch())
+        let guard = timeout_at(deadline.0, self.0.kept.lock()).await;
+        let mut guard = guard.map_err(|_| connector.timed_out(Effect::None))?;
+        if let Some(mut open) = guard.take().filter(|open| open.epoch == connector.link().primary.epoch())
             // Half of the time remains for another connection.
-            && timeout(deadline.left() / 2, C::is_open(&mut open.connection, turn.pause())).await == Ok(true)
+            && timeout(deadline.left() / 2, C::is_open(&mut open.connection, guard.pause())).await == Ok(true)
         {
-            return Ok(Checkout { connector, is_unanswered, turn, open });
+            return Ok(Checkout { connector, is_unanswered, guard, open });
         }
         let before: Duration = deadline.left();
         // In a box, because every call would carry its size.
         let open = Box::pin(self.connect(deadline)).await?;
         let was_slow: bool = deadline.left() < before - before / 8;
         if was_slow && is_unanswered.fetch_not(Ordering::Relaxed) {
-            turn.expect_call(WAITS);
-            turn.put(open);
+            guard.expect_call(WAITS);
+            guard.put(open);
             return Err(connector.timed_out(Effect::None));
         }
-        Ok(Checkout { connector, is_unanswered, turn, open })
+        Ok(Checkout { connector, is_unanswered, guard, open })
     }
 
     async fn connect(&self, deadline: Deadline) -> Result<Open<C::Connection>, Failure> {
@@ -202,21 +202,21 @@ impl<C: Connector> Slot<C> {
         Ok(answer)
     }
 
-    /// Uses the connection of another slot from now on, if it has one. Waits for running calls.
+    /// Uses the connection of another pool from now on, if it has one. Waits for running calls.
     pub async fn adopt(&self, from: &Self) {
-        let taken = from.0.kept.turn().await.take();
+        let taken = from.0.kept.lock().await.take();
         if let Some(open) = taken {
-            self.0.kept.turn().await.put(open);
+            self.0.kept.lock().await.put(open);
         }
     }
 
     /// Looks at the connection if it is open and idle, and keeps it open for a call that comes within `expected`.
     pub fn with_idle<T>(&self, expected: Duration, look: impl FnOnce(&C::Connection) -> T) -> Option<T> {
-        let mut turn = self.0.kept.try_turn()?;
-        let open = turn.take()?;
+        let mut guard = self.0.kept.try_lock()?;
+        let open = guard.take()?;
         let seen = look(&open.connection);
-        turn.expect_call(expected);
-        turn.put(open);
+        guard.expect_call(expected);
+        guard.put(open);
         Some(seen)
     }
 }
@@ -227,16 +227,16 @@ pub struct Checkout<'a, C: Connector> {
     connector: &'a C,
     is_unanswered: &'a AtomicBool,
     open: Open<C::Connection>,
-    turn: Turn<Open<C::Connection>>,
+    guard: KeptGuard<Open<C::Connection>>,
 }
 
 impl<C: Connector> Checkout<'_, C> {
-    /// Returns the connection to its slot if the outcome of the call allows it.
+    /// Returns the connection to its pool if the outcome of the call allows it.
     ///
     /// # Errors
     /// The call has failed or timed out, or its server is not the primary any more.
     pub fn finish<T>(self, outcome: Result<Result<T, C::Error>, Elapsed>) -> Result<T, Failure> {
-        let Self { connector, is_unanswered, open, mut turn } = self;
+        let Self { connector, is_unanswered, open, mut guard } = self;
         is_unanswered.fetch_and(outcome.is_err(), Ordering::Relaxed);
         let is_replaced = |server| connector.link().primary.has_replaced(server);
         match outcome {
@@ -246,13 +246,13 @@ impl<C: Connector> Checkout<'_, C> {
                 Err(Failure::new(FailureKind::Unreachable, Effect::Unknown, text))
             }
             Ok(Ok(answer)) => {
-                turn.put(open);
+                guard.put(open);
                 Ok(answer)
             }
             Ok(Err(error)) => {
                 let (failure, is_reusable) = connector.failed(error);
                 if is_reusable {
-                    turn.put(open);
+                    guard.put(open);
                 }
                 Err(failure)
             }
@@ -310,12 +310,12 @@ mod tests {
 
     /// Which calls succeed, if they take so many milliseconds and are `pause` apart.
     async fn succeed<const N: usize>(login: u64, calls: [u64; N], pause: Duration) -> Vec<bool> {
-        let slot = Slot::new(&Arc::new(Server(Link::default(), login)), Stays::Briefly);
+        let pool = Pool::new(&Arc::new(Server(Link::default(), login)), Stays::Briefly);
         let mut results = Vec::new();
         for millis in calls {
             let deadline = Deadline::after(LIMIT);
             let call = async {
-                let open = slot.checkout(deadline).await?;
+                let open = pool.checkout(deadline).await?;
                 sleep(Duration::from_millis(millis)).await;
                 open.finish(Ok(Ok(())))
             };
