@@ -41,20 +41,20 @@ macro_rules! with_calls {
     };
 }
 
-/// Implements the methods that need no call to the store, by those of another backend.
+/// Implements the methods that need no call to the store, by those of another backend, which implements `$contract`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! forward_properties {
-    ($self:ident => $inner:expr) => {
+    ($self:ident => $inner:expr, $contract:ident) => {
         $crate::forward_properties! {
-            $self => $inner,
+            $self => $inner, $contract;
             capabilities: $crate::Capabilities, profile: $crate::Profile, overlaps_from: Option<usize>, keeps_queues: bool,
             raises_tokens: bool, turnstile: Option<$crate::SharedTurnstile>, schema: Option<$crate::Schema>
         }
     };
-    ($self:ident => $inner:expr, $($name:ident: $type:ty),*) => {$(
+    ($self:ident => $inner:expr, $contract:ident; $($name:ident: $type:ty),*) => {$(
         fn $name(&$self) -> $type {
-            $crate::Backend::$name($inner)
+            $crate::$contract::$name($inner)
         }
     )*};
 }
@@ -100,7 +100,7 @@ macro_rules! forward_properties {
 #[macro_export]
 macro_rules! forward_calls {
     () => {
-        $crate::forward_properties!(self => &self.inner());
+        $crate::forward_properties!(self => &self.inner(), Backend);
         $crate::with_calls!([$crate::forward_calls] '_);
     };
     ($self:ident, $limit:ident; $($name:ident($($arg:ident: $type:ty),*) -> $reply:ty $(= $default:expr)?;)*) => {$(

@@ -73,7 +73,7 @@ pub trait DynBackend: fmt::Debug + Send + Sync + 'static {
 
 impl<B: Backend> DynBackend for B {
     crate::with_calls!([boxed] 'a);
-    crate::forward_properties!(self => self);
+    crate::forward_properties!(self => self, Backend);
 
     fn examine(&self, limit: Duration) -> BoxFuture<'_, Examination> {
         Box::pin(Backend::examine(self, limit))

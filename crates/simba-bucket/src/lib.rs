@@ -22,3 +22,9 @@ pub use simba_store::UrlError;
 
 /// The backend for a bucket.
 pub type BucketBackend = simba_observed::Observed<Bucket>;
+
+/// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.
+#[must_use]
+pub fn into_dyn(store: BucketBackend) -> std::sync::Arc<dyn simba_backend::DynBackend> {
+    std::sync::Arc::new(store)
+}

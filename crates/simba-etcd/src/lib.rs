@@ -71,3 +71,9 @@ mod watches;
 pub use backend::EtcdBackend;
 pub use config::EtcdConfig;
 pub use simba_store::UrlError;
+
+/// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.
+#[must_use]
+pub fn into_dyn(store: EtcdBackend) -> std::sync::Arc<dyn simba_backend::DynBackend> {
+    std::sync::Arc::new(store)
+}

@@ -23,3 +23,9 @@ pub use simba_store::UrlError;
 
 /// The backend for a Kubernetes namespace.
 pub type KubernetesBackend = simba_observed::Observed<Leases>;
+
+/// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.
+#[must_use]
+pub fn into_dyn(store: KubernetesBackend) -> std::sync::Arc<dyn simba_backend::DynBackend> {
+    std::sync::Arc::new(store)
+}

@@ -14,3 +14,9 @@ mod store;
 pub use backend::MemoryBackend;
 pub use records::Records;
 pub use store::Store;
+
+/// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.
+#[must_use]
+pub fn into_dyn(store: MemoryBackend) -> std::sync::Arc<dyn simba_backend::DynBackend> {
+    std::sync::Arc::new(store)
+}

@@ -49,3 +49,9 @@ pub use backend::RedisBackend;
 pub use config::{RedisConfig, Tokens};
 pub use redis;
 pub use simba_store::UrlError;
+
+/// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.
+#[must_use]
+pub fn into_dyn(store: RedisBackend) -> std::sync::Arc<dyn simba_backend::DynBackend> {
+    std::sync::Arc::new(store)
+}

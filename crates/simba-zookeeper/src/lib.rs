@@ -80,3 +80,9 @@ pub use backend::ZooKeeperBackend;
 pub use config::ZooKeeperConfig;
 pub use simba_store::UrlError;
 pub use zookeeper_client;
+
+/// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.
+#[must_use]
+pub fn into_dyn(store: ZooKeeperBackend) -> std::sync::Arc<dyn simba_backend::DynBackend> {
+    std::sync::Arc::new(store)
+}

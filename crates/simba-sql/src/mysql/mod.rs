@@ -56,3 +56,9 @@ pub use backend::MysqlBackend;
 pub use config::MysqlConfig;
 pub use mysql_async;
 pub use simba_store::UrlError;
+
+/// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.
+#[must_use]
+pub fn into_dyn(store: MysqlBackend) -> std::sync::Arc<dyn simba_backend::DynBackend> {
+    std::sync::Arc::new(store)
+}

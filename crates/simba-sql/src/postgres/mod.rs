@@ -62,3 +62,9 @@ pub use backend::PostgresBackend;
 pub use config::PostgresConfig;
 pub use simba_store::UrlError;
 pub use tokio_postgres;
+
+/// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.
+#[must_use]
+pub fn into_dyn(store: PostgresBackend) -> std::sync::Arc<dyn simba_backend::DynBackend> {
+    std::sync::Arc::new(store)
+}

@@ -67,3 +67,9 @@ pub use backend::SqliteBackend;
 pub use clock::StoreClock;
 pub use config::{Sharing, SqliteConfig, UrlError};
 pub use rusqlite;
+
+/// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.
+#[must_use]
+pub fn into_dyn(store: SqliteBackend) -> std::sync::Arc<dyn simba_backend::DynBackend> {
+    std::sync::Arc::new(store)
+}

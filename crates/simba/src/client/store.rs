@@ -40,19 +40,19 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
         #[cfg(feature = "sqlite")]
         Some("sqlite") => sqlite(url, options),
         #[cfg(feature = "postgres")]
-        Some("postgres") => servers::open::<simba_sql::postgres::PostgresBackend>(url, options),
+        Some("postgres") => servers::open(url, options, simba_sql::postgres::into_dyn),
         #[cfg(feature = "mysql")]
-        Some("mysql") => servers::open::<simba_sql::mysql::MysqlBackend>(url, options),
+        Some("mysql") => servers::open(url, options, simba_sql::mysql::into_dyn),
         #[cfg(feature = "redis")]
-        Some("redis") => servers::open::<simba_redis::RedisBackend>(url, options),
+        Some("redis") => servers::open(url, options, simba_redis::into_dyn),
         #[cfg(feature = "etcd")]
-        Some("etcd") => servers::open::<simba_etcd::EtcdBackend>(url, options),
+        Some("etcd") => servers::open(url, options, simba_etcd::into_dyn),
         #[cfg(feature = "zookeeper")]
-        Some("zookeeper") => servers::open::<simba_zookeeper::ZooKeeperBackend>(url, options),
+        Some("zookeeper") => servers::open(url, options, simba_zookeeper::into_dyn),
         #[cfg(feature = "kubernetes")]
-        Some("kubernetes") => servers::open::<simba_kubernetes::KubernetesBackend>(url, options),
+        Some("kubernetes") => servers::open(url, options, simba_kubernetes::into_dyn),
         #[cfg(feature = "bucket")]
-        Some("bucket") => servers::open::<simba_bucket::BucketBackend>(url, options),
+        Some("bucket") => servers::open(url, options, simba_bucket::into_dyn),
         _ => {
             let shown: String = scheme.chars().take(40).collect();
             let why = if kind.is_some() {
@@ -109,7 +109,7 @@ fn memory(rest: &str) -> Result<Arc<dyn DynBackend>, Error> {
     if !rest.is_empty() {
         return Err(refuse("a memory store takes no name, because each one is new; write memory:".into()));
     }
-    Ok(Arc::new(simba_memory::MemoryBackend::new(|| BootClock.now().as_nanos())))
+    Ok(simba_memory::into_dyn(simba_memory::MemoryBackend::new(|| BootClock.now().as_nanos())))
 }
 
 #[cfg(feature = "sqlite")]
@@ -119,7 +119,8 @@ fn sqlite(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBackend>, Erro
         return Err(refuse("a SQLite URL takes no user or host; write sqlite:/absolute/path.db".into()));
     }
     let config = configured!(simba_sql::sqlite::SqliteConfig, url, options, create);
-    Ok(Arc::new(simba_sql::sqlite::SqliteBackend::new(config.sharing(options.sqlite_sharing))?))
+    let store = simba_sql::sqlite::SqliteBackend::new(config.sharing(options.sqlite_sharing))?;
+    Ok(simba_sql::sqlite::into_dyn(store))
 }
 
 #[cfg(test)]

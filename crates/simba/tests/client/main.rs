@@ -28,6 +28,8 @@ mod nights;
 mod observed;
 mod plain;
 mod progress;
+#[cfg(all(feature = "macros", feature = "cron"))]
+mod refused;
 mod registry;
 mod rules;
 mod schedules;

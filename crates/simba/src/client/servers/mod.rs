@@ -6,8 +6,8 @@ mod same_store;
 use simba_backend::DynBackend;
 use std::sync::{Arc, Mutex};
 
-use self::reload::ReloadingStore;
 pub use self::reload::ServerStore;
+use self::reload::{IntoDyn, OpenStore, ReloadingStore};
 use super::{store_options::StoreOptions, store_url::KINDS};
 use crate::{error::Error, wait::lock};
 
@@ -31,7 +31,7 @@ pub fn register_store<S: ServerStore>(scheme: &'static str) -> Result<(), Error>
         );
         return Err(Error::Url(text.into()));
     }
-    stores.push((scheme, open::<S>));
+    stores.push((scheme, |url, options| open::<S>(url, options, |store| Arc::new(store))));
     Ok(())
 }
 
@@ -40,9 +40,12 @@ pub(super) fn registered(scheme: &str) -> Option<Open> {
 }
 
 /// Returns the store at the URL of a server, without connecting to it.
-pub(super) fn open<S: ServerStore>(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBackend>, Error> {
-    let store = S::at(url, options, None)?;
-    Ok(Arc::new(ReloadingStore::new(store, url, options)))
+pub(super) fn open<S: ServerStore>(
+    url: &str,
+    options: &StoreOptions,
+    into_dyn: IntoDyn<S>,
+) -> Result<Arc<dyn DynBackend>, Error> {
+    Ok(ReloadingStore::wrap(OpenStore::at(url, options, None, into_dyn)?, options))
 }
 
 #[cfg(feature = "postgres")]

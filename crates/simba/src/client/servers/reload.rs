@@ -4,9 +4,12 @@
 //!
 //! An operator may write the new URL before or after changing the password on the server. So the old URL stays in use until the store
 //! refuses it, and the new one replaces it only after a call with it has succeeded. Sessions live in the store, so they continue.
+//!
+//! Only [`OpenStore::at`] knows the store's type, so the rest is compiled once for all stores.
 
 use simba_backend::{
-    Backend, Effect, Examination, Failure, FailureKind, HintSink, InspectQuery, SchemaState,
+    Backend, BoxFuture, DynBackend, Effect, Examination, Failure, FailureKind, HintSink, InspectQuery,
+    SchemaState,
 };
 use simba_core::Instant;
 use std::{fmt, future::Future, sync::Arc, time::Duration};
@@ -36,23 +39,48 @@ pub trait ServerStore: Backend + Clone {
     fn at(url: &str, options: &StoreOptions, before: Option<&Self>) -> Result<Self, Error>;
 }
 
+type Store = Arc<dyn DynBackend>;
+
+/// Erases the type of a store. The crate that defines this function compiles the store's futures.
+pub(super) type IntoDyn<S> = fn(S) -> Store;
+
+/// Opens another URL of the same type of store. With `true`, the new store takes over the sessions of the old one.
+type Reopen = Box<dyn Fn(&str, &StoreOptions, bool) -> Result<OpenStore, Error> + Send + Sync>;
+
 /// A store, and the URL that led to it.
-struct OpenStore<S> {
+pub(super) struct OpenStore {
     url: String,
-    store: S,
+    store: Store,
+    reopen: Reopen,
 }
 
-pub(super) struct ReloadingStore<S>(Arc<Source<S>>);
+impl OpenStore {
+    pub(super) fn at<S: ServerStore>(
+        url: &str,
+        options: &StoreOptions,
+        before: Option<&S>,
+        into_dyn: IntoDyn<S>,
+    ) -> Result<Self, Error> {
+        let typed = S::at(url, options, before)?;
+        let store = into_dyn(typed.clone());
+        let reopen: Reopen = Box::new(move |url, options, inherits| {
+            Self::at(url, options, inherits.then_some(&typed), into_dyn)
+        });
+        Ok(Self { url: url.to_owned(), store, reopen })
+    }
+}
 
-struct Source<S> {
+pub(super) struct ReloadingStore(Arc<Source>);
+
+struct Source {
     options: StoreOptions,
     /// The one that the store has accepted last.
-    current: watch::Sender<Arc<OpenStore<S>>>,
+    current: watch::Sender<Arc<OpenStore>>,
     /// When the URL was read last. Locked while it is being read and tested.
     last_read: tokio::sync::Mutex<Option<Instant>>,
 }
 
-impl<S: fmt::Debug> fmt::Debug for ReloadingStore<S> {
+impl fmt::Debug for ReloadingStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.current.borrow().store.fmt(f)
     }
@@ -65,16 +93,16 @@ fn is_refusal(failure: &Failure) -> bool {
     kind && failure.effect == Effect::None
 }
 
-impl<S: ServerStore> Source<S> {
-    fn current(&self) -> Arc<OpenStore<S>> {
+impl Source {
+    fn current(&self) -> Arc<OpenStore> {
         Arc::clone(&self.current.borrow())
     }
 
     /// Uses the URL as it is now, if the store accepts it. Returns the store to use instead of the one that was refused, if there is one.
     /// An error says why the new URL cannot be used.
-    async fn reload(self: Arc<Self>, refused: Arc<OpenStore<S>>) -> Result<Option<S>, String> {
+    async fn reload(self: Arc<Self>, refused: Arc<OpenStore>) -> Result<Option<Store>, String> {
         let other =
-            |current: Arc<OpenStore<S>>| (!Arc::ptr_eq(&current, &refused)).then(|| current.store.clone());
+            |current: Arc<OpenStore>| (!Arc::ptr_eq(&current, &refused)).then(|| current.store.clone());
         if let Some(store) = other(self.current()) {
             return Ok(Some(store));
         }
@@ -85,14 +113,14 @@ impl<S: ServerStore> Source<S> {
         }
         *last_read = Some(now);
         let Some(next) = self.changed(&refused).await? else { return Ok(None) };
-        if accepts(&next.store).await {
+        if accepts(&*next.store).await {
             self.current.send_replace(next);
         }
         Ok(other(self.current()))
     }
 
     /// The store at the URL as it is now; `None` if the URL is the same.
-    async fn changed(&self, before: &OpenStore<S>) -> Result<Option<Arc<OpenStore<S>>>, String> {
+    async fn changed(&self, before: &OpenStore) -> Result<Option<Arc<OpenStore>>, String> {
         let Some(read) = self.options.renewed_url.clone() else { return Ok(None) };
         let unreadable = |why: &dyn fmt::Display| format!("cannot reload the store URL: {why}");
         let url = tokio::task::spawn_blocking(move || (read.0)()).await;
@@ -101,19 +129,19 @@ impl<S: ServerStore> Source<S> {
         if url == before.url {
             return Ok(None);
         }
-        let open = |before| S::at(&url, &self.options, before).map_err(|error| error.to_string());
+        let open =
+            |inherits| (before.reopen)(&url, &self.options, inherits).map_err(|error| error.to_string());
         if !is_same_store(&url, &before.url) {
             // A file that is just being written may hold half a URL.
-            open(None)?;
+            open(false)?;
             return Err("the URL now points to a different store or has different parameters; restart this node to use it".into());
         }
-        let store = open(Some(&before.store))?;
-        Ok(Some(Arc::new(OpenStore { url, store })))
+        Ok(Some(Arc::new(open(true)?)))
     }
 }
 
 /// Whether the store accepts the login. A session may have to create the tables.
-async fn accepts(store: &impl Backend) -> bool {
+async fn accepts(store: &dyn DynBackend) -> bool {
     let one = InspectQuery { prefix: String::new(), after: None, limit: 1 };
     match store.check_schema(TEST).await {
         Ok(SchemaState::Missing) => true,
@@ -122,24 +150,17 @@ async fn accepts(store: &impl Backend) -> bool {
     }
 }
 
-impl<S: ServerStore> ReloadingStore<S> {
-    pub(super) fn new(store: S, url: &str, options: &StoreOptions) -> Self {
-        Self(Arc::new(Source {
-            options: options.clone(),
-            current: watch::Sender::new(Arc::new(OpenStore { url: url.to_owned(), store })),
-            last_read: tokio::sync::Mutex::default(),
-        }))
-    }
-
-    fn inner(&self) -> S {
-        self.0.current.borrow().store.clone()
+impl ReloadingStore {
+    pub(super) fn wrap(first: OpenStore, options: &StoreOptions) -> Store {
+        let (options, current) = (options.clone(), watch::Sender::new(Arc::new(first)));
+        Arc::new(Self(Arc::new(Source { options, current, last_read: tokio::sync::Mutex::default() })))
     }
 
     /// Makes a call. If the store refuses it, and accepts the URL as it is now, makes it again within the same limit.
     async fn around<T: Send, F>(
         &self,
         limit: Duration,
-        act: impl Fn(S, Duration) -> F + Send,
+        act: impl Fn(Store, Duration) -> F + Send,
     ) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>> + Send,
@@ -162,27 +183,40 @@ impl<S: ServerStore> ReloadingStore<S> {
     }
 }
 
-impl<S: ServerStore> Backend for ReloadingStore<S> {
-    simba_backend::forward_calls!();
+macro_rules! reloading_calls {
+    ($self:ident, $limit:ident; $($name:ident($($arg:ident: $type:ty),*) -> $reply:ty $(= $default:expr)?;)*) => {$(
+        fn $name<'a>(&'a $self, $($arg: $type,)* $limit: Duration) -> BoxFuture<'a, Result<$reply, Failure>> {
+            Box::pin($self.around($limit, move |store, limit| async move { store.$name($($arg,)* limit).await }))
+        }
+    )*};
+}
 
-    async fn examine(&self, limit: Duration) -> Examination {
-        let examined = caught(self.inner().examine(limit)).await;
-        examined.unwrap_or_else(|panic| Examination::failed(of_store(&panic).message, ""))
+impl DynBackend for ReloadingStore {
+    simba_backend::with_calls!([reloading_calls] 'a);
+    simba_backend::forward_properties!(self => &*self.0.current().store, DynBackend);
+
+    fn examine(&self, limit: Duration) -> BoxFuture<'_, Examination> {
+        Box::pin(async move {
+            let examined = caught(self.0.current().store.examine(limit)).await;
+            examined.unwrap_or_else(|panic| Examination::failed(of_store(&panic).message, ""))
+        })
     }
 
     /// Moves to the new store after a reload. A store joins queues only while its own watch listens.
-    async fn watch(&self, sink: HintSink) -> Failure {
-        let mut stores = self.0.current.subscribe();
-        loop {
-            let used = Arc::clone(&stores.borrow_and_update());
-            let ended = tokio::select! {
-                ended = caught(used.store.watch(sink.clone())) => ended.unwrap_or_else(|panic| of_store(&panic)),
-                _ = stores.changed() => continue,
-            };
-            if is_refusal(&ended) {
-                drop(Arc::clone(&self.0).reload(used).await);
+    fn watch(&self, sink: HintSink) -> BoxFuture<'_, Failure> {
+        Box::pin(async move {
+            let mut stores = self.0.current.subscribe();
+            loop {
+                let used = Arc::clone(&stores.borrow_and_update());
+                let ended = tokio::select! {
+                    ended = caught(used.store.watch(sink.clone())) => ended.unwrap_or_else(|panic| of_store(&panic)),
+                    _ = stores.changed() => continue,
+                };
+                if is_refusal(&ended) {
+                    drop(Arc::clone(&self.0).reload(used).await);
+                }
+                return ended;
             }
-            return ended;
-        }
+        })
     }
 }

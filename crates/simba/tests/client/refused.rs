@@ -1,6 +1,6 @@
-//! What must not compile, with what the compiler says of it. The library is the one that cargo has built for this test.
+//! Attributes that must not compile, with what the compiler says of them. The library is the one that cargo has built for this test.
 //!
-//! After a change of the messages, `SIMBA_ACCEPT=1 cargo test -p simba-macros --test refused` writes the new ones.
+//! After a change of the messages, `SIMBA_ACCEPT=1 cargo test -p simba-lease --features macros,cron --test client refused` writes the new ones.
 
 use std::{
     env, fs,
