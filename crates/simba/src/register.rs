@@ -10,7 +10,6 @@ use simba_backend::{Claim, Claimed, Effect, Grant, LeaseName, PlannedInstant, Re
 
 use crate::{
     client::Simba,
-    driver::{LedgerCall, LedgerReply},
     error::Error,
     lock::{LockError, LockTerm},
 };
@@ -24,27 +23,20 @@ pub(crate) enum Unwritten {
 }
 
 pub(crate) async fn read(client: &Simba, name: &LeaseName) -> Result<Option<PlannedInstant>, Error> {
-    match client.shared().ledger(LedgerCall::LastClaim(name.clone())).await? {
-        LedgerReply::LastClaim(last) => Ok(last.map(|claim| claim.planned)),
-        LedgerReply::Claimed(_) | LedgerReply::PauseChanged | LedgerReply::Finished => Ok(None),
-    }
+    Ok(client.shared().last_claim(name.clone()).await?.map(|claim| claim.planned))
 }
 
 pub(crate) async fn write(held: &LockTerm, number: PlannedInstant) -> Result<(), Unwritten> {
     let grant = Grant { name: held.name().clone(), token: held.token() };
-    let claim = || LedgerCall::Claim(grant.clone(), number, Repeat::Never);
-    let shared = held.term().shared();
-    let claimed = match shared.ledger(claim()).await {
+    let claim = || held.term().shared().claim(grant.clone(), number, Repeat::Never);
+    let claimed = match claim().await {
         // Nobody knows whether it was done, and the same claim again tells.
-        Err(failure) if failure.effect != Effect::None => shared.ledger(claim()).await,
+        Err(failure) if failure.effect != Effect::None => claim().await,
         reply => reply,
     };
     match claimed.map_err(|failure| Unwritten::Failed(Error::from(failure).into()))? {
-        LedgerReply::Claimed(Claimed::Granted) => Ok(()),
-        LedgerReply::Claimed(Claimed::Refused(claim)) => Err(Unwritten::Refused(claim)),
-        LedgerReply::Claimed(Claimed::NotOwner)
-        | LedgerReply::LastClaim(_)
-        | LedgerReply::PauseChanged
-        | LedgerReply::Finished => Err(Unwritten::Failed(held.lost(held.revoked().await))),
+        Claimed::Granted => Ok(()),
+        Claimed::Refused(claim) => Err(Unwritten::Refused(claim)),
+        Claimed::NotOwner => Err(Unwritten::Failed(held.lost(held.revoked().await))),
     }
 }

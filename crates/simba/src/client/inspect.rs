@@ -1,12 +1,14 @@
 //! Looking at the store's leases, and freeing them in an incident.
 
 use simba_backend::{
-    DynBackend, Effect, Failure, FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten,
-    Identity, InspectQuery, Inspection, LeaseName, LeaseRecord, PlannedInstant, SessionId, StoreId,
+    BoxFuture, Claim, DynBackend, Effect, Failure, FailureKind, FencingToken, Finding, Forced, ForgetQuery,
+    Forgotten, Identity, InspectQuery, Inspection, LeaseName, LeaseRecord, PlannedInstant, SessionId,
+    StoreId,
 };
 use simba_core::Instant;
 use std::{
     fmt,
+    future::Future,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -15,7 +17,7 @@ use tokio::{runtime::Handle, sync::oneshot};
 use super::{handle::Simba, store};
 use crate::{
     clock::{BootClock, Clock},
-    driver::{AdminCall, AdminReply, Input, new_store_id},
+    driver::new_store_id,
     error::Error,
     runtime,
     user_code::caught_call,
@@ -179,10 +181,7 @@ impl Inspector {
     }
 
     async fn identify(&self, new: Option<StoreId>) -> Result<Identity, Error> {
-        match self.make(AdminCall::Identify(new)).await? {
-            AdminReply::Identified(identity) => Ok(identity),
-            _ => Err(Error::Closed),
-        }
+        self.call(async move |store, limit| store.identify(new, limit).await).await
     }
 
     /// Returns one page of leases, sorted by name.
@@ -193,10 +192,8 @@ impl Inspector {
     /// # Cancel safety
     /// You may drop the future at any time. It changes nothing.
     pub async fn page(&self, query: InspectQuery) -> Result<Inspection, Error> {
-        match self.call(AdminCall::List(query)).await? {
-            AdminReply::Listed(page) => Ok(page),
-            _ => Err(Error::Closed),
-        }
+        let page = self.call(async move |store, limit| store.inspect(&query, limit).await).await;
+        self.check_listing(page).await
     }
 
     /// Returns every lease whose name begins with `prefix`, or all leases if it is empty. The store is read page by page, so
@@ -247,10 +244,8 @@ impl Inspector {
     /// # Cancel safety
     /// As for [`page`](Self::page).
     pub async fn blockers(&self, lease: Option<&str>) -> Result<Vec<Finding>, Error> {
-        match self.call(AdminCall::Blockers(lease.map(LeaseName::stored).transpose()?)).await? {
-            AdminReply::Blockers(found) => Ok(found),
-            _ => Err(Error::Closed),
-        }
+        let lease = lease.map(LeaseName::stored).transpose()?;
+        self.checked_call(async move |store, limit| store.blockers(lease.as_ref(), limit).await).await
     }
 }
 
@@ -268,10 +263,8 @@ impl Inspector {
     /// # Cancel safety
     /// If you drop the future, the lease may or may not have been released. You can safely repeat the call.
     pub async fn force_release(&self, name: &str, token: FencingToken) -> Result<Forced, Error> {
-        match self.call(AdminCall::ForceRelease(LeaseName::stored(name)?, token)).await? {
-            AdminReply::Forced(forced) => Ok(forced),
-            _ => Err(Error::Closed),
-        }
+        let name = LeaseName::stored(name)?;
+        self.checked_call(async move |store, limit| store.force_release(&name, token, limit).await).await
     }
 
     /// Raises the token of the lease `name`, so that each later term gets one above `above`. Returns the token after that.
@@ -288,10 +281,8 @@ impl Inspector {
     /// # Cancel safety
     /// As for [`force_release`](Self::force_release).
     pub async fn raise_token(&self, name: &str, above: FencingToken) -> Result<FencingToken, Error> {
-        match self.call(AdminCall::RaiseToken(counter(name, above)?, above)).await? {
-            AdminReply::Raised(token) => Ok(token),
-            _ => Err(Error::Closed),
-        }
+        let name = counter(name, above)?;
+        self.checked_call(async move |store, limit| store.raise_token(&name, above, limit).await).await
     }
 
     /// Deletes the last tokens of names that are used once, such as `order.4711`. Otherwise they would stay in the store forever. It
@@ -345,9 +336,9 @@ impl Inspector {
         let mut query = ForgetQuery { names, unused_for, only_count };
         let mut all = Forgotten::default();
         loop {
-            let AdminReply::Forgotten(page) = self.call(AdminCall::Forget(query.clone())).await? else {
-                return Err(Error::Closed);
-            };
+            let next = query.clone();
+            let page =
+                self.checked_call(async move |store, limit| store.forget_tokens(&next, limit).await).await?;
             all.names += page.names;
             all.undated += page.undated;
             if page.last.is_none() {
@@ -365,10 +356,7 @@ impl Inspector {
     /// # Cancel safety
     /// As for [`force_release`](Self::force_release).
     pub async fn evict(&self, session: SessionId) -> Result<bool, Error> {
-        match self.call(AdminCall::Evict(session)).await? {
-            AdminReply::Evicted(lived) => Ok(lived),
-            _ => Err(Error::Closed),
-        }
+        self.checked_call(async move |store, limit| store.evict(session, limit).await).await
     }
 
     /// The wall clock of the client, or of this host.
@@ -380,19 +368,30 @@ impl Inspector {
         PlannedInstant::from_millis(millis).unwrap_or(PlannedInstant::MAX)
     }
 
-    /// Checks the store before a change, and after a listing: so no lease of another store is changed or shown.
-    pub(crate) async fn call(&self, call: AdminCall) -> Result<AdminReply, Error> {
-        let is_listing = matches!(call, AdminCall::List(_) | AdminCall::ReadRecords(_));
-        // A claim is read only for a schedule that a listing has just shown.
-        if !is_listing && !matches!(call, AdminCall::LastClaim(_)) {
-            self.check_store().await?;
-        }
-        let reply = self.make(call).await;
+    /// Does not check the store: a claim is read only for a name that a listing has just shown.
+    pub(crate) async fn last_claim(&self, name: LeaseName) -> Result<Option<Claim>, Error> {
+        self.call(async move |store, limit| store.last_claim(&name, limit).await).await
+    }
+
+    /// Checks the store before a call, so that no lease of another store is changed.
+    pub(super) async fn checked_call<T: Send + 'static, F>(
+        &self,
+        call: impl FnOnce(Arc<dyn DynBackend>, Duration) -> F + Send + 'static,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    {
+        self.check_store().await?;
+        self.call(call).await
+    }
+
+    /// Checks the store after a listing, so that no lease of another store is shown.
+    pub(super) async fn check_listing<T>(&self, listing: Result<T, Error>) -> Result<T, Error> {
         let is_silent = |kind| matches!(kind, FailureKind::Unreachable | FailureKind::TimedOut);
-        if is_listing && !matches!(&reply, Err(Error::Store(failure)) if is_silent(failure.kind)) {
+        if !matches!(&listing, Err(Error::Store(failure)) if is_silent(failure.kind)) {
             self.check_store().await?;
         }
-        reply
+        listing
     }
 
     /// Returns a client on the same store, and whether it is a new one that the caller must close.
@@ -421,23 +420,32 @@ impl Inspector {
     }
 
     /// Calls a client's store on the client's own thread, because a connection belongs to the runtime that opened it.
-    async fn make(&self, call: AdminCall) -> Result<AdminReply, Error> {
-        match &self.access {
+    pub(super) async fn call<T: Send + 'static, F>(
+        &self,
+        call: impl FnOnce(Arc<dyn DynBackend>, Duration) -> F + Send + 'static,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    {
+        let limit = self.limit;
+        let reply = match &self.access {
             Access::Client(client) => {
                 client.shared().check()?;
-                let (reply, result) = oneshot::channel();
-                client.shared().send(Input::Admin { call, limit: self.limit, reply });
-                Ok(result.await.map_err(|_| Error::Closed)??)
+                client.shared().call_store(limit, move |store, _| call(store, limit)).await
             }
             Access::Store(store, _) if Handle::try_current().is_ok() => {
-                Ok(caught_call(call.make(&**store, self.limit)).await?)
+                Some(caught_call(call(Arc::clone(store), limit)).await)
             }
             Access::Store(store, own) => {
-                let (store, limit) = (Arc::clone(store), self.limit);
-                let call = async move { caught_call(call.make(&*store, limit)).await };
-                Ok(OwnRuntime::handle(own)?.spawn(call).await.map_err(|_| Error::Closed)??)
+                let (call, (reply, result)) =
+                    (caught_call(call(Arc::clone(store), limit)), oneshot::channel());
+                // In a box, so that all kinds of calls share the code of one task.
+                let task: BoxFuture<'static, ()> = Box::pin(async move { drop(reply.send(call.await)) });
+                OwnRuntime::handle(own)?.spawn(task);
+                result.await.ok()
             }
-        }
+        };
+        Ok(reply.ok_or(Error::Closed)??)
     }
 }
 

@@ -6,10 +6,7 @@ use simba_backend::{
 };
 
 use super::inspect::Inspector;
-use crate::{
-    driver::{AdminCall, AdminReply},
-    error::Error,
-};
+use crate::error::Error;
 
 /// The number of records in a page.
 const PAGE: u32 = 100;
@@ -51,10 +48,8 @@ impl Inspector {
     }
 
     async fn record_page(&self, query: RecordQuery) -> Result<Vec<Record>, Error> {
-        match self.call(AdminCall::ReadRecords(query)).await? {
-            AdminReply::Records(page) => Ok(page?),
-            _ => Err(Error::Closed),
-        }
+        let page = self.call(async move |store, limit| store.read_records(&query, limit).await).await;
+        Ok(self.check_listing(page).await??)
     }
 
     /// Changes a record atomically, and returns it. `change` gets the current record and returns the new text, or `None` to leave it. It
@@ -90,11 +85,9 @@ impl Inspector {
             let found = if matches!(read, Err(Error::NoRecords(_))) { None } else { read.clone()? };
             let Some(text) = change(found.as_ref()) else { return read };
             let write = RecordWrite::new(kind, name.clone(), found.as_ref(), writer, text)?;
-            let AdminReply::RecordWritten(reply) = self.call(AdminCall::WriteRecord(write.clone())).await?
-            else {
-                return Err(Error::Closed);
-            };
-            if let Some(version) = reply? {
+            let sent = write.clone();
+            let reply = self.checked_call(async move |store, limit| store.write_record(&sent, limit).await);
+            if let Some(version) = reply.await?? {
                 return Ok(Some(write.written(version)));
             }
         }

@@ -4,7 +4,6 @@ use simba_backend::{FencingToken, InspectQuery, LeaseName};
 use simba_core::{Role, SessionStatus};
 use std::{sync::Arc, time::Duration};
 use tokio::{
-    sync::oneshot,
     task::JoinHandle,
     time::{sleep, timeout},
 };
@@ -15,7 +14,7 @@ use super::{
     wire::{Health, Patience, Reply, Request, State, is_slot_of, millis},
 };
 use crate::{
-    driver::{AdminCall, AtWork, Event, Events, Input, Pause, Registration, Shared},
+    driver::{AtWork, Event, Events, Pause, Registration, Shared},
     wait::lock,
 };
 
@@ -327,17 +326,16 @@ impl Asked {
         } else {
             State::StandingBy
         };
-        let (reply, answer) = oneshot::channel();
         let prefix = registrations.first().map_or_else(String::new, |(name, _)| name.to_string());
         let query = InspectQuery { prefix, after: None, limit: 1 };
-        self.client.send(Input::Admin { call: AdminCall::List(query), limit, reply });
+        let answer = self.client.call_store(limit, async move |store, _| store.inspect(&query, limit).await);
         let answer = timeout(limit, answer).await;
         let trouble = match (answer, self.client.session.borrow().status) {
             (Err(_), _) => Some(format!("its engine did not respond within {limit:?}")),
-            (Ok(Err(_)), _) => Some("it is shutting down".to_owned()),
-            (Ok(Ok(Err(failure))), _) => Some(failure.message),
-            (Ok(Ok(Ok(_))), SessionStatus::Live) => None,
-            (Ok(Ok(Ok(_))), _) => Some("it has no session with the store, or cannot renew it".to_owned()),
+            (Ok(None), _) => Some("it is shutting down".to_owned()),
+            (Ok(Some(Err(failure))), _) => Some(failure.message),
+            (Ok(Some(Ok(_))), SessionStatus::Live) => None,
+            (Ok(Some(Ok(_))), _) => Some("it has no session with the store, or cannot renew it".to_owned()),
         };
         let store = self.location.as_ref().map_or_else(String::new, Location::hash);
         let (permits, names) = (self.client.permits(), || registrations.iter().map(|(name, _)| name));

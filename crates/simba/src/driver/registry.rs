@@ -11,7 +11,6 @@ use std::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    input::Input,
     lock_mailbox::{LockKind, RequestId},
     locks::{Request, Table},
     registration::{AtWork, Pause, Registration, Use},
@@ -91,12 +90,12 @@ impl Shared {
         if self.check_process().is_ok() {
             self.shutting_down.store(true, Ordering::SeqCst);
             let ends: Vec<_> = self.registrations().iter().filter_map(|(_, user)| user.shut_down()).collect();
-            self.send(Input::Accompany(Box::pin(async move {
+            self.spawn(async move {
                 for end in ends {
                     end.cancelled().await;
                 }
                 drop(guard);
-            })));
+            });
         }
         done
     }

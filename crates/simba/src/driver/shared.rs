@@ -1,6 +1,6 @@
 //! What the handles of one client share with its driver.
 
-use simba_backend::{Effect, Failure, FailureKind, FencingToken, LeaseName, NodeLabel};
+use simba_backend::{Failure, FencingToken, LeaseName, NodeLabel};
 use simba_core::{Engine, Instant, SessionStatus, Timing};
 use std::{
     any::Any,
@@ -19,7 +19,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::{
     events::{Event, Publisher},
     identity::KnownStore,
-    input::{AdminCall, AdminReply, Input, LedgerCall, LedgerReply},
+    input::Input,
     locks::Locks,
     loss::EndedTerms,
     process::Process,
@@ -178,33 +178,22 @@ impl Shared {
         self.events.publish(Event::Drained { left: self.drained().unwrap_or_default() });
     }
 
-    /// Calls the ledger of the store once.
-    pub(crate) async fn ledger(&self, call: LedgerCall) -> Result<LedgerReply, Failure> {
-        let (reply, result) = oneshot::channel();
-        self.send(Input::Ledger { call, reply });
-        result.await.unwrap_or_else(|_| {
-            Err(Failure::new(FailureKind::Unreachable, Effect::Unknown, "the client has closed"))
-        })
+    /// Runs a task of this library on the engine's runtime.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.send(Input::Spawn(Box::pin(task)));
     }
 
-    /// Makes a call that needs no session, also while the client closes.
-    pub(crate) async fn admin(&self, call: AdminCall) -> Result<AdminReply, Error> {
-        let (reply, result) = oneshot::channel();
-        self.send(Input::Admin { call, limit: self.timing.renew(), reply });
-        Ok(result.await.map_err(|_| Error::Closed)??)
-    }
-
-    /// Runs a task on the engine's runtime. A close waits for it, for at most a renew interval.
+    /// As [`spawn`](Self::spawn), and a close waits for the task, for at most a renew interval.
     pub(crate) fn finish_before_close(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
         let shared = Arc::clone(self);
         self.unfinished.fetch_add(1, Ordering::AcqRel);
-        self.send(Input::Accompany(Box::pin(async move {
+        self.spawn(async move {
             task.await;
             if shared.unfinished.fetch_sub(1, Ordering::AcqRel) == 1 && shared.closing.load(Ordering::Acquire)
             {
                 shared.report(Input::Nudge);
             }
-        })));
+        });
     }
 
     pub(super) fn has_unfinished_tasks(&self) -> bool {
@@ -219,14 +208,15 @@ impl Shared {
     /// Resolves after `time` on the client's clock, or when the engine is gone; on any executor.
     pub(crate) fn rest(&self, time: Duration) -> impl Future<Output = ()> + Send + use<> {
         let (done, over) = oneshot::channel();
-        self.send(Input::Rest { time, done });
+        self.send(Input::Timer { time, done });
         async { drop(over.await) }
     }
 
     /// Resolves after `time` of real time, on any executor: the engine's thread keeps the timer.
     pub(crate) fn sleep(&self, time: Duration) -> impl Future<Output = ()> + Send + use<> {
-        let (done, over) = oneshot::channel();
-        self.send(Input::Sleep { time, done });
+        let (mut done, over) = oneshot::channel::<()>();
+        // The timer is cancelled when nobody waits for it any more.
+        self.spawn(async move { drop(tokio::time::timeout(time, done.closed()).await) });
         async { drop(over.await) }
     }
 }

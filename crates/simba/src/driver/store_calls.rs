@@ -1,18 +1,10 @@
-//! Calls to the store. Each is a task that reports exactly once, whatever becomes of the backend's code.
+//! The engine's calls to the store. Each is a task that reports exactly once, whatever becomes of the backend's code.
 
-use simba_backend::{
-    Claimed, DynBackend, Effect, Failure, FailureKind, LeaseName, Owner, Roughly, SessionId,
-};
+use simba_backend::{DynBackend, Effect, Failure, FailureKind, LeaseName, Owner, Roughly, SessionId};
 use simba_core::{CallId, Reply, Request, batch::Call};
 use std::{pin::pin, sync::Arc, time::Duration};
-use tokio::sync::oneshot;
 
-use super::{
-    input::{AdminCall, AdminReply, Input, LedgerCall, LedgerReply},
-    measured::Measured,
-    shared::Shared,
-    timeout::bounded,
-};
+use super::{input::Input, measured::Measured, shared::Shared, timeout::bounded};
 
 /// Reports the result of one call. Dropped without one, it reports that the call's effect is unknown.
 struct Report {
@@ -109,61 +101,4 @@ pub(super) fn leave_queue(
 ) {
     let (limit, backend) = (shared.timing.renew(), Arc::clone(backend));
     tokio::spawn(async move { drop(bounded(limit, backend.leave_queues(session, &[name], limit)).await) });
-}
-
-/// Makes a call for a person.
-pub(super) fn admin(
-    backend: &Arc<dyn DynBackend>,
-    call: AdminCall,
-    limit: Duration,
-    reply: oneshot::Sender<Result<AdminReply, Failure>>,
-) {
-    let backend = Arc::clone(backend);
-    tokio::spawn(async move {
-        let result = bounded(limit, call.make(&*backend, limit)).await;
-        // The caller may have gone.
-        drop(reply.send(result));
-    });
-}
-
-/// Reads or writes a schedule's record.
-pub(super) fn ledger(
-    backend: &Arc<dyn DynBackend>,
-    session: Option<SessionId>,
-    call: LedgerCall,
-    limit: Duration,
-    reply: oneshot::Sender<Result<LedgerReply, Failure>>,
-) {
-    let backend = Arc::clone(backend);
-    tokio::spawn(async move {
-        let call = async {
-            Ok(match call {
-                LedgerCall::LastClaim(name) => {
-                    LedgerReply::LastClaim(backend.last_claim(&name, limit).await?)
-                }
-                // Without a session there is no lease either.
-                LedgerCall::Claim(grant, planned, repeat) => LedgerReply::Claimed(match session {
-                    Some(session) => backend.claim(session, &grant, planned, repeat, limit).await?,
-                    None => Claimed::NotOwner,
-                }),
-                LedgerCall::ClaimUnlessPaused(claim) => {
-                    let Some(session) = session else { return Ok(LedgerReply::Claimed(Claimed::NotOwner)) };
-                    match backend.claim_unless(session, &claim, limit).await? {
-                        Ok(claimed) => claimed.map_or(LedgerReply::PauseChanged, LedgerReply::Claimed),
-                        Err(_no_records) => LedgerReply::Claimed(
-                            backend.claim(session, &claim.grant, claim.planned, claim.repeat, limit).await?,
-                        ),
-                    }
-                }
-                LedgerCall::Finish(grant, planned) => {
-                    // Whether it was still the last one claimed makes no difference any more.
-                    backend.finish(&grant, planned, limit).await?;
-                    LedgerReply::Finished
-                }
-            })
-        };
-        let result = bounded(limit, call).await;
-        // The caller may have gone.
-        drop(reply.send(result));
-    });
 }

@@ -11,11 +11,10 @@ use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, atomic::AtomicBool},
     task::Waker,
-    time::Duration,
 };
 use tokio::{
     sync::{mpsc, oneshot, watch},
-    time::{Instant as TimerInstant, sleep, sleep_until},
+    time::{Instant as TimerInstant, sleep_until},
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -351,20 +350,18 @@ impl Driver {
             Input::WorkExited(term) => self.engine(|engine, now| engine.handle_work_exited(now, term)),
             Input::Refused(term) => self.engine(|engine, now| engine.handle_delivery_refused(now, term)),
             Input::Nudge => {}
-            Input::Sleep { time, done } => drop(tokio::spawn(drop_after(time, done))),
-            Input::Rest { time, done } => {
+            Input::Timer { time, done } => {
                 let at = self.shared.clock.now().saturating_add(time);
                 self.sleepers.entry(at).or_default().push(done);
             }
             Input::LowToken { name, seen } => {
                 self.low_tokens.met(&name, seen, &self.shared, &self.backend);
             }
-            Input::Admin { call, limit, reply } => store_calls::admin(&self.backend, call, limit, reply),
-            Input::Ledger { call, reply } => {
+            Input::Call(call) => {
                 let session = lock(&self.shared.engine).session().id;
-                store_calls::ledger(&self.backend, session, call, self.shared.timing.renew(), reply);
+                tokio::spawn(call(Arc::clone(&self.backend), session));
             }
-            Input::Accompany(task) => drop(tokio::spawn(task)),
+            Input::Spawn(task) => drop(tokio::spawn(task)),
         }
     }
 
@@ -544,14 +541,6 @@ impl Driver {
         self.shared.mark_closing();
         self.shared.session.send_modify(|now| now.status = SessionStatus::Closed);
         self.shared.events.end();
-    }
-}
-
-/// Drops `done` after this time, or when nobody waits for it any more.
-async fn drop_after(time: Duration, mut done: oneshot::Sender<()>) {
-    tokio::select! {
-        () = sleep(time) => {}
-        () = done.closed() => {}
     }
 }
 

@@ -264,6 +264,6 @@ fn accompany(client: &Simba, contender: &Arc<Contender>, progress_timeout: Optio
     if let Some(address) = client.address().filter(|_| contender.name.key().is_none()) {
         let task = advertise(client.clone(), Arc::clone(contender), address);
         let task = contender.over.clone().run_until_cancelled_owned(task);
-        client.shared().send(Input::Accompany(Box::pin(async { task.await.unwrap_or_default() })));
+        client.shared().spawn(async { task.await.unwrap_or_default() });
     }
 }

@@ -5,12 +5,7 @@ use simba_core::group::{record_name, slot_of};
 use std::collections::BTreeMap;
 
 use super::view::{GroupRecord, groups};
-use crate::{
-    client::Inspector,
-    count,
-    driver::{AdminCall, AdminReply},
-    error::Error,
-};
+use crate::{client::Inspector, count, error::Error};
 
 /// Marks a retired group. It holds the group's [`generation`] at that time, so the next member ends the retirement without a write.
 const RETIRED: RecordKind = RecordKind::new("retired");
@@ -44,7 +39,7 @@ impl Inspector {
                 Ok(_) | Err(Error::NoRecords(_)) => {}
                 Err(error) => return Err(error),
             }
-            if let AdminReply::LastClaim(Some(claim)) = self.call(AdminCall::LastClaim(lease)).await? {
+            if let Some(claim) = self.last_claim(lease).await? {
                 let (partitions, members, owners) =
                     (count::decode(claim.planned).value, Vec::new(), BTreeMap::new());
                 all.push(GroupRecord { name: name.to_owned(), partitions, members, owners });

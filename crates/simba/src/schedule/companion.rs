@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     client::Simba,
-    driver::{Event, Input},
+    driver::Event,
     election::{Contender, Leadership},
     lock::{LockError, LockTerm},
 };
@@ -77,7 +77,7 @@ impl Companion {
             leader: None,
             sign: None,
         };
-        client.shared().send(Input::Accompany(Box::pin(companion.run())));
+        client.shared().spawn(companion.run());
     }
 
     /// Runs until the schedule is over.

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 
 use super::stored::{self, HISTORY};
 use crate::{
-    driver::{AdminCall, AdminReply, Event, Shared},
+    driver::{Event, Shared},
     election::Term,
     error::Error,
     wait::lock,
@@ -154,8 +154,7 @@ impl Journal {
     /// Tries one write.
     async fn write(&self) -> Result<(), Error> {
         if !std::mem::take(&mut lock(&self.state).is_current) {
-            let read = AdminCall::ReadRecords(RecordQuery::one(HISTORY, &self.name));
-            let AdminReply::Records(page) = self.shared.admin(read).await? else { return Err(Error::Closed) };
+            let page = self.shared.read_records(RecordQuery::one(HISTORY, &self.name)).await?;
             let mut state = lock(&self.state);
             let page =
                 if std::mem::replace(&mut state.has_tried, true) { page? } else { page.unwrap_or_default() };
@@ -168,12 +167,7 @@ impl Journal {
             let writer = state.token.max(found.and_then(|record| record.token));
             (RecordWrite::new(HISTORY, self.name.clone(), found, writer, text)?, state.count)
         };
-        let AdminReply::RecordWritten(reply) =
-            self.shared.admin(AdminCall::WriteRecord(write.clone())).await?
-        else {
-            return Err(Error::Closed);
-        };
-        if let Some(version) = reply? {
+        if let Some(version) = self.shared.write_record(write.clone()).await?? {
             let mut state = lock(&self.state);
             (state.stored, state.is_current) = (Some(write.written(version)), true);
             state.pending.retain(|(number, _)| *number > count);

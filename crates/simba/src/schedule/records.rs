@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use simba_backend::{
-    Claim, FencingToken, HeldRecord, LeaseName, LeaseRecord, PlannedInstant, Record, RecordKind,
-};
+use simba_backend::{FencingToken, HeldRecord, LeaseName, LeaseRecord, PlannedInstant, Record, RecordKind};
 use simba_core::schedule::{Calendar, History, LastRun, Pause, Run, RunOutcome};
 use simba_schedule::When;
 
@@ -14,7 +12,6 @@ use super::{
 };
 use crate::{
     client::Inspector,
-    driver::{AdminCall, AdminReply},
     error::Error,
     job_status::{Facts, Status},
 };
@@ -165,7 +162,7 @@ impl Inspector {
     }
 
     async fn describe(&self, name: LeaseName, found: &Found<'_>) -> Result<Option<ScheduleRecord>, Error> {
-        let claim = self.last_claim(&name).await?;
+        let claim = self.last_claim(name.clone()).await?;
         let mut history = stored::history(found.history);
         if claim.is_none() && found.patterns.is_empty() && history.plan.is_none() {
             return Ok(None);
@@ -175,7 +172,7 @@ impl Inspector {
         let mut in_force: Option<(LedBy, &str)> = None;
         let mut others: Vec<OtherPattern> = Vec::new();
         for (record, pattern) in &found.patterns {
-            let led_by = self.last_claim(&record.name).await?.map(|claim| LedBy::read(claim.planned));
+            let led_by = self.last_claim(record.name.clone()).await?.map(|claim| LedBy::read(claim.planned));
             if let Some(led_by) = led_by
                 && in_force.is_none_or(|(latest, _)| latest < led_by)
             {
@@ -225,12 +222,5 @@ impl Inspector {
             pause: stored::pause(found.pause),
             token,
         }))
-    }
-
-    async fn last_claim(&self, name: &LeaseName) -> Result<Option<Claim>, Error> {
-        match self.call(AdminCall::LastClaim(name.clone())).await? {
-            AdminReply::LastClaim(last) => Ok(last),
-            _ => Err(Error::Closed),
-        }
     }
 }

@@ -4,12 +4,7 @@ use simba_backend::{LeaseName, LeaseRecord};
 use simba_core::semaphore::{self, record_name};
 use std::collections::BTreeMap;
 
-use crate::{
-    client::Inspector,
-    count,
-    driver::{AdminCall, AdminReply},
-    error::Error,
-};
+use crate::{client::Inspector, count, error::Error};
 
 /// A semaphore in the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,8 +58,7 @@ impl Inspector {
         let mut found = Vec::new();
         for (at, lease) in leases.iter().enumerate() {
             if let Some(name) = recorded_by(&lease.name)
-                && let AdminReply::LastClaim(Some(claim)) =
-                    self.call(AdminCall::LastClaim(lease.name.clone())).await?
+                && let Some(claim) = self.last_claim(lease.name.clone()).await?
             {
                 // The listing is sorted, so the slots follow.
                 let own =

@@ -10,7 +10,6 @@ use simba_schedule::When;
 
 use super::{Lead, Over};
 use crate::{
-    driver::{AdminCall, AdminReply, LedgerCall, LedgerReply},
     election::Flow,
     schedule::{stored, work::Runs},
 };
@@ -18,13 +17,8 @@ use crate::{
 impl<R: Runs> Lead<'_, R> {
     /// Returns the pause and its version. A store without records has none.
     pub(super) async fn read_pause(&self) -> Result<(RecordVersion, Option<Pause>), Over> {
-        let call = || {
-            self.shared.admin(AdminCall::ReadRecords(RecordQuery::one(RecordKind::PAUSE, self.term.name())))
-        };
-        let page = match self.retried(call).await? {
-            AdminReply::Records(Ok(page)) => page,
-            _ => Vec::new(),
-        };
+        let call = || self.shared.read_records(RecordQuery::one(RecordKind::PAUSE, self.term.name()));
+        let page = self.retried(call).await?.unwrap_or_default();
         let record = page.iter().find(|record| record.name == *self.term.name());
         Ok((RecordVersion::of(record), stored::pause(record)))
     }
@@ -43,7 +37,7 @@ impl<R: Runs> Lead<'_, R> {
             && let Some(mark) = LastRun::mark(&self.plan.when, start, end)
         {
             // Without it the record says that the run is over, or was interrupted if it was started manually.
-            drop(self.shared.ledger(LedgerCall::Claim(self.grant(), mark, Repeat::Never)).await);
+            drop(self.shared.claim(self.grant(), mark, Repeat::Never).await);
         }
     }
 
@@ -56,10 +50,7 @@ impl<R: Runs> Lead<'_, R> {
     }
 
     pub(super) async fn last_claim(&self) -> Result<Option<Claim>, Over> {
-        Ok(match self.ledger(|| LedgerCall::LastClaim(self.term.name().clone())).await? {
-            LedgerReply::LastClaim(last) => last,
-            LedgerReply::Claimed(_) | LedgerReply::PauseChanged | LedgerReply::Finished => None,
-        })
+        self.retried(|| self.shared.last_claim(self.term.name().clone())).await
     }
 
     /// Whether the instant is this term's to run.
@@ -68,9 +59,8 @@ impl<R: Runs> Lead<'_, R> {
         agenda: &mut Agenda<When>,
         planned: PlannedInstant,
     ) -> Result<bool, Over> {
-        let call = || LedgerCall::Claim(self.grant(), planned, agenda.repeat());
-        let reply = self.ledger(call).await?;
-        self.judge(agenda, planned, reply).await
+        let claimed = self.retried(|| self.shared.claim(self.grant(), planned, agenda.repeat())).await?;
+        self.judge(agenda, planned, claimed).await
     }
 
     /// The same for a scheduled run, which a pause prevents. Times before a pause no longer count as `missed`.
@@ -83,12 +73,11 @@ impl<R: Runs> Lead<'_, R> {
         let first = agenda.first_unclaimed();
         while agenda.is_still_due(planned) {
             let claim = GuardedClaim::new(self.grant(), planned, agenda.repeat(), agenda.pause_version());
-            let reply = self.ledger(|| LedgerCall::ClaimUnlessPaused(claim.clone())).await?;
-            if !matches!(reply, LedgerReply::PauseChanged) {
-                return self.judge(agenda, planned, reply).await;
+            if let Some(claimed) = self.retried(|| self.shared.claim_unless_paused(claim.clone())).await? {
+                return self.judge(agenda, planned, claimed).await;
             }
             if agenda.was_granted(planned, self.last_claim().await?) {
-                return self.judge(agenda, planned, LedgerReply::Claimed(Claimed::Granted)).await;
+                return self.judge(agenda, planned, Claimed::Granted).await;
             }
             self.learn_pause(agenda).await?;
             if agenda.first_unclaimed() != first {
@@ -106,9 +95,8 @@ impl<R: Runs> Lead<'_, R> {
         &self,
         agenda: &mut Agenda<When>,
         planned: PlannedInstant,
-        reply: LedgerReply,
+        claimed: Claimed,
     ) -> Result<bool, Over> {
-        let LedgerReply::Claimed(claimed) = reply else { return Ok(false) };
         match agenda.claimed(planned, claimed, self.term.is_valid()) {
             Verdict::Run => Ok(true),
             Verdict::GoOn => Ok(false),
@@ -127,15 +115,12 @@ impl<R: Runs> Lead<'_, R> {
 
     /// Marks the run as finished. The next term reports a run without this mark as cut off, or does it again.
     pub(super) async fn finish(&self, planned: PlannedInstant) -> Result<(), Over> {
-        self.ledger(|| LedgerCall::Finish(self.grant(), planned)).await.map(drop)
+        // Whether it was still the last one claimed makes no difference any more.
+        self.retried(|| self.shared.finish(self.grant(), planned)).await.map(drop)
     }
 
     fn grant(&self) -> Grant {
         Grant { name: self.term.name().clone(), token: self.term.token() }
-    }
-
-    async fn ledger(&self, call: impl Fn() -> LedgerCall) -> Result<LedgerReply, Over> {
-        self.retried(|| self.shared.ledger(call())).await
     }
 
     /// Calls the store until it replies or the term ends. It calls at least once, so that a run that was finished in a handover is

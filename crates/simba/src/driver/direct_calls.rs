@@ -1,0 +1,93 @@
+//! Calls to the store in which the engine takes no part: those of operators, and those for the ledger and the records.
+//!
+//! They run on the engine's thread, because a connection belongs to the runtime that opened it. They work while the client closes too.
+
+use simba_backend::{
+    Claim, Claimed, DynBackend, Effect, Failure, FailureKind, Grant, GuardedClaim, IfRecords, LeaseName,
+    PlannedInstant, RecordPage, RecordQuery, RecordVersion, RecordWrite, Repeat, SessionId,
+};
+use std::{future::Future, sync::Arc, time::Duration};
+use tokio::sync::oneshot;
+
+use super::{input::Input, shared::Shared, timeout::bounded};
+use crate::error::Error;
+
+impl Shared {
+    /// Makes one call within `limit`. It gets the store and the present session. Returns `None` if the driver is gone.
+    pub(crate) async fn call_store<T: Send + 'static, F>(
+        &self,
+        limit: Duration,
+        call: impl FnOnce(Arc<dyn DynBackend>, Option<SessionId>) -> F + Send + 'static,
+    ) -> Option<Result<T, Failure>>
+    where
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    {
+        let (reply, result) = oneshot::channel();
+        self.send(Input::Call(Box::new(move |store, session| {
+            // The caller may have gone.
+            Box::pin(async move { drop(reply.send(bounded(limit, call(store, session)).await)) })
+        })));
+        result.await.ok()
+    }
+
+    pub(crate) async fn last_claim(&self, name: LeaseName) -> Result<Option<Claim>, Failure> {
+        let limit = self.timing.renew();
+        or_closed(self.call_store(limit, async move |store, _| store.last_claim(&name, limit).await).await)
+    }
+
+    pub(crate) async fn claim(
+        &self,
+        grant: Grant,
+        planned: PlannedInstant,
+        repeat: Repeat,
+    ) -> Result<Claimed, Failure> {
+        let limit = self.timing.renew();
+        let reply = self.call_store(limit, async move |store, session| match session {
+            Some(session) => store.claim(session, &grant, planned, repeat, limit).await,
+            // Without a session there is no lease either.
+            None => Ok(Claimed::NotOwner),
+        });
+        or_closed(reply.await)
+    }
+
+    /// Returns `None` if the pause has another version. On a store without records, this is a plain claim.
+    pub(crate) async fn claim_unless_paused(&self, claim: GuardedClaim) -> Result<Option<Claimed>, Failure> {
+        let limit = self.timing.renew();
+        let reply = self.call_store(limit, async move |store, session| {
+            let Some(session) = session else { return Ok(Some(Claimed::NotOwner)) };
+            if let Ok(claimed) = store.claim_unless(session, &claim, limit).await? {
+                return Ok(claimed);
+            }
+            store.claim(session, &claim.grant, claim.planned, claim.repeat, limit).await.map(Some)
+        });
+        or_closed(reply.await)
+    }
+
+    /// Marks a run as finished. Returns whether it was still the last one claimed.
+    pub(crate) async fn finish(&self, grant: Grant, planned: PlannedInstant) -> Result<bool, Failure> {
+        let limit = self.timing.renew();
+        let reply = self.call_store(limit, async move |store, _| store.finish(&grant, planned, limit).await);
+        or_closed(reply.await)
+    }
+
+    pub(crate) async fn read_records(&self, query: RecordQuery) -> Result<IfRecords<RecordPage>, Error> {
+        let limit = self.timing.renew();
+        let reply = self.call_store(limit, async move |store, _| store.read_records(&query, limit).await);
+        Ok(reply.await.ok_or(Error::Closed)??)
+    }
+
+    pub(crate) async fn write_record(
+        &self,
+        write: RecordWrite,
+    ) -> Result<IfRecords<Option<RecordVersion>>, Error> {
+        let limit = self.timing.renew();
+        let reply = self.call_store(limit, async move |store, _| store.write_record(&write, limit).await);
+        Ok(reply.await.ok_or(Error::Closed)??)
+    }
+}
+
+/// A call to the ledger may have had an effect although the driver has gone.
+fn or_closed<T>(reply: Option<Result<T, Failure>>) -> Result<T, Failure> {
+    let closed = || Failure::new(FailureKind::Unreachable, Effect::Unknown, "the client has closed");
+    reply.ok_or_else(closed)?
+}
