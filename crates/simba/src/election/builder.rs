@@ -12,7 +12,7 @@ use super::{
     listener::{Listener, dispatch},
     mailbox::Mailbox,
     reporter::Reporter,
-    run::{AsyncWork, BlockingWork, CallersWork, begin_in_caller},
+    run::{begin_async, on_task, on_thread},
     runner::{Policy, Runner},
     term::Term,
     work::{Flow, Interrupt, OnError, WorkOutput},
@@ -189,8 +189,8 @@ impl ElectionBuilder {
         let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
         accompany(&self.client, mailbox.contender(), self.progress_timeout);
         let client = self.client.shared().id;
-        let work = CallersWork(|term, guard| begin_in_caller(client, term, guard, &mut work));
-        Runner::new(mailbox, work, self.policy).run().await.into_result()
+        let work = |term, guard| Box::pin(begin_async(client, term, guard, &mut work));
+        Runner::new(mailbox, work, Policy { rethrows: true, ..self.policy }).run().await.into_result()
     }
 
     /// Runs `work` while this node leads, with a clone of `state` for each term: on the caller's runtime, or on the client's
@@ -213,7 +213,7 @@ impl ElectionBuilder {
         let executor = self.client.executor("run_while_leader (or the run of a schedule or a group)")?;
         let policy = self.policy;
         self.run_in_background(|mailbox, client| {
-            let runner = Runner::new(mailbox, AsyncWork { client, state, work }, policy);
+            let runner = Runner::new(mailbox, on_task(client, move |term| work(term, state.clone())), policy);
             executor.spawn(Task::work(async move { drop(runner.run().await) }));
             Ok(())
         })
@@ -237,7 +237,7 @@ impl ElectionBuilder {
         let policy = Policy { interrupt: Interrupt::Cooperative, ..self.policy };
         let thread = format!("simba:{}", self.name);
         self.run_in_background(|mailbox, client| {
-            let runner = Runner::new(mailbox, BlockingWork { client, state, work: Arc::new(work) }, policy);
+            let runner = Runner::new(mailbox, on_thread(client, state, work), policy);
             runtime::spawn(&thread, move || drop(block_on(runner.run())))
         })
     }

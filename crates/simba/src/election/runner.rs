@@ -2,6 +2,7 @@
 
 use simba_core::{Instant, RevokeReason};
 use std::{
+    fmt,
     future::{Future, pending, poll_fn},
     pin::Pin,
     sync::Arc,
@@ -14,8 +15,8 @@ use super::{
     contender::Contender,
     mailbox::Mailbox,
     reporter::Message,
-    run::{Outcome, Work},
-    term::Term,
+    run::Outcome,
+    term::{Term, WorkGuard},
     work::{Flow, Interrupt, OnError},
 };
 use crate::{
@@ -31,6 +32,8 @@ const MOST_DOUBLINGS: u32 = 4;
 pub(super) struct Policy {
     pub(super) interrupt: Interrupt,
     pub(super) on_error: OnError,
+    /// Whether a panic unwinds to the caller of the election.
+    pub(super) rethrows: bool,
 }
 
 /// How the whole loop ended.
@@ -53,34 +56,39 @@ impl<T, E> WorkEnd<T, E> {
 }
 
 /// The run under way.
-struct CurrentRun<W: Work> {
+struct CurrentRun<R> {
     term: Term,
     since: Instant,
-    work: W::Run,
+    work: R,
     ended: Pin<Box<WaitForCancellationFutureOwned>>,
 }
 
-pub(super) struct Runner<W: Work> {
+pub(super) struct Runner<W, T, E> {
     mailbox: Mailbox,
+    /// Begins a run under a term.
     work: W,
     policy: Policy,
     failures: u32,
     /// The present term, while it has not been revoked.
     term: Option<Term>,
-    end: WorkEnd<W::Value, W::Failure>,
+    end: WorkEnd<T, E>,
 }
 
 /// The wait before the work is called again in the same term.
 type Pause = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-impl<W: Work> Runner<W> {
+impl<W, R, T, E: fmt::Display> Runner<W, T, E>
+where
+    W: FnMut(Term, WorkGuard) -> R,
+    R: Future<Output = Outcome<T, E>> + Unpin,
+{
     pub(super) const fn new(mailbox: Mailbox, work: W, policy: Policy) -> Self {
         Self { mailbox, work, policy, failures: 0, term: None, end: WorkEnd::Over }
     }
 
-    pub(super) async fn run(mut self) -> WorkEnd<W::Value, W::Failure> {
+    pub(super) async fn run(mut self) -> WorkEnd<T, E> {
         let contender = Arc::clone(self.mailbox.contender());
-        let mut run: Option<CurrentRun<W>> = None;
+        let mut run: Option<CurrentRun<R>> = None;
         let mut pause: Option<Pause> = None;
         loop {
             tokio::select! {
@@ -133,13 +141,13 @@ impl<W: Work> Runner<W> {
     }
 
     /// Starts a run under the present term, if that has not ended.
-    fn begin(&mut self) -> Option<CurrentRun<W>> {
+    fn begin(&mut self) -> Option<CurrentRun<R>> {
         let term = self.term.clone().filter(Term::is_valid)?;
         let guard = term.enter()?;
         self.publish(Event::WorkStarted { name: term.name().clone(), token: term.token() });
         let ended = Box::pin(term.cancelled().cancelled_owned());
         let since = self.mailbox.contender().shared.clock.now();
-        let work = self.work.begin(term.clone(), guard);
+        let work = (self.work)(term.clone(), guard);
         Some(CurrentRun { term, since, work, ended })
     }
 
@@ -153,7 +161,7 @@ impl<W: Work> Runner<W> {
     }
 
     /// Drops a run because its term has ended.
-    fn interrupt(&mut self, run: &mut Option<CurrentRun<W>>) {
+    fn interrupt(&mut self, run: &mut Option<CurrentRun<R>>) {
         let Some(CurrentRun { term, work, .. }) = run.take() else { return };
         let dropped = caught_sync(|| drop(work));
         self.publish(Event::WorkFinished {
@@ -173,13 +181,13 @@ impl<W: Work> Runner<W> {
     }
 
     /// Decides what follows the end of a run. Returns a pause if the work is to be called again in this term.
-    fn judge(&mut self, term: &Term, outcome: Outcome<W::Value, W::Failure>) -> Option<Pause> {
+    fn judge(&mut self, term: &Term, outcome: Outcome<T, E>) -> Option<Pause> {
         let interrupted = !term.is_valid();
         self.publish(Event::WorkFinished { name: term.name().clone(), token: term.token(), interrupted });
         match outcome {
             Outcome::Panicked(panic) => {
                 self.failed(term, &panic_text(&panic));
-                if W::RETHROW {
+                if self.policy.rethrows {
                     self.stop(WorkEnd::Panicked(panic))
                 } else if interrupted {
                     None
@@ -205,7 +213,7 @@ impl<W: Work> Runner<W> {
         }
     }
 
-    fn after_failure(&mut self, end: WorkEnd<W::Value, W::Failure>) -> Option<Pause> {
+    fn after_failure(&mut self, end: WorkEnd<T, E>) -> Option<Pause> {
         let shared = &self.mailbox.contender().shared;
         let renew = shared.timing.renew();
         let longer = 1 << (self.failures - 1).min(MOST_DOUBLINGS);
@@ -216,7 +224,7 @@ impl<W: Work> Runner<W> {
         }
     }
 
-    fn stop(&mut self, end: WorkEnd<W::Value, W::Failure>) -> Option<Pause> {
+    fn stop(&mut self, end: WorkEnd<T, E>) -> Option<Pause> {
         self.end = end;
         self.mailbox.contender().stop();
         None
@@ -243,11 +251,11 @@ fn may_step(term: &Term, interrupt: Interrupt, contender: &Contender) -> bool {
 }
 
 /// Waits for the end of a run; `None` if the run is to be dropped for the end of its term.
-async fn progress<W: Work>(
-    run: &mut Option<CurrentRun<W>>,
+async fn progress<R: Future + Unpin>(
+    run: &mut Option<CurrentRun<R>>,
     interrupt: Interrupt,
     contender: &Contender,
-) -> Option<Outcome<W::Value, W::Failure>> {
+) -> Option<R::Output> {
     let Some(run) = run else { return pending().await };
     poll_fn(|cx| {
         let has_ended = interrupt == Interrupt::Drop && run.ended.as_mut().poll(cx).is_ready();

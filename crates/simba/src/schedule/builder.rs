@@ -1,29 +1,27 @@
 //! Starting a schedule.
 
 use simba_backend::{LeaseName, Repeat};
-use simba_core::schedule::{Missed, Policy};
+use simba_core::schedule::Missed;
 use simba_schedule::When;
 use std::{
     fmt,
-    future::Future,
+    future::{Future, ready},
     num::NonZeroU32,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
 use super::{
-    failure_streak::FailureStreak,
     journal::Journal,
-    progress::Progress,
     request::Requests,
-    runner::Plan,
+    runner::{Options, Plan},
     tick::Tick,
-    work::{AsyncRuns, BlockingRuns, Check},
+    work::{Check, Work},
 };
 use crate::{
     blocking::block_on,
     client::Simba,
-    election::{Election, ElectionBuilder, Interrupt, OnError, Runs, WorkOutput},
+    election::{Election, ElectionBuilder, Interrupt, OnError, WorkOutput},
     error::Error,
 };
 
@@ -34,14 +32,8 @@ pub struct Schedule {
     client: Simba,
     name: LeaseName,
     when: When,
-    policy: Policy,
     interrupt: Interrupt,
-    jitter: Duration,
-    initial_delay: Option<Duration>,
-    max_restarts: Option<u32>,
-    timeout: Option<Duration>,
-    check: Check,
-    progress: Progress,
+    options: Options,
 }
 
 impl Simba {
@@ -54,19 +46,9 @@ impl Simba {
     /// [`Error::Name`], [`Error::Closed`], [`Error::Forked`].
     pub fn schedule(&self, name: &str, when: When) -> Result<Schedule, Error> {
         self.shared().check()?;
-        Ok(Schedule {
-            client: self.clone(),
-            name: LeaseName::new(name)?,
-            when,
-            policy: Policy::default(),
-            interrupt: Interrupt::default(),
-            jitter: Duration::ZERO,
-            initial_delay: None,
-            max_restarts: None,
-            timeout: None,
-            check: Check::default(),
-            progress: Progress::default(),
-        })
+        let name = LeaseName::new(name)?;
+        let (interrupt, options) = Default::default();
+        Ok(Schedule { client: self.clone(), name, when, interrupt, options })
     }
 }
 
@@ -74,7 +56,7 @@ impl Schedule {
     /// Sets what happens to scheduled times that passed without a run. The default is [`Missed::Once`]. It has no effect with
     /// [`When::after`], which misses nothing.
     pub const fn missed(mut self, missed: Missed) -> Self {
-        self.policy.missed = missed;
+        self.options.policy.missed = missed;
         self
     }
 
@@ -86,7 +68,7 @@ impl Schedule {
     ///
     /// It has no effect with [`When::after`].
     pub const fn at_least_once(mut self) -> Self {
-        self.policy.repeat = Repeat::Unfinished;
+        self.options.policy.repeat = Repeat::Unfinished;
         self
     }
 
@@ -96,13 +78,13 @@ impl Schedule {
     /// At the limit the leader emits [`Event::RunAbandoned`](crate::Event::RunAbandoned), and continues with the next scheduled time.
     /// Restarts are counted in the [history](crate::Inspector::history). While that cannot be written, they are not limited.
     pub const fn max_restarts(mut self, restarts: u32) -> Self {
-        self.max_restarts = Some(restarts);
+        self.options.max_restarts = Some(restarts);
         self
     }
 
     /// Tells operators how long a run may take. The work must enforce that itself, and can report it with [`Tick::set_timed_out`].
     pub const fn record_timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = Some(timeout);
+        self.options.timeout = Some(timeout);
         self
     }
 
@@ -113,14 +95,14 @@ impl Schedule {
     /// [`Missed::Skip`] keep the jitter short: such a scheduled time is lost, and so is the next one if the run is still in progress by
     /// then.
     pub const fn jitter(mut self, jitter: Duration) -> Self {
-        self.jitter = jitter;
+        self.options.jitter = jitter;
         self
     }
 
     /// Sets how long a new leader waits before its first run, in every term. The default is zero, or the delay between two runs with
     /// [`When::after`].
     pub const fn initial_delay(mut self, delay: Duration) -> Self {
-        self.initial_delay = Some(delay);
+        self.options.initial_delay = Some(delay);
         self
     }
 
@@ -135,14 +117,14 @@ impl Schedule {
         mut self,
         check: impl Fn() -> Result<(), E> + Send + Sync + 'static,
     ) -> Self {
-        self.check = Check::new(check);
+        self.options.check = Check::new(check);
         self
     }
 
     /// Makes this node step down if a run does not call [`Term::progress`](crate::Term::progress) at least this often, counted from its
     /// start. The run then counts as interrupted. See [`ElectionBuilder::progress_timeout`].
     pub const fn progress_timeout(mut self, timeout: Duration) -> Self {
-        self.progress.timeout = Some(timeout);
+        self.options.progress.timeout = Some(timeout);
         self
     }
 
@@ -175,12 +157,8 @@ impl Schedule {
         Fut: Future + Send + 'static,
         Fut::Output: WorkOutput,
     {
-        let in_turn = Arc::default();
-        let election = self.election(&in_turn).interrupt(self.interrupt);
-        let (client, plan) = (self.client.clone(), self.plan(in_turn, AsyncRuns { state, work }));
-        let started = election.run_while_leader(Arc::clone(&plan), |term, plan| plan.lead(term))?;
-        plan.accompany(&client, &started);
-        Ok(started)
+        let work = Work::new(move |tick| work(tick, state.clone()));
+        self.start(work, |election, plan| election.run_while_leader(plan, |term, plan| plan.lead(term)))
     }
 
     /// Like [`run`](Self::run), for work that blocks. The schedule has a dedicated thread, and the caller needs no runtime.
@@ -196,53 +174,28 @@ impl Schedule {
         F: Fn(Tick, S) -> R + Send + Sync + 'static,
         R: WorkOutput,
     {
-        let in_turn = Arc::default();
-        let election = self.election(&in_turn);
-        let (client, plan) = (self.client.clone(), self.plan(in_turn, BlockingRuns { state, work }));
-        let started =
-            election.run_while_leader_blocking(Arc::clone(&plan), |term, plan| block_on(plan.lead(term)))?;
-        plan.accompany(&client, &started);
-        Ok(started)
+        // The schedule's own thread calls it.
+        let work = Work::new(move |tick| ready(work(tick, state.clone())));
+        self.start(work, |election, plan| {
+            election.run_while_leader_blocking(plan, |term, plan| block_on(plan.lead(term)))
+        })
     }
 
-    fn election(&self, in_turn: &Arc<Runs>) -> ElectionBuilder {
-        let mut election = ElectionBuilder::new(self.client.clone(), self.name.clone());
-        election.progress_timeout = self.progress.timeout;
-        election.on_error(OnError::Restart).runs(Arc::clone(in_turn))
-    }
-
-    fn plan<R>(self, in_turn: Arc<Runs>, runs: R) -> Arc<Plan<R>> {
-        let Self {
-            client,
-            name,
-            when,
-            policy,
-            jitter,
-            initial_delay,
-            max_restarts,
-            timeout,
-            check,
-            progress,
-            ..
-        } = self;
-        let failure_streak = Mutex::new(FailureStreak::default());
+    fn start(
+        self,
+        work: Work,
+        run: fn(ElectionBuilder, Arc<Plan>) -> Result<Election, Error>,
+    ) -> Result<Election, Error> {
+        let Self { client, name, when, interrupt, options } = self;
         let requests = Arc::new(Requests::new(&client, &name));
         let journal = Journal::new(client.shared(), &name);
-        Arc::new(Plan {
-            when,
-            policy,
-            jitter,
-            initial_delay,
-            max_restarts,
-            timeout,
-            journal,
-            check,
-            progress,
-            failure_streak,
-            in_turn,
-            requests,
-            runs,
-        })
+        let (failure_streak, runs) = (Mutex::default(), Arc::default());
+        let mut election = ElectionBuilder::new(client.clone(), name).runs(Arc::clone(&runs));
+        election.progress_timeout = options.progress.timeout;
+        let plan = Arc::new(Plan { when, options, journal, failure_streak, runs, requests, work });
+        let started = run(election.interrupt(interrupt).on_error(OnError::Restart), Arc::clone(&plan))?;
+        plan.accompany(&client, &started);
+        Ok(started)
     }
 }
 

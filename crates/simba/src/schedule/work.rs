@@ -1,11 +1,13 @@
 //! The user's code in a schedule: the work of a run, and the check before it. Their panics become errors here.
 
-use std::{fmt, future::Future, pin::Pin, sync::Arc};
+use futures_util::FutureExt;
+use simba_backend::BoxFuture;
+use std::{fmt, future::Future, sync::Arc};
 
 use super::tick::Tick;
 use crate::{
-    election::WorkOutput,
-    user_code::{Panic, caught, caught_sync, panic_text},
+    election::{Flow, WorkOutput},
+    user_code::{caught, caught_sync, panic_text},
 };
 
 /// Returns why this node cannot do the work.
@@ -33,57 +35,22 @@ impl fmt::Debug for Check {
 }
 
 /// One run under way, with the message if it fails.
-type RunFuture<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send + 'a>>;
+type RunFuture = BoxFuture<'static, Result<Flow<()>, String>>;
 
-/// How a run is begun.
-pub(super) trait Runs: Send + Sync + 'static {
-    fn begin(&self, tick: Tick) -> RunFuture<'_>;
-}
+/// The work of each run. Its type is erased, so that all schedules share the code of one runner.
+pub(super) struct Work(Box<dyn Fn(Tick) -> RunFuture + Send + Sync>);
 
-fn judged(result: Result<impl WorkOutput, Panic>) -> Result<(), String> {
-    // Formatting an error is user code too, and may panic.
-    match result.and_then(|output| caught_sync(|| output.into_flow())) {
-        Ok(flow) => flow.map(drop),
-        Err(panic) => Err(panic_text(&panic)),
+impl Work {
+    pub(super) fn new<F>(work: impl Fn(Tick) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output: WorkOutput> + Send + 'static,
+    {
+        Self(Box::new(move |tick| Box::pin(work(tick).map(WorkOutput::into_flow))))
     }
-}
 
-pub(super) struct AsyncRuns<S, F> {
-    pub(super) state: S,
-    pub(super) work: F,
-}
-
-impl<S, F, Fut> Runs for AsyncRuns<S, F>
-where
-    S: Clone + Send + Sync + 'static,
-    F: Fn(Tick, S) -> Fut + Send + Sync + 'static,
-    Fut: Future + Send + 'static,
-    Fut::Output: WorkOutput,
-{
-    fn begin(&self, tick: Tick) -> RunFuture<'_> {
-        Box::pin(async move {
-            // Cloning the state and calling the work are user code too, and may panic.
-            match caught_sync(|| (self.work)(tick, self.state.clone())) {
-                Ok(future) => judged(caught(future).await),
-                Err(panic) => Err(panic_text(&panic)),
-            }
-        })
-    }
-}
-
-pub(super) struct BlockingRuns<S, F> {
-    pub(super) state: S,
-    pub(super) work: F,
-}
-
-impl<S, F, O> Runs for BlockingRuns<S, F>
-where
-    S: Clone + Send + Sync + 'static,
-    F: Fn(Tick, S) -> O + Send + Sync + 'static,
-    O: WorkOutput,
-{
-    fn begin(&self, tick: Tick) -> RunFuture<'_> {
-        // The schedule's own thread is the one that polls this.
-        Box::pin(async move { judged(caught_sync(|| (self.work)(tick, self.state.clone()))) })
+    pub(super) async fn run(&self, tick: Tick) -> Result<(), String> {
+        // Cloning the state, calling the work and formatting its error are user code too, and may panic.
+        let run = caught_sync(|| (self.0)(tick)).map_err(|panic| panic_text(&panic))?;
+        caught(run).await.map_err(|panic| panic_text(&panic))?.map(drop)
     }
 }

@@ -9,12 +9,9 @@ use simba_core::schedule::{Agenda, LastRun, Pause, RunEnd, Verdict};
 use simba_schedule::When;
 
 use super::{Lead, Over};
-use crate::{
-    election::Flow,
-    schedule::{stored, work::Runs},
-};
+use crate::{election::Flow, schedule::stored};
 
-impl<R: Runs> Lead<'_, R> {
+impl Lead<'_> {
     /// Returns the pause and its version. A store without records has none.
     pub(super) async fn read_pause(&self) -> Result<(RecordVersion, Option<Pause>), Over> {
         let call = || self.shared.read_records(RecordQuery::one(RecordKind::PAUSE, self.term.name()));

@@ -34,13 +34,13 @@ use super::{
     report::Report,
     request::Requests,
     tick::Tick,
-    work::{Check, Runs},
+    work::{Check, Work},
 };
 use crate::{
     client::Simba,
     counters::{Outcome, Timer},
     driver::{Event, Shared},
-    election::{self, Election, Flow, RunGuard, Term},
+    election::{Election, Flow, RunGuard, Runs, Term},
     wait::lock,
 };
 
@@ -49,22 +49,28 @@ const LONGEST_WAIT: Duration = Duration::from_secs(10);
 /// The last claim may lie this many milliseconds ahead of this node's clock without a report: clocks differ.
 const AHEAD: u64 = 60_000;
 
-/// What a schedule is made of.
-pub(super) struct Plan<R> {
-    pub(super) when: When,
+/// What the user has set on a [`Schedule`](super::Schedule).
+#[derive(Debug, Default)]
+pub(super) struct Options {
     pub(super) policy: Policy,
     pub(super) jitter: Duration,
     pub(super) initial_delay: Option<Duration>,
     pub(super) max_restarts: Option<u32>,
     pub(super) timeout: Option<Duration>,
-    pub(super) journal: Arc<Journal>,
     pub(super) check: Check,
     pub(super) progress: Progress,
+}
+
+/// What a schedule is made of.
+pub(super) struct Plan {
+    pub(super) when: When,
+    pub(super) options: Options,
+    pub(super) journal: Arc<Journal>,
     pub(super) failure_streak: Mutex<FailureStreak>,
     /// Shared with a handover, which waits for the run at work.
-    pub(super) in_turn: Arc<election::Runs>,
+    pub(super) runs: Arc<Runs>,
     pub(super) requests: Arc<Requests>,
-    pub(super) runs: R,
+    pub(super) work: Work,
 }
 
 /// The term is over, or this schedule has nothing more to do in it.
@@ -80,13 +86,14 @@ struct EndedRun {
 }
 
 /// One term of a schedule.
-struct Lead<'a, R> {
-    plan: &'a Plan<R>,
+struct Lead<'a> {
+    plan: &'a Plan,
+    options: &'a Options,
     shared: &'a Arc<Shared>,
     term: &'a Term,
 }
 
-impl<R> Plan<R> {
+impl Plan {
     /// Starts what runs beside the schedule, and reports a pattern that may surprise.
     pub(super) fn accompany(&self, client: &Simba, started: &Election) {
         let contender = started.contender();
@@ -95,19 +102,17 @@ impl<R> Plan<R> {
             client.shared().events.publish(event);
         }
         let report = Report::new(&self.when, &self.journal);
-        self.in_turn.counters.status.get_or_init(|| Arc::<Report>::downgrade(&report));
+        self.runs.counters.status.get_or_init(|| Arc::<Report>::downgrade(&report));
         Companion::start(client, contender, self.when.to_string(), &self.requests, &self.journal, report);
     }
-}
 
-impl<R: Runs> Plan<R> {
     /// Runs what is due for as long as the term lasts.
     pub(super) async fn lead(self: Arc<Self>, term: Term) -> Flow<()> {
         lock(&self.failure_streak).leads(term.token());
-        let lead = Lead { plan: &self, shared: term.shared(), term: &term };
+        let lead = Lead { plan: &self, options: &self.options, shared: term.shared(), term: &term };
         let ended = match self.when.delay() {
-            Some(delay) => self.progress.between_runs(&term, lead.with_delay(delay)).await,
-            None => self.progress.between_runs(&term, lead.on_plan()).await,
+            Some(delay) => self.options.progress.between_runs(&term, lead.with_delay(delay)).await,
+            None => self.options.progress.between_runs(&term, lead.on_plan()).await,
         };
         match ended {
             Err(Over(flow)) => flow,
@@ -118,14 +123,14 @@ impl<R: Runs> Plan<R> {
 /// What never returns by itself.
 type Endless = Result<std::convert::Infallible, Over>;
 
-impl<R: Runs> Lead<'_, R> {
+impl Lead<'_> {
     async fn with_delay(&self, delay: Duration) -> Endless {
         self.record_plan(None);
-        let mut wait = self.plan.initial_delay.unwrap_or(delay);
+        let mut wait = self.options.initial_delay.unwrap_or(delay);
         loop {
-            self.sleep_and_serve(None, wait.saturating_add(random_delay(self.plan.jitter))).await?;
+            self.sleep_and_serve(None, wait.saturating_add(random_delay(self.options.jitter))).await?;
             self.renewed().await?;
-            let _in_turn = self.turn().await?;
+            let _guard = self.run_guard().await?;
             // This read takes the place of the claim.
             let asked_at = self.now();
             if self.read_pause().await?.1.is_some_and(|pause| pause.is_active(asked_at)) {
@@ -146,7 +151,7 @@ impl<R: Runs> Lead<'_, R> {
                 Some(Run::of_claim(LastRun::read(last, Some(&self.plan.when))?, last.token))
             }),
         );
-        let mut agenda = Agenda::new(self.plan.when.clone(), self.plan.policy, self.term.token(), last);
+        let mut agenda = Agenda::new(self.plan.when.clone(), self.options.policy, self.term.token(), last);
         if let Some(planned) = last.and_then(|last| agenda.cut_off(last)) {
             self.publish(Event::RunCutOff { name: self.term.name().clone(), planned });
         }
@@ -158,7 +163,7 @@ impl<R: Runs> Lead<'_, R> {
             self.begin(&mut agenda, mark).await?;
         }
         self.learn_pause(&mut agenda).await?;
-        if let Some(delay) = self.plan.initial_delay {
+        if let Some(delay) = self.options.initial_delay {
             self.sleep_and_serve(Some(&mut agenda), delay).await?;
         }
         loop {
@@ -176,7 +181,7 @@ impl<R: Runs> Lead<'_, R> {
                     // A leader that takes over within the spread keeps to its end, or the run would be overdue.
                     let late =
                         Duration::from_millis(self.now().as_millis().saturating_sub(planned.as_millis()));
-                    let spread = self.plan.jitter.checked_sub(late).unwrap_or(self.plan.jitter);
+                    let spread = self.options.jitter.checked_sub(late).unwrap_or(self.options.jitter);
                     let spread = random_delay(spread.min(self.until_the_next()));
                     if !spread.is_zero() {
                         self.sleep_and_serve(Some(&mut agenda), spread).await?;
@@ -220,11 +225,11 @@ impl<R: Runs> Lead<'_, R> {
         planned: PlannedInstant,
         (first_missed, mut missed): (Option<PlannedInstant>, u32),
     ) -> Result<(), Over> {
-        let limit = self.plan.max_restarts.filter(|_| agenda.restarts(planned));
+        let limit = self.options.max_restarts.filter(|_| agenda.restarts(planned));
         self.renewed().await?;
         self.fit()?;
         // A claim without its run would lose the instant.
-        let _in_turn = self.turn().await?;
+        let _guard = self.run_guard().await?;
         if !self.claim_unless_paused(agenda, planned, &mut missed).await? {
             return Ok(());
         }
@@ -293,7 +298,7 @@ impl<R: Runs> Lead<'_, R> {
         self.renewed().await?;
         self.fit()?;
         // Before the request is taken: no other node runs it then.
-        let _in_turn = self.turn().await?;
+        let _guard = self.run_guard().await?;
         let Some(request) = self.plan.requests.take().await else { return Ok(()) };
         let claimed = agenda.as_ref().and_then(|agenda| agenda.by_hand(self.now()));
         if let (Some(agenda), Some(at)) = (agenda, claimed) {
@@ -316,11 +321,11 @@ impl<R: Runs> Lead<'_, R> {
 
     /// Starts this term's part of the history. `claimed` is the run of the last claim.
     fn record_plan(&self, claimed: Option<Run>) {
-        let Plan { when, jitter, initial_delay, timeout, max_restarts, journal, .. } = self.plan;
-        let mut plan = RecordedPlan::new(when.to_string(), self.now(), self.term.token());
+        let Options { jitter, initial_delay, timeout, max_restarts, .. } = self.options;
+        let mut plan = RecordedPlan::new(self.plan.when.to_string(), self.now(), self.term.token());
         plan.spread = Some(*jitter).filter(|jitter| !jitter.is_zero());
         (plan.initial_delay, plan.timeout, plan.max_restarts) = (*initial_delay, *timeout, *max_restarts);
-        journal.change(Change::Leads(self.term.clone(), plan, claimed));
+        self.plan.journal.change(Change::Leads(self.term.clone(), plan, claimed));
     }
 
     fn record(&self, run: Run) {
@@ -343,10 +348,10 @@ impl<R: Runs> Lead<'_, R> {
     }
 
     /// Waits while a handover is about to end the term, so that it interrupts no run.
-    async fn turn(&self) -> Result<RunGuard<'_>, Over> {
+    async fn run_guard(&self) -> Result<RunGuard<'_>, Over> {
         loop {
-            if let Some(turn) = self.plan.in_turn.begin() {
-                return Ok(turn);
+            if let Some(guard) = self.plan.runs.begin() {
+                return Ok(guard);
             }
             self.sleep(self.shared.timing.renew() / 20).await?;
         }
@@ -357,9 +362,9 @@ impl<R: Runs> Lead<'_, R> {
         let (name, token) = (self.term.name().clone(), self.term.token());
         self.publish(Event::RunStarted { name: name.clone(), token, planned, missed });
         let tick = Tick::new(self.term.clone(), planned, missed, by_hand);
-        let counters = &self.plan.in_turn.counters;
+        let counters = &self.plan.runs.counters;
         let timer = Timer::begin(&counters.times, &self.shared.clock, self.shared.clock.now());
-        let outcome = self.plan.progress.run(self.term, self.plan.runs.begin(tick.clone())).await;
+        let outcome = self.options.progress.run(self.term, self.plan.work.run(tick.clone())).await;
         let is_over = outcome.is_ok() || self.term.is_valid();
         tick.describe(&mut entry.run, &outcome, is_over);
         drop(entry);
@@ -378,7 +383,7 @@ impl<R: Runs> Lead<'_, R> {
 
     /// Steps down if this node cannot do the work. The instant is not claimed yet, so the next leader can run it.
     fn fit(&self) -> Result<(), Over> {
-        let Some(why) = self.plan.check.unfit() else {
+        let Some(why) = self.options.check.unfit() else {
             lock(&self.plan.failure_streak).fit();
             return Ok(());
         };
@@ -468,13 +473,6 @@ impl<R: Runs> Lead<'_, R> {
 
 fn random_delay(most: Duration) -> Duration {
     let most = u64::try_from(most.as_nanos()).unwrap_or(u64::MAX);
-    if most == 0 {
-        return Duration::ZERO;
-    }
-    let mut bytes = [0; 8];
     // Without random bytes nothing is lost but the spread.
-    match getrandom::fill(&mut bytes) {
-        Ok(()) => Duration::from_nanos(u64::from_le_bytes(bytes) % most),
-        Err(_) => Duration::ZERO,
-    }
+    Duration::from_nanos(getrandom::u64().unwrap_or(0).checked_rem(most).unwrap_or(0))
 }
