@@ -54,7 +54,12 @@ pub trait Clock: fmt::Debug + Send + Sync + 'static {
 )]
 fn system_millis() -> u64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+    millis(since)
+}
+
+/// Whole milliseconds, at most `u64::MAX`.
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// The system clock, as listed [above](self). Clients use it by default.
@@ -212,8 +217,7 @@ impl Clock for RuntimeClock {
 
     fn unix_millis(&self) -> u64 {
         let _within = self.runtime.enter();
-        let run = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.started_at.saturating_add(run)
+        self.started_at.saturating_add(millis(self.start.elapsed()))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Where code runs: the caller's runtime, and runtimes and threads of the library's own.
 
-use std::{io, time::Duration};
+use std::{future::Future, io, time::Duration};
 use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::error::Error;
@@ -10,16 +10,15 @@ pub(crate) fn of_the_caller(call: &'static str) -> Result<Handle, Error> {
     Handle::try_current().map_err(|_| Error::NoRuntime { call })
 }
 
-/// Starts a thread with a runtime of its own, and returns a handle to that.
-pub(crate) fn spawn_with_own(
-    name: &str,
-    run: impl FnOnce(Runtime) + Send + 'static,
-) -> Result<Handle, Error> {
+/// Starts a thread with a runtime of its own, and returns a handle to that. Both stop when `main` returns.
+pub(crate) fn spawn_with_own(name: &str, main: impl Future + Send + 'static) -> Result<Handle, Error> {
     // The thread comes first. A runtime without one would be dropped here, and tokio panics if that happens within another runtime.
-    let (own, runtime) = std::sync::mpsc::sync_channel(1);
+    let (own, runtime) = std::sync::mpsc::sync_channel::<Runtime>(1);
     spawn(name, move || {
         if let Ok(runtime) = runtime.recv() {
-            run(runtime);
+            runtime.block_on(main);
+            // What a store still does on threads of its own is not waited for.
+            runtime.shutdown_background();
         }
     })?;
     // Looking up a host's name takes a thread of the runtime, which panics if the system refuses the first one. So that one starts now,

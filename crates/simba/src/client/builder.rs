@@ -317,11 +317,7 @@ impl Builder {
             }
             #[cfg(feature = "metrics")]
             runtime::spawn("simba-metrics", move || crate::blocking::block_on(feed))?;
-            runtime::spawn_with_own("simba", move |own| {
-                own.block_on(driver.run());
-                // What a store still does on threads of its own is not waited for.
-                own.shutdown_background();
-            })?;
+            runtime::spawn_with_own("simba", driver.run())?;
         }
         Ok(Simba::new(shared, self.executor, address))
     }
@@ -341,10 +337,7 @@ pub(crate) fn process(node: NodeLabel) -> Owner {
 }
 
 fn random_seed() -> Result<u64, Error> {
-    let mut bytes = [0; 8];
-    getrandom::fill(&mut bytes)
-        .map_err(|error| Error::System { what: "random bytes", why: error.to_string().into() })?;
-    Ok(u64::from_le_bytes(bytes))
+    getrandom::u64().map_err(|error| Error::System { what: "random bytes", why: error.to_string().into() })
 }
 
 #[cfg(unix)]

@@ -71,11 +71,7 @@ struct OwnRuntime {
 impl OwnRuntime {
     fn begin() -> Result<Self, Error> {
         let (end, ended) = oneshot::channel();
-        let runtime = runtime::spawn_with_own("simba-inspector", move |runtime| {
-            // Nothing is ever sent.
-            drop(runtime.block_on(ended));
-            runtime.shutdown_background();
-        })?;
+        let runtime = runtime::spawn_with_own("simba-inspector", ended)?;
         Ok(Self { runtime, pid: std::process::id(), end })
     }
 

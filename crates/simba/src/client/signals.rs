@@ -87,10 +87,7 @@ impl Simba {
         shared.check()?;
         // On a thread of its own, so that a signal counts while the program blocks every thread of its runtime.
         let (done, ended) = oneshot::channel::<()>();
-        let runtime = runtime::spawn_with_own("simba-signals", move |own| {
-            drop(own.block_on(ended));
-            own.shutdown_background();
-        })?;
+        let runtime = runtime::spawn_with_own("simba-signals", ended)?;
         let mut signals = {
             let _inside = runtime.enter();
             Signals::listen().map_err(refused)?

@@ -8,6 +8,7 @@ use simba_core::{ElectionView, Instant, Role, SessionStatus, SessionView};
 use std::time::Duration;
 
 use super::handle::Snapshot;
+use crate::clock::millis;
 
 #[derive(Serialize, Deserialize)]
 struct SnapshotForm {
@@ -34,10 +35,6 @@ struct ElectionForm {
     leads: bool,
     token: Option<FencingToken>,
     next_ms: Option<u64>,
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 impl Serialize for Snapshot {

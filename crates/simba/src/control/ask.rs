@@ -18,8 +18,9 @@ use super::{
     directory::{Directory, short, to_ask_in},
     location::Location,
     mark,
-    wire::{Harmless, Health, LONGEST, Patience, Question, Reply, Request, millis},
+    wire::{Harmless, Health, LONGEST, Patience, Question, Reply, Request},
 };
+use crate::clock::millis;
 
 /// A process answers in time, and its answer takes this long at most.
 const ON_THE_WAY: Duration = Duration::from_secs(1);

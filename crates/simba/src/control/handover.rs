@@ -11,9 +11,10 @@ use tokio::{
 use super::{
     location::Location,
     mark::drained,
-    wire::{Health, Patience, Reply, Request, State, is_slot_of, millis},
+    wire::{Health, Patience, Reply, Request, State, is_slot_of},
 };
 use crate::{
+    clock::millis,
     driver::{AtWork, Event, Events, Pause, Registration, Shared},
     wait::lock,
 };

@@ -12,11 +12,8 @@ use std::{
     time::Duration,
 };
 
-use super::{
-    directory::{entered, is_for_all_users, own, present},
-    wire::millis,
-};
-use crate::clock::{BootClock, Clock};
+use super::directory::{entered, is_for_all_users, own, present};
+use crate::clock::{BootClock, Clock, millis};
 
 const FILE: &str = "drained";
 

@@ -85,11 +85,7 @@ pub(crate) fn start(shared: &Arc<Shared>, location: Option<Location>) {
     if let Some(left) = mark::drained() {
         shared.begin_drain(left);
     }
-    let thread = runtime::spawn_with_own("simba-control", move |own| {
-        own.block_on(control.keep(listener));
-        own.shutdown_background();
-    });
-    if let Err(error) = thread {
+    if let Err(error) = runtime::spawn_with_own("simba-control", control.keep(listener)) {
         // Nobody would answer there.
         drop(lock(&shared.at_close).take());
         shared.events.publish(Event::Undrainable { why: error.to_string().into() });

@@ -76,7 +76,9 @@ pub(crate) trait Registration: Send + Sync {
     fn used_as(&self) -> Use;
 
     /// Whether this is a group, to which all names belong that begin with its own and a dot.
-    fn is_group(&self) -> bool;
+    fn is_group(&self) -> bool {
+        matches!(self.used_as(), Use::Group { .. })
+    }
 
     /// The token of its term, while that is valid.
     fn token(&self) -> Option<FencingToken>;

@@ -131,10 +131,6 @@ impl Registration for RegisteredLock {
         Use::of_lock(&self.name, self.kind)
     }
 
-    fn is_group(&self) -> bool {
-        false
-    }
-
     fn token(&self) -> Option<FencingToken> {
         let term = self.read(|request| request.term.clone())?;
         term.is_valid(|| self.shared.clock.now()).then(|| term.token())

@@ -272,10 +272,6 @@ impl Registration for Contender {
         }
     }
 
-    fn is_group(&self) -> bool {
-        false
-    }
-
     fn token(&self) -> Option<FencingToken> {
         lock(&self.state).leadership.term().map(Term::token)
     }

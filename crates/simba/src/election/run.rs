@@ -83,7 +83,8 @@ where
     })
 }
 
-/// Calls async work, and returns its run. The call is user code too, and may panic.
+/// Calls async work now, and returns its run, which does not borrow the function. Its type keeps whether the work is `Send`, and with it
+/// whether the whole of `lead` is.
 pub(super) fn begin_async<T, E, F, Fut>(
     client: u64,
     term: Term,
@@ -95,6 +96,7 @@ where
     Fut: Future<Output = Result<Flow<T>, E>>,
 {
     let span = span(&term);
+    // Calling the work is user code too, and may panic.
     let called = caught_sync(|| within_sync(client, || span.in_scope(|| work(term))));
     async move {
         let _guard = guard;

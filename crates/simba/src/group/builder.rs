@@ -28,11 +28,11 @@ use crate::{
 #[derive(Debug)]
 #[must_use = "a group is not joined until its work is given"]
 pub struct Group {
-    client: Simba,
-    name: LeaseName,
-    partitions: u32,
-    grace: Duration,
-    moves: usize,
+    pub(super) client: Simba,
+    pub(super) name: LeaseName,
+    pub(super) partitions: u32,
+    pub(super) grace: Duration,
+    pub(super) moves: usize,
     interrupt: Interrupt,
     on_error: OnError,
     progress_timeout: Option<Duration>,
@@ -137,48 +137,37 @@ impl Group {
             left: CancellationToken::new(),
         });
         shared.register(&self.name, Arc::<Membership>::clone(&membership))?;
-        let Self { client, name, partitions, grace, moves, interrupt, on_error, progress_timeout } = self;
-        let renew = client.timing().renew();
+        let Self { partitions, interrupt, on_error, progress_timeout, .. } = self;
+        let renew = self.client.timing().renew();
         let on_error = match on_error {
             OnError::Stop => OnError::StepDown,
             other => other,
         };
-        let (work, gate) = (Arc::new(work), Gate::default());
-        let stalls = progress_timeout.map(Stalls::new);
-        let start: Start = {
-            let (client, gate, state) = (client.clone(), gate.clone(), Arc::new(state));
-            let (group, stalls) = (name.clone(), stalls.clone());
-            Box::new(move |index| {
-                let state = (Arc::clone(&state), Arc::clone(&work), gate.clone(), stalls.clone());
-                let run =
-                    move |term: Term, (state, work, gate, stalls): (Arc<S>, Arc<F>, Gate, Option<Stalls>)| async move {
-                        if !gate.reaches(&term).await {
-                            return Ok(Flow::StepDown(renew));
-                        }
-                        let _run = stalls.map(|stalls| stalls.begin(index, &term));
-                        // Cloned here, where a panic is one of this partition's work.
-                        let state = S::clone(&state);
-                        match work(Partition { index, of: partitions, term }, state).await.into_flow() {
-                            Ok(Flow::Stop(())) => Ok(Flow::StepDown(renew)),
-                            other => other,
-                        }
-                    };
-                let mut election = client.election(&partition_name(group.as_str(), index))?;
-                election.progress_timeout = progress_timeout;
-                election.interrupt(interrupt).on_error(on_error).run_while_leader(state, run)
-            })
+        let (gate, stalls) = (Gate::default(), progress_timeout.map(Stalls::new));
+        let context = Arc::new((state, work, gate.clone(), stalls.clone()));
+        let run = move |index, term: Term, context: Arc<(S, F, Gate, Option<Stalls>)>| async move {
+            let (state, work, gate, stalls) = &*context;
+            if !gate.reaches(&term).await {
+                return Ok(Flow::StepDown(renew));
+            }
+            let _run = stalls.as_ref().map(|stalls| stalls.begin(index, &term));
+            // Cloned here, where a panic is one of this partition's work.
+            match work(Partition { index, of: partitions, term }, state.clone()).await.into_flow() {
+                Ok(Flow::Stop(())) => Ok(Flow::StepDown(renew)),
+                other => other,
+            }
         };
+        let (client, group) = (self.client.clone(), self.name.clone());
+        let start: Start = Box::new(move |index| {
+            let mut election = client.election(&partition_name(group.as_str(), index))?;
+            election.progress_timeout = progress_timeout;
+            let election = election.interrupt(interrupt).on_error(on_error);
+            election.run_while_leader(Arc::clone(&context), move |term, context| run(index, term, context))
+        });
         let (assignment, told) = watch::channel(Assignment::default());
         let (stop, left) = (membership.stop.clone(), membership.left.clone());
-        let member = Member::new(
-            client,
-            name.clone(),
-            partitions,
-            (grace, moves),
-            (start, gate, stalls),
-            (assignment, membership),
-        );
-        let joined = Joined { shared, name, _left: left.clone().drop_guard() };
+        let joined = Joined { shared, name: self.name.clone(), _left: left.clone().drop_guard() };
+        let member = Member::new(self, start, gate, stalls, assignment, membership);
         let stopped = stop.clone();
         executor.spawn(Task::work(async move {
             member.run(stopped).await;

@@ -5,7 +5,11 @@ use simba_core::group::{record_name, slot_of};
 use std::collections::BTreeMap;
 
 use super::view::{GroupRecord, groups};
-use crate::{client::Inspector, count, error::Error};
+use crate::{
+    client::{Inspector, or_none},
+    count,
+    error::Error,
+};
 
 /// Marks a retired group. It holds the group's [`generation`] at that time, so the next member ends the retirement without a write.
 const RETIRED: RecordKind = RecordKind::new("retired");
@@ -34,10 +38,9 @@ impl Inspector {
                 continue;
             }
             let lease = LeaseName::new(&record_name(name))?;
-            match self.record(RETIRED, &lease).await {
-                Ok(Some(record)) if record.text == generation.to_string() => continue,
-                Ok(_) | Err(Error::NoRecords(_)) => {}
-                Err(error) => return Err(error),
+            let retired = or_none(self.record(RETIRED, &lease).await)?;
+            if retired.is_some_and(|record| record.text == generation.to_string()) {
+                continue;
             }
             if let Some(claim) = self.last_claim(lease).await? {
                 let (partitions, members, owners) =

@@ -18,7 +18,9 @@ use std::{
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{assignment::Assignment, gate::Gate, membership::Membership, stalls::Stalls, view::View};
+use super::{
+    assignment::Assignment, builder::Group, gate::Gate, membership::Membership, stalls::Stalls, view::View,
+};
 use crate::{
     client::{Inspector, Simba},
     count,
@@ -75,13 +77,14 @@ impl Idle {
 
 impl Member {
     pub(super) fn new(
-        client: Simba,
-        group: LeaseName,
-        partitions: u32,
-        (grace, moves): (Duration, usize),
-        (start, gate, stalls): (Start, Gate, Option<Stalls>),
-        (assignment, membership): (watch::Sender<Assignment>, Arc<Membership>),
+        group: Group,
+        start: Start,
+        gate: Gate,
+        stalls: Option<Stalls>,
+        assignment: watch::Sender<Assignment>,
+        membership: Arc<Membership>,
     ) -> Self {
+        let Group { client, name: group, partitions, grace, moves, .. } = group;
         let inspector = client.inspect_unchecked();
         let roster = Roster::new(grace, client.timing().renew());
         Self {

@@ -24,10 +24,6 @@ impl Registration for Membership {
         Use::Group { partitions: self.partitions }
     }
 
-    fn is_group(&self) -> bool {
-        true
-    }
-
     fn token(&self) -> Option<FencingToken> {
         None
     }

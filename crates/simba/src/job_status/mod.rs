@@ -9,6 +9,8 @@ use simba_backend::PlannedInstant;
 use simba_core::schedule::{Calendar, History, Pause, Run, RunOutcome};
 use simba_schedule::When;
 
+use crate::clock::millis;
+
 /// A run may start this late before the state is [`State::Overdue`]. That covers a failover, and clocks that differ.
 const GRACE: Duration = Duration::from_secs(60);
 
@@ -221,10 +223,6 @@ fn start(run: &Run) -> PlannedInstant {
 
 fn end(run: &Run) -> PlannedInstant {
     later(start(run), run.duration.unwrap_or_default()).unwrap_or(PlannedInstant::MAX)
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn later(time: PlannedInstant, by: Duration) -> Option<PlannedInstant> {

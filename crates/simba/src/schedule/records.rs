@@ -11,7 +11,7 @@ use super::{
     stored::{self, HISTORY},
 };
 use crate::{
-    client::Inspector,
+    client::{Inspector, or_none},
     error::Error,
     job_status::{Facts, Status},
 };
@@ -89,11 +89,6 @@ struct Found<'a> {
     pause: Option<&'a Record>,
 }
 
-/// A store without records still lists its schedules.
-pub(super) fn if_any<T: Default>(read: Result<T, Error>) -> Result<T, Error> {
-    if matches!(read, Err(Error::NoRecords(_))) { Ok(T::default()) } else { read }
-}
-
 impl Inspector {
     /// Returns every schedule whose name begins with `prefix`, or all if it is empty.
     ///
@@ -107,8 +102,8 @@ impl Inspector {
     pub async fn schedules(&self, prefix: &str) -> Result<Vec<ScheduleRecord>, Error> {
         let leases = self.leases(prefix).await?;
         // After the leases: the history of a term that was over then is complete.
-        let histories = if_any(self.records(HISTORY, prefix).await)?;
-        let pauses = if_any(self.records(RecordKind::PAUSE, prefix).await)?;
+        let histories = or_none(self.records(HISTORY, prefix).await)?;
+        let pauses = or_none(self.records(RecordKind::PAUSE, prefix).await)?;
         let mut announced: BTreeSet<&str> =
             leases.iter().filter_map(|record| Some(patterns::read(&record.name)?.0)).collect();
         announced.extend(histories.iter().chain(&pauses).map(|record| record.name.as_str()));
@@ -150,8 +145,8 @@ impl Inspector {
         let (name, lease) = (LeaseName::new(name)?, self.who(name).await?);
         let leases = self.leases(&patterns::prefix(&name)).await?;
         let patterns = leases.iter().filter_map(|record| Some((record, patterns::read(&record.name)?.1)));
-        let history = if_any(self.record(HISTORY, &name).await)?;
-        let pause = if_any(self.record(RecordKind::PAUSE, &name).await)?;
+        let history = or_none(self.record(HISTORY, &name).await)?;
+        let pause = or_none(self.record(RecordKind::PAUSE, &name).await)?;
         let found = Found {
             lease: lease.as_ref(),
             patterns: patterns.collect(),

@@ -114,10 +114,10 @@ pub(super) struct RequestRegister {
 }
 
 impl RequestRegister {
-    /// `None` if the schedule's name leaves no room for the register's.
-    pub(super) fn new(client: &Simba, schedule: &LeaseName) -> Option<Self> {
-        let lease = LeaseName::new(&format!("{schedule}{REQUESTS}")).ok()?;
-        Some(Self { client: client.clone(), lease })
+    /// Fails if the schedule's name leaves no room for the register's.
+    pub(super) fn new(client: &Simba, schedule: &LeaseName) -> Result<Self, Error> {
+        let lease = LeaseName::new(&format!("{schedule}{REQUESTS}"))?;
+        Ok(Self { client: client.clone(), lease })
     }
 
     pub(super) fn now(&self) -> u64 {
@@ -171,7 +171,7 @@ pub(super) struct Requests {
 
 impl Requests {
     pub(super) fn new(client: &Simba, schedule: &LeaseName) -> Self {
-        Self { register: RequestRegister::new(client, schedule), asked: Notify::new() }
+        Self { register: RequestRegister::new(client, schedule).ok(), asked: Notify::new() }
     }
 
     /// Resolves when there may be a request.

@@ -6,11 +6,11 @@ use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant, RecordKind};
 use simba_core::schedule::{History, Pause};
 
 use super::{
-    records::{ScheduleRecord, if_any},
+    records::ScheduleRecord,
     stored::{self, HISTORY},
 };
 use crate::{
-    client::{Inspector, READS_PAUSES},
+    client::{Inspector, READS_PAUSES, or_none},
     error::Error,
 };
 
@@ -171,7 +171,7 @@ impl Inspector {
     /// If you drop the future, the schedule may be retired. You can safely repeat the call.
     pub async fn retire_schedule(&self, name: &str) -> Result<(), Error> {
         let name = LeaseName::new(name)?;
-        let found = if_any(self.record(HISTORY, &name).await)?;
+        let found = or_none(self.record(HISTORY, &name).await)?;
         let (schedule, lease) = (self.schedule(name.as_str()).await?, self.who(name.as_str()).await?);
         if schedule.is_none() && stored::history(found.as_ref()).retired.is_none() {
             return Err(Error::NoSchedule(name));

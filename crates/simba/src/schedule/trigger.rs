@@ -5,7 +5,7 @@ use std::{fmt, time::Duration};
 use simba_backend::{FencingToken, LeaseName, Owner};
 use simba_core::schedule::RunEnd;
 
-use super::request::{Progress, RENEWAL, REQUESTS, Request, RequestRegister};
+use super::request::{Progress, RENEWAL, Request, RequestRegister};
 use crate::{
     client::{Inspector, Simba},
     error::Error,
@@ -51,11 +51,7 @@ impl Simba {
     pub fn trigger(&self, schedule: &str) -> Result<Trigger, Error> {
         self.shared().check()?;
         let schedule = LeaseName::new(schedule)?;
-        // The name of the register says why it is too long.
-        let register = RequestRegister::new(self, &schedule);
-        let register =
-            register.map_or_else(|| Err(LeaseName::new(&format!("{schedule}{REQUESTS}")).err()), Ok);
-        let register = register.map_err(|error| error.map_or(Error::Closed, Error::Name))?;
+        let register = RequestRegister::new(self, &schedule)?;
         Ok(Trigger { client: self.clone(), schedule, register })
     }
 }
