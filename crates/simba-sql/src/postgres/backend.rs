@@ -1,8 +1,10 @@
 //! The contract, call by call.
 
+mod leases;
+
 use std::{
     fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -17,6 +19,7 @@ use simba_store::{
 };
 use tokio_postgres::{Row, types::Type};
 
+use self::leases::QueueRequest;
 use super::{
     additions, admin,
     back_of_queue::Awaited,
@@ -38,18 +41,6 @@ use crate::{
     parts,
     server::Parsed,
 };
-
-/// How long a connection keeps its plans, for calls with a few names.
-const PLAN_LASTS: Duration = Duration::from_secs(1);
-const FEW: usize = 64;
-
-/// Which queues an acquire joins if it is refused.
-struct QueueRequest {
-    /// The channel on which the client is notified. Without it, the call joins no queue.
-    listener: Option<i64>,
-    /// The names for which nobody waits.
-    once: Vec<String>,
-}
 
 /// Leases on PostgreSQL. Clones share the connections, which belong to the Tokio runtime of the first call.
 #[derive(Clone)]
@@ -138,6 +129,20 @@ impl PostgresBackend {
     ) -> Result<Vec<Row>, Failure> {
         let call = |client: Arc<MarkedClient>| async move { client.query_either(either, params).await };
         connection::call(pool, false, limit, call).await
+    }
+
+    async fn end(&self, pool: &ConnectionPool, session: SessionId, limit: Duration) -> Result<bool, Failure> {
+        let params: &[Param<'_>] = &[
+            (&session.to_string(), Type::TEXT),
+            (&self.config().broadcast, Type::BOOL),
+            (&lock_wait(limit), Type::INT4),
+        ];
+        const CLOSE: Either = Either(
+            "select simba_close($1::text::uuid, $2, $3)",
+            "select simba_queue_close($1::text::uuid, $3)",
+        );
+        let rows = self.query_either(pool, limit, CLOSE, params).await?;
+        self.parsed(replies::truth(&rows))
     }
 
     /// The connection for a short call that can do without one of its own.
@@ -536,173 +541,5 @@ impl Backend for PostgresBackend {
             &sink,
         )
         .await
-    }
-}
-
-impl PostgresBackend {
-    async fn end(&self, pool: &ConnectionPool, session: SessionId, limit: Duration) -> Result<bool, Failure> {
-        let params: &[Param<'_>] = &[
-            (&session.to_string(), Type::TEXT),
-            (&self.config().broadcast, Type::BOOL),
-            (&lock_wait(limit), Type::INT4),
-        ];
-        const CLOSE: Either = Either(
-            "select simba_close($1::text::uuid, $2, $3)",
-            "select simba_queue_close($1::text::uuid, $3)",
-        );
-        let rows = self.query_either(pool, limit, CLOSE, params).await?;
-        self.parsed(replies::truth(&rows))
-    }
-
-    async fn acquire_part(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        queueing: &QueueRequest,
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        if names.first().is_some_and(LeaseName::is_keyed) {
-            return self.acquire_keys(session, names, queueing, limit).await;
-        }
-        if let [name] = names {
-            return self.acquire_one(session, name, queueing, limit).await;
-        }
-        let keys = self.keys(names.iter());
-        let params: &[Param<'_>] = &[
-            (&session.to_string(), Type::TEXT),
-            (&keys, Type::TEXT_ARRAY),
-            (&self.config().broadcast, Type::BOOL),
-            (&lock_wait(limit), Type::INT4),
-            (&queueing.once, Type::TEXT_ARRAY),
-            (&queueing.listener, Type::INT8),
-        ];
-        const ACQUIRE: Either = Either(
-            "select *, array[]::text[] from simba_acquire($1::text::uuid, $2, $3, $4)",
-            "select * from simba_queue_acquire($1::text::uuid, $2, $5, $6, $4)",
-        );
-        let has_plan = names.len() <= FEW && self.has_plan();
-        let call = |client: Arc<MarkedClient>| async move {
-            if has_plan {
-                return client.query_either(ACQUIRE, params).await;
-            }
-            let ((), rows) =
-                tokio::try_join!(client.run_short("discard plans"), client.query_either(ACQUIRE, params))?;
-            Ok(rows)
-        };
-        let rows = connection::call(&self.0.leases, false, limit, call).await?;
-        self.parsed(replies::acquired(&rows, &keys))
-    }
-
-    async fn acquire_keys(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        queueing: &QueueRequest,
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        let params: &[Param<'_>] = &[
-            (&session.to_string(), Type::TEXT),
-            (&self.keys(names.iter()), Type::TEXT_ARRAY),
-            (&queueing.once, Type::TEXT_ARRAY),
-            (&queueing.listener, Type::INT8),
-            (&self.config().broadcast, Type::BOOL),
-            (&lock_wait(limit), Type::INT4),
-        ];
-        const ACQUIRE: Either = Either(
-            "select simba_keyed_acquire($1::text::uuid, $2, $3, $4, false, $5, $6)",
-            "select simba_keyed_acquire($1::text::uuid, $2, $3, $4, true, $5, $6)",
-        );
-        let rows = self.query_either(&self.0.leases, limit, ACQUIRE, params).await?;
-        self.parsed(replies::acquired_keys(&rows))
-    }
-
-    /// Whether the connection has young plans. The functions of older databases need a plan for the table as it is now. A connection
-    /// keeps its plans, and one for an empty table takes minutes for thousands of names. But short locks make thousands of calls a second.
-    fn has_plan(&self) -> bool {
-        let mut planned = self.0.planned.lock().unwrap_or_else(PoisonError::into_inner);
-        let has_plan = planned.is_some_and(|planned| planned.elapsed() < PLAN_LASTS);
-        if !has_plan {
-            *planned = Some(self.0.connector.logins.link.line.used());
-        }
-        has_plan
-    }
-
-    async fn acquire_one(
-        &self,
-        session: SessionId,
-        name: &LeaseName,
-        queueing: &QueueRequest,
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        let key = self.0.names.key(name);
-        let listener = queueing.listener.filter(|_| !queueing.once.contains(&key));
-        let params: &[Param<'_>] = &[
-            (&session.to_string(), Type::TEXT),
-            (&key, Type::TEXT),
-            (&self.config().broadcast, Type::BOOL),
-            (&lock_wait(limit), Type::INT4),
-            (&listener, Type::INT8),
-        ];
-        const ACQUIRE: Either = Either(
-            "select simba_acquire_one($1::text::uuid, $2, $3, $4)",
-            "select simba_queue_acquire_one($1::text::uuid, $2, $5, $4)",
-        );
-        let rows = self.query_either(&self.0.leases, limit, ACQUIRE, params).await?;
-        self.parsed(replies::acquired_one(&rows))
-    }
-
-    async fn release_part(
-        &self,
-        session: SessionId,
-        grants: &[Grant],
-        limit: Duration,
-    ) -> Result<(Released, i64), Failure> {
-        let has_keys = grants.iter().any(|grant| grant.name.is_keyed());
-        if let ([grant], false) = (grants, has_keys) {
-            return self.release_one(session, grant, limit).await;
-        }
-        let tokens: Vec<i64> = grants.iter().map(|grant| grant.token.as_i64()).collect();
-        let params: &[Param<'_>] = &[
-            (&session.to_string(), Type::TEXT),
-            (&self.keys(grants.iter().map(|grant| &grant.name)), Type::TEXT_ARRAY),
-            (&tokens, Type::INT8_ARRAY),
-            (&self.config().broadcast, Type::BOOL),
-            (&lock_wait(limit), Type::INT4),
-        ];
-        const RELEASE: Either = Either(
-            "select * from simba_release($1::text::uuid, $2, $3, $4, $5)",
-            "select * from simba_queue_release($1::text::uuid, $2, $3, $5)",
-        );
-        const WITH_KEYS: Either = Either(
-            "select *, simba_keyed_delete($2) from simba_release($1::text::uuid, $2, $3, $4, $5)",
-            "select *, simba_keyed_delete($2) from simba_queue_release($1::text::uuid, $2, $3, $5)",
-        );
-        let call = |limit| {
-            self.query_either(&self.0.leases, limit, if has_keys { WITH_KEYS } else { RELEASE }, params)
-        };
-        let rows = again_if_cut(limit, call).await?;
-        self.parsed(replies::released(&rows))
-    }
-
-    async fn release_one(
-        &self,
-        session: SessionId,
-        grant: &Grant,
-        limit: Duration,
-    ) -> Result<(Released, i64), Failure> {
-        let params: &[Param<'_>] = &[
-            (&session.to_string(), Type::TEXT),
-            (&self.0.names.key(&grant.name), Type::TEXT),
-            (&grant.token.as_i64(), Type::INT8),
-            (&self.config().broadcast, Type::BOOL),
-            (&lock_wait(limit), Type::INT4),
-        ];
-        const RELEASE: Either = Either(
-            "select simba_release_one($1::text::uuid, $2, $3, $4, $5)",
-            "select simba_queue_release_one($1::text::uuid, $2, $3, $5)",
-        );
-        let call = |limit| self.query_either(&self.0.leases, limit, RELEASE, params);
-        let rows = again_if_cut(limit, call).await?;
-        self.parsed(replies::released_one(&rows))
     }
 }
