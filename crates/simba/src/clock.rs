@@ -10,6 +10,7 @@
 //! | other Unix | `CLOCK_MONOTONIC`, which may stop while the machine sleeps: do not suspend such a node |
 //! | elsewhere | the standard library's `Instant` (it counts sleep on Windows) |
 
+use simba_backend::PlannedInstant;
 use simba_core::Instant;
 use std::{
     fmt,
@@ -248,6 +249,11 @@ impl ClientClock {
             Self::Boot => BootClock.unix_millis(),
             Self::Other(clock) => clock.unix_millis(),
         }
+    }
+
+    /// The wall clock, as a schedule reads it.
+    pub(crate) fn wall(&self) -> PlannedInstant {
+        PlannedInstant::from_millis(self.unix_millis()).unwrap_or(PlannedInstant::MAX)
     }
 
     /// Whether this is the machine's own clock.

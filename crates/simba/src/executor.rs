@@ -4,15 +4,12 @@ use std::{
     fmt,
     future::{Future, poll_fn},
     pin::Pin,
-    sync::Arc,
     task::{Context, Poll},
 };
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
     task::block_in_place,
 };
-
-use crate::{error::Error, runtime};
 
 /// Runs the callbacks and the async work of a client; see [`Builder::executor`](crate::Builder::executor).
 ///
@@ -73,23 +70,5 @@ impl Executor for Handle {
 impl<F: Fn(Task) + Send + Sync + 'static> Executor for F {
     fn spawn(&self, task: Task) {
         self(task);
-    }
-}
-
-/// The executor that a client was built with, if it has one.
-#[derive(Clone, Default)]
-pub(crate) struct ChosenExecutor(Option<Arc<dyn Executor>>);
-
-impl ChosenExecutor {
-    pub(crate) fn new(executor: impl Executor) -> Self {
-        Self(Some(Arc::new(executor)))
-    }
-
-    /// Returns it, or the runtime of the caller, on which `call` is to run user code.
-    pub(crate) fn or_of_the_caller(&self, call: &'static str) -> Result<Arc<dyn Executor>, Error> {
-        match &self.0 {
-            Some(executor) => Ok(Arc::clone(executor)),
-            None => Ok(Arc::new(runtime::of_the_caller(call)?)),
-        }
     }
 }

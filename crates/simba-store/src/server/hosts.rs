@@ -48,7 +48,7 @@ impl Hosts {
     where
         F: Future<Output = Result<T, Failure>>,
     {
-        self.replace_refusal(None);
+        self.refusal.send_replace(None);
         let first = self.preferred.load(Ordering::Relaxed);
         let mut waiting = (0..count).map(|offset| (first + offset) % count);
         let mut running = FuturesUnordered::new();
@@ -62,16 +62,16 @@ impl Hosts {
             match timeout(patience, running.next()).await {
                 Ok(Some((index, Ok(success)))) => {
                     self.preferred.store(index, Ordering::Relaxed);
-                    self.replace_refusal(None);
+                    self.refusal.send_replace(None);
                     return Ok(success);
                 }
                 Ok(Some((_, Err(failure)))) if weight(&failure) >= weight(&failed) => {
-                    self.replace_refusal((weight(&failure) > 0).then(|| failure.clone()));
+                    self.refusal.send_replace((weight(&failure) > 0).then(|| failure.clone()));
                     failed = failure;
                 }
                 Ok(Some(_)) | Err(_) => {}
                 Ok(None) => {
-                    self.replace_refusal(None);
+                    self.refusal.send_replace(None);
                     return Err(failed);
                 }
             }
@@ -87,7 +87,7 @@ impl Hosts {
 
     /// Takes the refusal of a server that a timed-out dial has seen. It says more than the silence of the others.
     pub(crate) fn take_refusal(&self) -> Option<Failure> {
-        self.replace_refusal(None)
+        self.refusal.send_replace(None)
     }
 
     /// Returns a refusal that other hosts would repeat, once they have had a grace period to answer.
@@ -101,10 +101,6 @@ impl Hosts {
         let Some(refusal) = seen else { return pending().await };
         sleep(GRACE).await;
         refusal
-    }
-
-    fn replace_refusal(&self, new: Option<Failure>) -> Option<Failure> {
-        self.refusal.send_replace(new)
     }
 }
 

@@ -23,7 +23,7 @@ use crate::{
     clock::{ClientClock, Clock},
     driver::{Driver, Event, Parts},
     error::Error,
-    executor::{ChosenExecutor, Executor},
+    executor::Executor,
     runtime,
 };
 
@@ -52,7 +52,7 @@ pub struct Builder {
     seed: Option<u64>,
     clock: ClientClock,
     ambient: bool,
-    executor: ChosenExecutor,
+    executor: Option<Arc<dyn Executor>>,
     hooks: Vec<Hook>,
     store_id: Option<StoreId>,
     drainable: Option<bool>,
@@ -76,7 +76,7 @@ impl Simba {
             seed: None,
             clock: ClientClock::Boot,
             ambient: false,
-            executor: ChosenExecutor::default(),
+            executor: None,
             hooks: Vec::new(),
             store_id: None,
             drainable: None,
@@ -220,7 +220,7 @@ impl Builder {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn executor(mut self, executor: impl Executor) -> Self {
-        self.executor = ChosenExecutor::new(executor);
+        self.executor = Some(Arc::new(executor));
         self
     }
 

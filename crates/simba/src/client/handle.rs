@@ -7,8 +7,8 @@ use std::{fmt, sync::Arc, time::Duration};
 use crate::{
     driver::{EndedTerm, Events, Shared},
     error::Error,
-    executor::{ChosenExecutor, Executor},
-    metrics,
+    executor::Executor,
+    metrics, runtime,
     wait::{Completion, lock},
 };
 
@@ -29,7 +29,7 @@ pub struct Simba(Arc<OpenClient>);
 /// Closes the client with its last handle.
 struct OpenClient {
     shared: Arc<Shared>,
-    executor: ChosenExecutor,
+    executor: Option<Arc<dyn Executor>>,
     address: Option<Arc<str>>,
 }
 
@@ -66,7 +66,11 @@ impl Snapshot {
 }
 
 impl Simba {
-    pub(crate) fn new(shared: Arc<Shared>, executor: ChosenExecutor, address: Option<Arc<str>>) -> Self {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        executor: Option<Arc<dyn Executor>>,
+        address: Option<Arc<str>>,
+    ) -> Self {
         Self(Arc::new(OpenClient { shared, executor, address }))
     }
 
@@ -80,7 +84,10 @@ impl Simba {
 
     /// The executor for the user code of `call`.
     pub(crate) fn executor(&self, call: &'static str) -> Result<Arc<dyn Executor>, Error> {
-        self.0.executor.or_of_the_caller(call)
+        match &self.0.executor {
+            Some(executor) => Ok(Arc::clone(executor)),
+            None => Ok(Arc::new(runtime::of_the_caller(call)?)),
+        }
     }
 
     /// Waits at most `limit` for a session with the store.

@@ -16,7 +16,7 @@ use tokio::{runtime::Handle, sync::oneshot};
 
 use super::{handle::Simba, store};
 use crate::{
-    clock::{BootClock, Clock},
+    clock::{BootClock, ClientClock, Clock},
     driver::new_store_id,
     error::Error,
     runtime,
@@ -61,25 +61,20 @@ enum Access {
 struct OwnRuntime {
     runtime: Handle,
     pid: u32,
-    #[expect(
-        dead_code,
-        reason = "the thread ends when this is dropped, with the last of the inspectors that share it"
-    )]
-    end: oneshot::Sender<()>,
+    /// The thread exits when this is dropped, with the last of the inspectors that share it.
+    _end: oneshot::Sender<()>,
 }
 
 impl OwnRuntime {
-    fn begin() -> Result<Self, Error> {
-        let (end, ended) = oneshot::channel();
-        let runtime = runtime::spawn_with_own("simba-inspector", ended)?;
-        Ok(Self { runtime, pid: std::process::id(), end })
-    }
-
     fn handle(own: &Mutex<Option<Self>>) -> Result<Handle, Error> {
         let mut own = lock(own);
         let made = match own.take() {
             Some(made) => made,
-            None => Self::begin()?,
+            None => {
+                let (end, ended) = oneshot::channel();
+                let runtime = runtime::spawn_with_own("simba-inspector", ended)?;
+                Self { runtime, pid: std::process::id(), _end: end }
+            }
         };
         let Self { runtime, pid, .. } = own.insert(made);
         // A forked child has the handle, and not the thread.
@@ -357,11 +352,10 @@ impl Inspector {
 
     /// The wall clock of the client, or of this host.
     pub(crate) fn wall_clock(&self) -> PlannedInstant {
-        let millis = match &self.access {
-            Access::Client(client) => client.shared().clock.unix_millis(),
-            Access::Store(..) => BootClock.unix_millis(),
-        };
-        PlannedInstant::from_millis(millis).unwrap_or(PlannedInstant::MAX)
+        match &self.access {
+            Access::Client(client) => client.shared().clock.wall(),
+            Access::Store(..) => ClientClock::Boot.wall(),
+        }
     }
 
     /// Does not check the store: a claim is read only for a name that a listing has just shown.

@@ -31,8 +31,8 @@ const MOST_LEASES: usize = 400;
 /// A client that operators can ask.
 #[derive(Clone)]
 pub(super) struct Asked {
-    client: Arc<Shared>,
-    location: Option<Location>,
+    pub(super) client: Arc<Shared>,
+    pub(super) location: Option<Location>,
 }
 
 /// A handover under way. It continues if this is dropped.
@@ -56,14 +56,6 @@ impl Handover {
 type Kept = (LeaseName, String);
 
 impl Asked {
-    pub(super) fn new(client: &Arc<Shared>, location: Option<Location>) -> Self {
-        Self { client: Arc::clone(client), location }
-    }
-
-    pub(super) const fn client(&self) -> &Arc<Shared> {
-        &self.client
-    }
-
     pub(super) async fn act(&self, request: Request) -> Reply {
         let mut events = self.client.events.subscribe();
         let reply = match request {
@@ -343,9 +335,8 @@ impl Asked {
         // Between two acquires a semaphore has no slot among the registrations.
         let resting = permits.keys().filter(|of| !names().any(|name| is_slot_of(name.as_str(), of.as_str())));
         let leases = permits.keys().chain(names()).take(MOST_LEASES).map(ToString::to_string).collect();
-        let mut health = Health::new(leases, list(resting.chain(names())), store, state, trouble);
-        health.drained_ms = self.client.drained().map(millis);
-        health
+        let (name, drained_ms) = (list(resting.chain(names())), self.client.drained().map(millis));
+        Health { name, leases, store, state, trouble, drained_ms }
     }
 }
 
@@ -368,7 +359,7 @@ mod tests {
     #[tokio::test]
     async fn a_drained_client_takes_a_lock_only_beside_another_one() {
         let simba = Simba::connect("memory:").await.unwrap();
-        let asked = Asked::new(simba.shared(), None);
+        let asked = Asked { client: Arc::clone(simba.shared()), location: None };
         let limit = Duration::from_secs(60);
         let lock = |name| simba.lock(name).unwrap();
         let first = lock("first").acquire().await.unwrap();

@@ -46,14 +46,10 @@ pub(super) fn end() -> io::Result<()> {
 
 /// A container may have no such directory, or may not write there.
 fn unless_missing(result: io::Result<()>) -> io::Result<()> {
-    match result {
-        Err(error)
-            if !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ReadOnlyFilesystem) =>
-        {
-            Err(error)
-        }
-        Ok(()) | Err(_) => Ok(()),
-    }
+    result.or_else(|error| match error.kind() {
+        io::ErrorKind::NotFound | io::ErrorKind::ReadOnlyFilesystem => Ok(()),
+        _ => Err(error),
+    })
 }
 
 /// How long this host stays drained for this user's processes, if it is drained.

@@ -79,7 +79,8 @@ pub(crate) fn is_wanted(shared: &Shared) -> bool {
 
 /// Lets operators ask this client, on a thread of its own. A drain of this host holds for the client from now on.
 pub(crate) fn start(shared: &Arc<Shared>, location: Option<Location>) {
-    let mut control = ControlSocket { asked: Asked::new(shared, location), path: None, is_reported: false };
+    let asked = Asked { client: Arc::clone(shared), location };
+    let mut control = ControlSocket { asked, path: None, is_reported: false };
     let listener = control.open();
     // After the socket is there: a later drain asks it.
     if let Some(left) = mark::drained() {
@@ -103,7 +104,7 @@ struct ControlSocket {
 impl ControlSocket {
     /// Makes the socket, and takes part in a drain that has begun without it.
     fn open(&mut self) -> Option<UnixListener> {
-        let shared = self.asked.client();
+        let shared = &self.asked.client;
         let (listener, file) = match open(shared.id) {
             Ok(opened) => opened,
             Err(error) => {
@@ -130,7 +131,7 @@ impl ControlSocket {
     }
 
     async fn keep(mut self, listener: Option<UnixListener>) {
-        let closed = self.asked.client().closed.clone();
+        let closed = self.asked.client.closed.clone();
         let mut listener = listener.and_then(|listener| tokio::net::UnixListener::from_std(listener).ok());
         let mut look = interval(LOOK);
         loop {
@@ -172,7 +173,7 @@ async fn serve(stream: tokio::net::UnixStream, asked: &Asked) -> io::Result<()> 
     timeout(Duration::from_secs(1), from.read_line(&mut line)).await??;
     let request: Received = serde_json::from_str(&line)?;
     // The client is not closed before the reply is on its way: the process may end then.
-    let _open = lock(&asked.client().open).clone();
+    let _open = lock(&asked.client.open).clone();
     let reply = match request {
         Received::Question(Question::Health { for_ms }) => {
             serde_json::to_string(&asked.health(Duration::from_millis(for_ms)).await)?

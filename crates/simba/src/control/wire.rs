@@ -114,7 +114,7 @@ pub struct Health {
     #[serde(default)]
     pub leases: Vec<String>,
     /// Its store, as a hash.
-    store: String,
+    pub(super) store: String,
     /// What it does.
     pub state: State,
     /// Why it is unhealthy.
@@ -125,16 +125,6 @@ pub struct Health {
 }
 
 impl Health {
-    pub(super) const fn new(
-        leases: Vec<String>,
-        name: String,
-        store: String,
-        state: State,
-        trouble: Option<String>,
-    ) -> Self {
-        Self { name, leases, store, state, trouble, drained_ms: None }
-    }
-
     /// Whether the client uses the store at this URL. A client whose program names no URL may use any.
     #[must_use]
     pub fn may_use(&self, url: &str, namespace: Option<&Namespace>) -> bool {

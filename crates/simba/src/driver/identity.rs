@@ -6,7 +6,7 @@
 //! This is the first call on a new connection. With a store far away it may take longer than the engine waits for a session. Its answer then
 //! counts for the next attempt, so that each attempt gets further than the one before.
 
-use simba_backend::{DynBackend, Effect, Expiry, Failure, Identity, IdentityState, StoreId};
+use simba_backend::{DynBackend, Effect, Expiry, Failure, Identity, IdentityState, Profile, StoreId};
 use std::{sync::Mutex, time::Duration};
 
 use super::{events::Event, timeout::bounded};
@@ -34,15 +34,9 @@ struct Memory {
 
 impl KnownStore {
     pub(super) fn new(wanted: Option<StoreId>, backend: &dyn DynBackend) -> Self {
-        let keeps_keyed_locks = backend.profile().keyed_locks;
-        let expiry: Expiry = backend.profile().expiry;
-        Self {
-            wanted,
-            keeps_keyed_locks,
-            expiry,
-            memory: Mutex::default(),
-            asking: tokio::sync::Mutex::default(),
-        }
+        let Profile { keyed_locks: keeps_keyed_locks, expiry, .. } = backend.profile();
+        let asking = tokio::sync::Mutex::default();
+        Self { wanted, keeps_keyed_locks, expiry, memory: Mutex::default(), asking }
     }
 
     /// What the store said last of itself.

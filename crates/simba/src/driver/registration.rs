@@ -1,11 +1,9 @@
 //! What handovers and metrics know of a lease name that a client uses.
 
-use simba_backend::{FencingToken, LeaseName};
+use simba_backend::{BoxFuture, FencingToken, LeaseName};
 use simba_core::{Instant, group::slot_of};
 use std::{
     collections::HashMap,
-    future::Future,
-    pin::Pin,
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -90,7 +88,7 @@ pub(crate) trait Registration: Send + Sync {
     fn at_work(&self) -> Option<AtWork>;
 
     /// Gives up what it holds, and takes nothing during the pause. If it `waits`, work that ends by itself comes to its end first.
-    fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> Pin<Box<dyn Future<Output = ()> + Send>>;
+    fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> BoxFuture<'static, ()>;
 
     /// Competes again, also if it has not handed over yet.
     fn resume(&self);

@@ -1,11 +1,9 @@
 //! The names that a client uses: those of its elections, schedules and groups, and those in its table of locks.
 
-use simba_backend::{FencingToken, LeaseName};
+use simba_backend::{BoxFuture, FencingToken, LeaseName};
 use simba_core::semaphore::slot_of;
 use std::{
     collections::{BTreeMap, hash_map::Entry},
-    future::Future,
-    pin::Pin,
     sync::{Arc, Weak, atomic::Ordering},
 };
 use tokio_util::sync::CancellationToken;
@@ -144,7 +142,7 @@ impl Registration for RegisteredLock {
         self.read(|request| (self.is_task() && request.term.is_some()).then_some(AtWork::Term))
     }
 
-    fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             if self.is_task() && waits {
                 self.until(|table| table.requests.get(&self.id).is_none_or(|request| request.term.is_none()))

@@ -311,7 +311,12 @@ impl Driver {
     fn take(&mut self, input: Input) {
         match input {
             Input::Start { name, id, observer } => self.start(name, &id, observer),
-            Input::Stop(id) => self.stop(&id),
+            Input::Stop(id) => {
+                if let Some(&id) = id.get() {
+                    let ticket = self.engine(|engine, now| engine.stop(now, id));
+                    self.tickets.insert(ticket, Waiting::Stop(id));
+                }
+            }
             Input::StepDown { id, cooldown, done } => {
                 if let Some(&id) = id.get() {
                     let ticket = self.engine(|engine, now| engine.step_down(now, id, cooldown));
@@ -382,13 +387,6 @@ impl Driver {
             }
             // Closed meanwhile; the handle learns that its election is over.
             Err(_) => observer.over(),
-        }
-    }
-
-    fn stop(&mut self, id: &LateId) {
-        if let Some(&id) = id.get() {
-            let ticket: Ticket = self.engine(|engine, now| engine.stop(now, id));
-            self.tickets.insert(ticket, Waiting::Stop(id));
         }
     }
 

@@ -1,11 +1,9 @@
 //! A started election on this side of the engine: what its handles, its streams and the driver's reports share.
 
-use simba_backend::{FencingToken, Held, LeaseName};
+use simba_backend::{BoxFuture, FencingToken, Held, LeaseName};
 use simba_core::{Instant, RevokeReason};
 use std::{
     fmt,
-    future::Future,
-    pin::Pin,
     sync::{Arc, Mutex, OnceLock},
     time::Duration,
 };
@@ -288,7 +286,7 @@ impl Registration for Contender {
         }
     }
 
-    fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let runs = match &self.finishes {
                 Finishes::Run(runs) => Some(runs.hold_back()),

@@ -22,7 +22,6 @@ use crate::{
     clock::{ClientClock, Clock, ManualClock},
     driver::{Driver, Event, Parts, Shared},
     error::Error,
-    executor::ChosenExecutor,
     wait::lock,
 };
 
@@ -133,7 +132,7 @@ async fn whoever_is_handed_a_term_finds_its_election_a_leader() {
 fn a_forked_child_is_refused_and_does_nothing_to_its_parents_session() {
     let clock = ManualClock::new();
     let (shared, mut driver) = Driver::new(parts(std::process::id() + 1, &clock));
-    let simba = Simba::new(Arc::clone(&shared), ChosenExecutor::default(), None);
+    let simba = Simba::new(Arc::clone(&shared), None, None);
     let forked = |error: Error| assert!(error.to_string().contains("forked"), "{error}");
     forked(simba.election("job").unwrap_err());
     let now = |future: std::pin::Pin<Box<dyn Future<Output = Result<(), Error>> + '_>>| {
@@ -155,7 +154,7 @@ fn a_forked_child_is_refused_and_does_nothing_to_its_parents_session() {
 async fn a_lease_that_is_merely_held_or_was_waited_for_leaves_nothing_behind() {
     let (shared, driver) = assembled();
     let running = tokio::spawn(driver.run());
-    let simba = Simba::new(Arc::clone(&shared), ChosenExecutor::default(), None);
+    let simba = Simba::new(Arc::clone(&shared), None, None);
     let mut terms = simba.election("job").unwrap().terms().unwrap();
     let Some(TermEvent::Elected(term)) = terms.next().await else { panic!("elected") };
     assert_eq!(shared.terms.len(), 0, "held, and nothing else");

@@ -168,9 +168,8 @@ impl Group {
         let (stop, left) = (membership.stop.clone(), membership.left.clone());
         let joined = Joined { shared, name: self.name.clone(), _left: left.clone().drop_guard() };
         let member = Member::new(self, start, gate, stalls, assignment, membership);
-        let stopped = stop.clone();
         executor.spawn(Task::work(async move {
-            member.run(stopped).await;
+            member.run().await;
             drop(joined);
         }));
         Ok(GroupTask { assignment: told, stop, left, client: id })

@@ -16,7 +16,6 @@ use std::{
     time::Duration,
 };
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
 use super::{
     assignment::Assignment, builder::Group, gate::Gate, membership::Membership, stalls::Stalls, view::View,
@@ -110,7 +109,8 @@ impl Member {
     }
 
     /// Until it is stopped, or the client is closed.
-    pub(super) async fn run(mut self, stopped: CancellationToken) {
+    pub(super) async fn run(mut self) {
+        let stopped = self.membership.stop.clone();
         // Before its first session a store may not even have its tables, and there is nothing to look at.
         tokio::select! {
             biased;

@@ -1,7 +1,7 @@
 //! The membership in a group, as a handover sees it.
 
-use simba_backend::FencingToken;
-use std::{future::Future, pin::Pin, sync::Arc};
+use simba_backend::{BoxFuture, FencingToken};
+use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -36,7 +36,7 @@ impl Registration for Membership {
         None
     }
 
-    fn hand_over(self: Arc<Self>, _: Pause, _: bool) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    fn hand_over(self: Arc<Self>, _: Pause, _: bool) -> BoxFuture<'static, ()> {
         let mut is_out = self.is_out.subscribe();
         Box::pin(async move {
             tokio::select! {

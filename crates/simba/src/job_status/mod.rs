@@ -225,7 +225,7 @@ fn end(run: &Run) -> PlannedInstant {
     later(start(run), run.duration.unwrap_or_default()).unwrap_or(PlannedInstant::MAX)
 }
 
-fn later(time: PlannedInstant, by: Duration) -> Option<PlannedInstant> {
+pub(crate) fn later(time: PlannedInstant, by: Duration) -> Option<PlannedInstant> {
     PlannedInstant::from_millis(time.as_millis().checked_add(millis(by))?)
 }
 

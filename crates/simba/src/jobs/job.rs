@@ -47,11 +47,8 @@ impl<S: Clone + Send + Sync + 'static> Job<S> {
         Fut: Future + Send + 'static,
         Fut::Output: WorkOutput,
     {
-        Self {
-            name,
-            attribute,
-            start: Start::Schedule(Box::new(|schedule, state| schedule.run(state, work))),
-        }
+        let start = |schedule: Schedule, state| schedule.run(state, work);
+        Self { name, attribute, start: Start::Schedule(Box::new(start)) }
     }
 
     /// Like [`scheduled`](Self::scheduled), for work that blocks.

@@ -1,6 +1,6 @@
 //! Reads the metrics of a client.
 
-use simba_backend::{LeaseName, PlannedInstant};
+use simba_backend::LeaseName;
 use simba_core::SessionStatus;
 use std::{
     collections::BTreeMap,
@@ -55,8 +55,7 @@ impl InUse {
                 Use::Lock => found.locks_held += u32::from(leads),
                 Use::Schedule(runs) => {
                     found.leaders.insert(name.clone(), leads);
-                    let now = PlannedInstant::from_millis(client.clock.unix_millis())
-                        .unwrap_or(PlannedInstant::MAX);
+                    let now = client.clock.wall();
                     let reported =
                         runs.status.get().and_then(Weak::upgrade).map(|source| source.report(now, leads));
                     found.schedules.insert(name, Schedule { runs, reported: reported.unwrap_or_default() });

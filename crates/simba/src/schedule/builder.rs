@@ -12,6 +12,7 @@ use std::{
 };
 
 use super::{
+    companion::Companion,
     journal::Journal,
     request::Requests,
     runner::{Options, Plan},
@@ -194,7 +195,7 @@ impl Schedule {
         election.progress_timeout = options.progress.timeout;
         let plan = Arc::new(Plan { when, options, journal, failure_streak, runs, requests, work });
         let started = run(election.interrupt(interrupt).on_error(OnError::Restart), Arc::clone(&plan))?;
-        plan.accompany(&client, &started);
+        Companion::start(&client, started.contender(), &plan);
         Ok(started)
     }
 }

@@ -11,6 +11,7 @@ use super::{
     patterns::{self, Compared},
     report::Report,
     request::Requests,
+    runner::Plan,
 };
 use crate::{
     client::Simba,
@@ -57,21 +58,21 @@ enum LeaderPattern {
 }
 
 impl Companion {
-    pub(super) fn start(
-        client: &Simba,
-        contender: &Arc<Contender>,
-        pattern: String,
-        requests: &Arc<Requests>,
-        journal: &Arc<Journal>,
-        report: Arc<Report>,
-    ) {
+    /// Starts the companion of a schedule, and reports a pattern that may surprise.
+    pub(super) fn start(client: &Simba, contender: &Arc<Contender>, plan: &Plan) {
+        if let Some(what) = plan.when.caution() {
+            let event = Event::PatternCaution { name: contender.name.clone(), what: what.into() };
+            client.shared().events.publish(event);
+        }
+        let (pattern, report) = (plan.when.to_string(), Report::new(&plan.when, &plan.journal));
+        plan.runs.counters.status.get_or_init(|| Arc::<Report>::downgrade(&report));
         let companion = Self {
             client: client.clone(),
             contender: Arc::clone(contender),
             lease: patterns::lease(&contender.name, &pattern),
             pattern,
-            requests: Arc::clone(requests),
-            journal: Arc::clone(journal),
+            requests: Arc::clone(&plan.requests),
+            journal: Arc::clone(&plan.journal),
             report,
             announced: None,
             leader: None,

@@ -12,6 +12,7 @@ use super::{
 use crate::{
     client::{Inspector, READS_PAUSES, or_none},
     error::Error,
+    job_status::later,
 };
 
 /// The options of [`Inspector::pause_schedule`].
@@ -112,10 +113,7 @@ impl Inspector {
     /// If you drop the future, the schedule may be paused. You can safely repeat the call.
     pub async fn pause_schedule(&self, name: &str, options: PauseOptions) -> Result<Paused, Error> {
         let (lease, now) = (self.existing(name).await?.name, self.wall_clock());
-        let after = |duration: Duration| {
-            let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-            PlannedInstant::from_millis(now.as_millis().saturating_add(millis)).unwrap_or(PlannedInstant::MAX)
-        };
+        let after = |duration| later(now, duration).unwrap_or(PlannedInstant::MAX);
         let mut pause = Pause::new(now);
         (pause.until, pause.reason, pause.by) = (options.duration.map(after), options.reason, options.by);
         self.update_record(RecordKind::PAUSE, &lease, None, |found| {

@@ -27,20 +27,17 @@ use std::{
 };
 
 use super::{
-    companion::Companion,
     failure_streak::{self, FailureStreak},
     journal::{Change, Journal, OpenRun},
     progress::Progress,
-    report::Report,
     request::Requests,
     tick::Tick,
     work::{Check, Work},
 };
 use crate::{
-    client::Simba,
     counters::{Outcome, Timer},
     driver::{Event, Shared},
-    election::{Election, Flow, RunGuard, Runs, Term},
+    election::{Flow, RunGuard, Runs, Term},
     wait::lock,
 };
 
@@ -94,18 +91,6 @@ struct Lead<'a> {
 }
 
 impl Plan {
-    /// Starts what runs beside the schedule, and reports a pattern that may surprise.
-    pub(super) fn accompany(&self, client: &Simba, started: &Election) {
-        let contender = started.contender();
-        if let Some(what) = self.when.caution() {
-            let event = Event::PatternCaution { name: contender.name.clone(), what: what.into() };
-            client.shared().events.publish(event);
-        }
-        let report = Report::new(&self.when, &self.journal);
-        self.runs.counters.status.get_or_init(|| Arc::<Report>::downgrade(&report));
-        Companion::start(client, contender, self.when.to_string(), &self.requests, &self.journal, report);
-    }
-
     /// Runs what is due for as long as the term lasts.
     pub(super) async fn lead(self: Arc<Self>, term: Term) -> Flow<()> {
         lock(&self.failure_streak).leads(term.token());
@@ -421,7 +406,7 @@ impl Lead<'_> {
     }
 
     fn now(&self) -> PlannedInstant {
-        PlannedInstant::from_millis(self.shared.clock.unix_millis()).unwrap_or(PlannedInstant::MAX)
+        self.shared.clock.wall()
     }
 
     /// The time to a planned instant, or to the next look at the wall clock.
