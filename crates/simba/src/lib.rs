@@ -191,6 +191,9 @@ pub mod schedule;
 pub mod semaphore;
 
 #[cfg(feature = "jobs")]
+mod toml_entry;
+
+#[cfg(feature = "jobs")]
 mod settings;
 
 #[cfg(feature = "jobs")]
@@ -214,6 +217,8 @@ pub use lock::{Acquire, AcquireAll, InTheWay, Lock, LockAll, LockError, LockTerm
 pub use semaphore::{AcquirePermit, Permit, Semaphore};
 #[cfg(feature = "jobs")]
 pub use settings::{SessionSettings, SettingsError};
+#[cfg(feature = "jobs")]
+pub use toml_entry::TomlEntry;
 pub use wait::Completion;
 
 #[cfg(feature = "macros")]

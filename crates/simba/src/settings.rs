@@ -1,12 +1,10 @@
 //! The timing of a client from the settings of the command: the table `[session]` of a file, and variables.
 
 use simba_core::{Drift, Timing, TimingBuilder};
-use simba_schedule::text::{duration, line_numbers, nearest};
+use simba_schedule::text::{duration, nearest};
 use std::collections::BTreeMap;
-use toml::{
-    Spanned,
-    de::{DeTable, DeValue},
-};
+
+use crate::toml_entry::TomlEntry;
 
 /// The start of a variable's name.
 const PREFIX: &str = "SIMBA_SESSION__";
@@ -74,30 +72,16 @@ impl SessionSettings {
     /// Adds the table `[session]` of a TOML document, and ignores the rest of it. `source` is its name in error messages.
     #[must_use]
     pub fn toml(mut self, text: &str, source: &str) -> Self {
-        let table = match toml_table(text, source) {
-            Ok(table) => table,
-            Err(fault) => {
-                self.unread.push(fault);
-                return self;
-            }
-        };
-        let Some(session) = table.get_ref().get("session") else { return self };
-        let line = line_numbers(text);
-        let Some(settings) = session.get_ref().as_table() else {
-            let at = line(session.span().start);
-            self.unread.push(format!("{source}:{at}: \"session\" must be a table: [session]"));
+        let all = TomlEntry::parse(text, source).map_err(|fault| self.unread.push(fault)).unwrap_or_default();
+        let Some(session) = all.iter().find(|entry| entry.key == "session") else { return self };
+        let Some(settings) = session.table() else {
+            self.unread.push(format!("{}: \"session\" must be a table: [session]", session.origin));
             return self;
         };
-        for (key, value) in settings {
-            let origin = format!("{source}:{}", line(key.span().start));
-            match value.get_ref() {
-                DeValue::String(text) => self.add(key.get_ref(), text.to_string(), origin),
-                DeValue::Integer(number) => self.add(key.get_ref(), number.to_string(), origin),
-                DeValue::Float(number) => self.add(key.get_ref(), number.to_string(), origin),
-                _ => {
-                    let key = key.get_ref();
-                    self.unread.push(format!("{origin}: {key:?} must be a quoted string, like \"15s\""));
-                }
+        for entry @ TomlEntry { key, origin, .. } in settings {
+            match entry.text() {
+                Some(text) => self.add(key, text.to_owned(), origin.clone()),
+                None => self.unread.push(format!("{origin}: {key:?} must be a quoted string, like \"15s\"")),
             }
         }
         self
@@ -161,20 +145,15 @@ impl SessionSettings {
     /// # Errors
     /// What is wrong with the key or the value, and what to write.
     pub fn set(timing: TimingBuilder, key: &str, text: &str) -> Result<TimingBuilder, String> {
-        Ok(match key {
-            "lease_duration" => timing.lease(duration(text)?),
-            "renew_interval" => timing.renew(duration(text)?),
-            "margin" => timing.margin(duration(text)?),
-            "retry_jitter" => timing.retry_jitter(duration(text)?),
-            "min_backoff" => timing.min_backoff(duration(text)?),
-            "drift" => timing.drift(text.parse::<Drift>().map_err(|error| error.to_string())?),
-            _ => {
-                return Err(format!(
-                    "{key:?} is not a session setting; use one of {}",
-                    Self::KEYS.join(", ")
-                ));
-            }
-        })
+        match key {
+            "lease_duration" => Ok(timing.lease(duration(text)?)),
+            "renew_interval" => Ok(timing.renew(duration(text)?)),
+            "margin" => Ok(timing.margin(duration(text)?)),
+            "retry_jitter" => Ok(timing.retry_jitter(duration(text)?)),
+            "min_backoff" => Ok(timing.min_backoff(duration(text)?)),
+            "drift" => Ok(timing.drift(text.parse::<Drift>().map_err(|error| error.to_string())?)),
+            _ => Err(format!("{key:?} is not a session setting; use one of {}", Self::KEYS.join(", "))),
+        }
     }
 }
 
@@ -182,14 +161,6 @@ impl SessionSettings {
 pub(crate) fn environment() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.to_string_lossy().into_owned())))
-}
-
-/// Parses a text of settings. The fault names its line, but does not show it: the line may hold a password.
-pub(crate) fn toml_table<'t>(text: &'t str, source: &str) -> Result<Spanned<DeTable<'t>>, String> {
-    DeTable::parse(text).map_err(|error| {
-        let at = error.span().map_or_else(String::new, |span| format!(":{}", line_numbers(text)(span.start)));
-        format!("{source}{at} is not valid TOML: {}", error.message())
-    })
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use crate::{
     log,
     output::{self, Format},
     runtime::block_on,
-    settings::Settings,
+    settings::{Settings, host_name},
     store,
 };
 
@@ -54,7 +54,7 @@ pub(super) async fn find_schedule<T>(
 pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Result<ExitCode, Exit> {
     let name = args.name.as_str();
     let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|variable| std::env::var(variable).ok());
-    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    let host = host_name();
     let mut options =
         PauseOptions::default().by(&user.map_or_else(|| host.clone(), |user| format!("{user}@{host}")));
     if let Some(duration) = args.duration {

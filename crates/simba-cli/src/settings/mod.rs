@@ -13,7 +13,7 @@ use std::{
 };
 
 use simba::{
-    NodeLabel, SessionSettings, StoreId, StoreOptions, Timing,
+    NodeLabel, SessionSettings, StoreId, StoreOptions, Timing, TimingError,
     backend::{Namespace, trim_url},
     sqlite::SqliteConfig,
 };
@@ -28,7 +28,7 @@ use environment::foreign_value;
 pub(crate) use keys::PAGE_PASSWORD;
 pub(crate) use paths::read_text;
 use paths::{SettingsFile, whole_path, whole_url};
-use sources::{Faults, SourcedText, Sources};
+use sources::{SourcedText, Sources};
 
 /// A setting for people, without passwords.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
@@ -73,62 +73,57 @@ pub(crate) struct Settings {
 impl Settings {
     /// Reads all settings, or returns all faults.
     pub(crate) fn load(global: &Global) -> Result<Self, Exit> {
-        let mut faults = Faults::default();
-        let sources = sources::read(global, &mut faults);
-        let settings = Self::from_sources(&sources, &mut faults);
-        match (faults.into_exit(), settings) {
-            (None, Some(settings)) => Ok(settings),
-            (Some(exit), _) => Err(exit),
-            (None, None) => Err(Exit::bug("the configuration is invalid for an unknown reason")),
-        }
+        Self::from_sources(Sources::read(global))
     }
 
-    fn from_sources(sources: &Sources, faults: &mut Faults) -> Option<Self> {
-        let url = find_url(sources, faults);
-        let store_id = sources.parse("store_id", faults, |text| text.parse::<StoreId>().map(Some), || None);
-        let node = sources.parse("node", faults, NodeLabel::new, host);
-        let namespace = sources.parse("namespace", faults, |text| Namespace::new(text).map(Some), || None);
+    /// A wrong value counts as a missing one until the end, so that the user gets all faults at once.
+    fn from_sources(mut sources: Sources) -> Result<Self, Exit> {
+        let (url, url_origin) = find_url(&mut sources).unwrap_or_default();
+        let store_id = sources.parse("store_id", str::parse::<StoreId>);
+        let node = sources.parse("node", NodeLabel::new).unwrap_or_else(host);
+        let namespace = sources.parse("namespace", Namespace::new);
         let connect_timeout =
-            sources.parse("connect_timeout", faults, duration::parse, || Duration::from_secs(5));
-        let timing = find_timing(sources, faults);
+            sources.parse("connect_timeout", duration::parse).unwrap_or(Duration::from_secs(5));
+        let timing = find_timing(&mut sources).unwrap_or_default();
         let page_password = sources.get("listen.password").map(|found| found.text.clone());
-        if let Some((url, Some(origin))) = &url {
-            check_url(url, origin, namespace.iter().flatten().next(), faults);
+        if let Some(origin) = &url_origin {
+            check_url(&url, origin, namespace.as_ref(), &mut sources);
         }
-        let (url, url_origin) = url?;
-        let (node, namespace, connect_timeout, timing) = (node?, namespace?, connect_timeout?, timing?);
-        let store_id = store_id?;
-        let url_is_default = url_origin.is_none();
-        let mut shown = vec![ShownSetting {
-            key: "url",
-            value: hide_in_url(&url).into_owned(),
-            for_people: None,
-            origin: url_origin.unwrap_or_else(|| "default".to_owned()),
-        }];
-        let time = |time: Duration| (format!("{time:?}"), Some(Exactly(time).to_string()));
-        let others = [
-            ("store_id", (store_id.map_or("-".to_owned(), |id| id.to_string()), None)),
-            ("node", (node.to_string(), None)),
-            ("namespace", (namespace.as_ref().map_or("-".to_owned(), ToString::to_string), None)),
-            ("connect_timeout", time(connect_timeout)),
-            ("session.lease_duration", time(timing.lease())),
-            ("session.renew_interval", time(timing.renew())),
-            ("session.drift", (timing.drift().to_string(), None)),
-            ("session.margin", time(timing.margin())),
-            ("session.retry_jitter", time(timing.retry_jitter())),
-            ("session.min_backoff", time(timing.min_backoff())),
-            ("listen.password", (page_password.as_ref().map_or("-", |_| "***").to_owned(), None)),
+        let text = |key, value: String| {
+            let origin =
+                if key == "url" { url_origin.as_ref() } else { sources.get(key).map(|found| &found.origin) };
+            ShownSetting {
+                key,
+                value,
+                for_people: None,
+                origin: origin.map_or("default", |origin| origin).to_owned(),
+            }
+        };
+        let time = |key, time: Duration| ShownSetting {
+            for_people: Some(Exactly(time).to_string()),
+            ..text(key, format!("{time:?}"))
+        };
+        let shown = vec![
+            text("url", hide_in_url(&url).into_owned()),
+            text("store_id", store_id.map_or("-".to_owned(), |id| id.to_string())),
+            text("node", node.to_string()),
+            text("namespace", namespace.as_ref().map_or("-".to_owned(), ToString::to_string)),
+            time("connect_timeout", connect_timeout),
+            time("session.lease_duration", timing.lease()),
+            time("session.renew_interval", timing.renew()),
+            text("session.drift", timing.drift().to_string()),
+            time("session.margin", timing.margin()),
+            time("session.retry_jitter", timing.retry_jitter()),
+            time("session.min_backoff", timing.min_backoff()),
+            text("listen.password", page_password.as_ref().map_or("-", |_| "***").to_owned()),
         ];
-        shown.extend(others.map(|(key, (value, for_people))| {
-            let origin = sources.get(key).map_or("default", |found| &found.origin).to_owned();
-            ShownSetting { key, value, for_people, origin }
-        }));
         // A pipe can be read once.
         let url_file = sources.get("url_file").and_then(|found| place_of(found).ok());
         let url_file = url_file.filter(|path| path.is_file());
-        Some(Self {
+        sources.finish()?;
+        Ok(Self {
             url,
-            url_is_default,
+            url_is_default: url_origin.is_none(),
             store_id,
             url_file,
             node,
@@ -178,34 +173,29 @@ fn store_options(namespace: Option<&Namespace>) -> StoreOptions {
 }
 
 /// The store's URL, and its origin if the user named it.
-fn find_url(sources: &Sources, faults: &mut Faults) -> Option<(String, Option<String>)> {
-    match (sources.get("url"), sources.get("url_file")) {
+fn find_url(sources: &mut Sources) -> Option<(String, Option<String>)> {
+    match (sources.get("url").cloned(), sources.get("url_file").cloned()) {
         (Some(url), Some(file)) => {
-            let text = format!("both {} and {} specify a store; remove one of them", url.origin, file.origin);
-            faults.add(USAGE, text);
+            sources.refuse(format!(
+                "both {} and {} specify a store; remove one of them",
+                url.origin, file.origin
+            ));
             None
         }
         (Some(found), None) => {
-            let url = sources.parse("url", faults, |url| whole_url(url, found.file.as_ref()), String::new)?;
-            Some((url, Some(found.origin.clone())))
+            let url = sources.parse("url", |url| whole_url(url, found.file.as_ref()))?;
+            Some((url, Some(found.origin)))
         }
         (None, Some(file)) => {
-            let url = sources.parse("url_file", faults, |_| url_in_file(file), String::new)?;
+            let url = sources.parse("url_file", |_| read_url(&place_of(&file)?))?;
             Some((url, Some(format!("{} ({})", file.origin, file.text))))
         }
-        (None, None) => match default_store() {
-            Some(path) => Some((SqliteConfig::new(path).url(), None)),
-            None => {
-                let text = "there is no home directory for the default store; use --url sqlite:/path/to.db, or set SIMBA_URL or HOME";
-                faults.add(USAGE, text);
-                None
-            }
-        },
+        (None, None) => {
+            let text = "there is no home directory for the default store; use --url sqlite:/path/to.db, or set SIMBA_URL or HOME";
+            let path = default_store().ok_or_else(|| sources.refuse(text)).ok()?;
+            Some((SqliteConfig::new(path).url(), None))
+        }
     }
-}
-
-fn url_in_file(file: &SourcedText) -> Result<String, String> {
-    read_url(&place_of(file)?)
 }
 
 /// The file that a setting names.
@@ -226,29 +216,29 @@ fn read_url(path: &Path) -> Result<String, String> {
 }
 
 /// Checks a URL without connecting to the store or creating it.
-fn check_url(url: &str, origin: &str, namespace: Option<&Namespace>, faults: &mut Faults) {
+fn check_url(url: &str, origin: &str, namespace: Option<&Namespace>, sources: &mut Sources) {
     if let Err(simba::Error::Url(why)) = simba::open_store(url, &store_options(namespace).create(false)) {
         let advice = if url.starts_with("http") { foreign_value(origin) } else { String::new() };
-        faults.add(USAGE, format!("{origin}: {why}{advice}"));
+        sources.refuse(format!("{origin}: {why}{advice}"));
     }
 }
 
-fn find_timing(sources: &Sources, faults: &mut Faults) -> Option<Timing> {
-    let before = faults.count();
-    let mut builder = Timing::builder();
+fn find_timing(sources: &mut Sources) -> Option<Timing> {
+    let (mut builder, mut is_valid) = (Timing::builder(), true);
     for key in SessionSettings::KEYS {
         let name = format!("session.{key}");
-        let set = sources.parse(&name, faults, |text| SessionSettings::set(builder, key, text), || builder);
-        builder = set.unwrap_or(builder);
+        match sources.parse(&name, |text| SessionSettings::set(builder, key, text)) {
+            Some(set) => builder = set,
+            None => is_valid &= sources.get(&name).is_none(),
+        }
     }
-    if faults.count() > before {
-        return None;
-    }
-    let code = |error: &simba::TimingError| match error {
-        simba::TimingError::OutOfRange { .. } => USAGE,
-        simba::TimingError::TwoRenewals { .. } | simba::TimingError::NoValidity { .. } => CONFIG,
+    let code = |error: &TimingError| match error {
+        TimingError::OutOfRange { .. } => USAGE,
+        TimingError::TwoRenewals { .. } | TimingError::NoValidity { .. } => CONFIG,
     };
-    builder.build().map_err(|error| faults.add(code(&error), error.to_string())).ok()
+    // The default that stands in for a wrong value may contradict the other values.
+    let built = is_valid.then(|| builder.build())?;
+    built.map_err(|error| sources.fail(Exit::new(code(&error), error.to_string()))).ok()
 }
 
 /// The name of this host, as the store has it.
@@ -256,7 +246,7 @@ pub(crate) fn host() -> NodeLabel {
     NodeLabel::sanitized(&host_name())
 }
 
-fn host_name() -> String {
+pub(crate) fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
@@ -273,13 +263,16 @@ fn default_store() -> Option<PathBuf> {
 mod tests {
     use super::*;
 
+    fn faults_of(file: &str) -> Exit {
+        let mut sources = Sources::default();
+        sources.add_file(Path::new("simba.toml"), file, false);
+        Settings::from_sources(sources).expect_err("faults")
+    }
+
     #[test]
     fn every_fault_of_a_file_is_found_with_its_line() {
         let text = "node = \"a/b\"\nurll = \"x\"\n[session]\nlease_duration = 5\nmargin = [1]\n[jobs.a]\nevery = \"5m\"\nat = 1\nevry = \"1m\"\n";
-        let mut faults = Faults::default();
-        let sources = Sources::of_file(text, &mut faults);
-        Settings::from_sources(&sources, &mut faults);
-        let exit = faults.into_exit().expect("faults");
+        let exit = faults_of(text);
         assert_eq!(exit.code, USAGE);
         for part in [
             "simba.toml:2: \"urll\" is not a setting; did you mean \"url\"?",
@@ -296,10 +289,7 @@ mod tests {
     #[test]
     fn contradictions_have_their_own_code() {
         let text = "[session]\nlease_duration = \"5s\"\nrenew_interval = \"4s\"\n";
-        let mut faults = Faults::default();
-        let sources = Sources::of_file(text, &mut faults);
-        find_timing(&sources, &mut faults);
-        let exit = faults.into_exit().expect("a fault");
+        let exit = faults_of(text);
         assert_eq!(exit.code, CONFIG);
         assert!(exit.message.contains("2 x 4s > 5s"), "{}", exit.message);
     }

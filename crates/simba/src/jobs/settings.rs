@@ -2,12 +2,15 @@
 
 use simba_schedule::{
     settings::{Fault, PARTITIONED, SCHEDULED, fault_of, is_said_anew},
-    text::{is_slip, line_numbers, nearest},
+    text::{is_slip, nearest},
 };
-use std::{collections::BTreeSet, fmt};
+use std::collections::BTreeSet;
 
 use super::job::Attribute;
-use crate::settings::{environment, toml_table};
+use crate::{
+    settings::environment,
+    toml_entry::{TomlEntry, Value},
+};
 
 /// The start of a variable's name.
 const PREFIX: &str = "SIMBA_JOBS__";
@@ -61,6 +64,11 @@ impl Setting {
     fn is_of(&self, name: &str) -> bool {
         if self.is_variable { self.job == variable(name) } else { self.job == name }
     }
+
+    /// Tells one source from the next: an origin without its line.
+    fn source(&self) -> (bool, Option<&str>) {
+        (self.is_variable, self.origin.rsplit_once(':').map(|(source, _)| source))
+    }
 }
 
 /// A job's name as part of a variable's.
@@ -79,27 +87,22 @@ fn is_of_a_service(variable: &str) -> bool {
         || variable.match_indices("_PORT_").any(is_port)
 }
 
-/// A value of a file as text; `None` if it has the wrong type for this key.
-fn text_of(key: &str, value: &toml::de::DeValue<'_>) -> Option<String> {
+/// A value of a file as text, or the type that this key needs.
+fn text_of(key: &str, value: &Value) -> Result<String, &'static str> {
+    let is_number = matches!(key, "partitions" | "moves_at_once" | "max_restarts");
     match value {
-        toml::de::DeValue::String(text) => Some(text.to_string()),
-        toml::de::DeValue::Boolean(value) => Some(value.to_string()),
-        toml::de::DeValue::Integer(number)
-            if matches!(key, "partitions" | "moves_at_once" | "max_restarts") =>
-        {
-            Some(number.to_string())
-        }
-        _ => None,
+        Value::String(text) => Ok(text.clone()),
+        Value::Boolean(value) => Ok(value.to_string()),
+        Value::Integer(number) if is_number => Ok(number.clone()),
+        _ if is_number => Err("a whole number"),
+        _ if matches!(key, "enabled" | "at_least_once") => Err("true or false"),
+        _ => Err("a quoted string, like \"15s\""),
     }
 }
 
-/// The type of a key's values in a file.
-fn form_of(key: &str) -> &'static str {
-    match key {
-        "enabled" | "at_least_once" => "true or false",
-        "partitions" | "moves_at_once" | "max_restarts" => "a whole number",
-        _ => "a quoted string, like \"15s\"",
-    }
+/// The end of an error message that suggests a similar name, if there is one.
+fn suggestion<'a>(given: &str, known: impl Iterator<Item = &'a str>) -> String {
+    nearest(given, 3, known).map_or_else(String::new, |near| format!("; did you mean {near:?}?"))
 }
 
 impl JobSettings {
@@ -112,14 +115,18 @@ impl JobSettings {
     /// Adds one setting.
     #[must_use]
     pub fn set(mut self, job: &str, key: &str, value: &str) -> Self {
+        self.add(job, key, value.to_owned(), format!("the program's setting of {job:?}"));
+        self
+    }
+
+    fn add(&mut self, job: &str, key: &str, value: String, origin: String) {
         self.entries.push(Setting {
             job: job.to_owned(),
             is_variable: false,
             key: key.to_owned(),
-            value: value.to_owned(),
-            origin: format!("the program's setting of {job:?}"),
+            value,
+            origin,
         });
-        self
     }
 
     /// Names all jobs of the program, so that several lists can share these settings.
@@ -180,13 +187,8 @@ impl JobSettings {
                 ));
                 continue;
             };
-            self.entries.push(Setting {
-                job: job.to_owned(),
-                is_variable: true,
-                key: key.to_ascii_lowercase(),
-                value,
-                origin: name.clone(),
-            });
+            let (job, key) = (job.to_owned(), key.to_ascii_lowercase());
+            self.entries.push(Setting { job, is_variable: true, key, value, origin: name });
         }
         self
     }
@@ -196,43 +198,34 @@ impl JobSettings {
     /// An invalid document is an [error](Self::faults). [`Simba::register`](crate::Simba::register) reports it with all others.
     #[must_use]
     pub fn toml(mut self, text: &str, source: &str) -> Self {
-        let line = line_numbers(text);
-        let table = match toml_table(text, source) {
-            Ok(table) => table,
-            Err(fault) => {
-                self.unread.push(fault);
-                return self;
-            }
-        };
-        if let Some(job) = table.get_ref().get("job") {
-            let at = line(job.span().start);
-            self.unread.push(format!("{source}:{at}: unknown table \"job\"; did you mean [jobs.NAME]?"));
-        }
-        let Some(jobs) = table.get_ref().get("jobs") else { return self };
-        let Some(all) = jobs.get_ref().as_table() else {
-            let at = line(jobs.span().start);
-            self.unread.push(format!("{source}:{at}: \"jobs\" must be tables, like [jobs.clean-up]"));
-            return self;
-        };
-        for (job, said) in all {
-            let Some(said) = said.get_ref().as_table() else {
-                let (at, job) = (line(job.span().start), job.get_ref());
-                self.unread.push(format!("{source}:{at}: {job:?} must be a table, like [jobs.clean-up]"));
-                continue;
-            };
-            for (key, value) in said {
-                let origin = format!("{source}:{}", line(key.span().start));
-                let key = key.get_ref().to_string();
-                match text_of(&key, value.get_ref()) {
-                    Some(value) => {
-                        let job = job.get_ref().to_string();
-                        self.entries.push(Setting { job, is_variable: false, key, value, origin });
-                    }
-                    None => self.unread.push(format!("{origin}: {key:?} must be {}", form_of(&key))),
+        let all = TomlEntry::parse(text, source).map_err(|fault| self.unread.push(fault)).unwrap_or_default();
+        for entry @ TomlEntry { key, origin, .. } in &all {
+            match (key.as_str(), entry.table()) {
+                ("job", _) => {
+                    self.unread.push(format!("{origin}: unknown table \"job\"; did you mean [jobs.NAME]?"))
                 }
+                ("jobs", None) => {
+                    self.unread.push(format!("{origin}: \"jobs\" must be tables, like [jobs.clean-up]"))
+                }
+                ("jobs", Some(jobs)) => jobs.iter().for_each(|job| self.add_table(job)),
+                _ => {}
             }
         }
         self
+    }
+
+    /// Adds one table `[jobs.NAME]`.
+    fn add_table(&mut self, job: &TomlEntry) {
+        let Some(settings) = job.table() else {
+            self.unread.push(format!("{}: {:?} must be a table, like [jobs.clean-up]", job.origin, job.key));
+            return;
+        };
+        for TomlEntry { key, origin, value } in settings {
+            match text_of(key, value) {
+                Ok(value) => self.add(&job.key, key, value, origin.clone()),
+                Err(form) => self.unread.push(format!("{origin}: {key:?} must be {form}")),
+            }
+        }
     }
 
     /// Returns the errors that do not depend on the jobs: unparsable documents, unknown keys and invalid values.
@@ -244,9 +237,7 @@ impl JobSettings {
             if known().any(|known| known == key) {
                 return fault_of(key, value).map(|fault| format!("{origin}: {fault}"));
             }
-            let near = nearest(key, 3, known());
-            let near = near.map_or_else(String::new, |near| format!("; did you mean {near:?}?"));
-            Some(format!("{origin}: {key:?} is not a job setting{near}"))
+            Some(format!("{origin}: {key:?} is not a job setting{}", suggestion(key, known())))
         });
         self.unread.iter().cloned().chain(judged).collect()
     }
@@ -256,20 +247,16 @@ impl JobSettings {
         let elsewhere = self.known.iter().map(String::as_str).filter(|name| !list.contains(name));
         let names: Vec<&str> = list.iter().copied().chain(elsewhere).collect();
         let strays = self.entries.iter().filter(|entry| !names.iter().any(|name| entry.is_of(name)));
-        let mut faults: Vec<String> = strays
-            .map(|entry| {
-                let near = nearest(&entry.job, 3, names.iter().copied());
-                let near = near.map_or_else(String::new, |near| format!("; did you mean {near:?}?"));
-                format!("{}: there is no job {:?}, only {names:?}{near}", entry.origin, entry.job)
-            })
-            .collect();
+        let mut faults = Vec::new();
+        for Setting { job, origin, .. } in strays {
+            let near = suggestion(job, names.iter().copied());
+            faults.push(format!("{origin}: there is no job {job:?}, only {names:?}{near}"));
+        }
         for entry in self.entries.iter().filter(|entry| entry.is_variable) {
             let meant: Vec<_> = names.iter().filter(|name| entry.is_of(name)).collect();
             if meant.len() > 1 {
-                faults.push(format!(
-                    "{}: ambiguous, it matches each of {meant:?}; set it in a file",
-                    entry.origin
-                ));
+                let origin = &entry.origin;
+                faults.push(format!("{origin}: ambiguous, it matches each of {meant:?}; set it in a file"));
             }
         }
         faults.dedup();
@@ -277,79 +264,52 @@ impl JobSettings {
     }
 
     /// All settings of a job: a later source replaces those of earlier ones.
-    pub(super) fn of(&self, name: &'static str, attribute: Attribute) -> SettingsOfJob {
-        let mut settings = SettingsOfJob {
-            pairs: attribute.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
-            origins: vec![format!("job {name:?}"); attribute.len()],
-            name,
-        };
+    pub(super) fn of(&self, name: &'static str, attribute: Attribute) -> SettingsOfJob<'_> {
+        let by_attribute =
+            attribute.iter().map(|&(key, value)| ((key, value), format!("job {name:?}, {key:?}")));
+        let mut settings: Vec<(Pair<'_>, String)> = by_attribute.collect();
         let of_this: Vec<&Setting> = self.entries.iter().filter(|entry| entry.is_of(name)).collect();
-        // Keys of one source come together; a source is what has one kind of origin.
-        let mut rest = of_this.as_slice();
-        while let Some(first) = rest.first() {
-            let source = |entry: &Setting| entry.origin.rsplit_once(':').map(|(source, _)| source.to_owned());
-            let here = rest
-                .iter()
-                .take_while(|entry| (entry.is_variable, source(entry)) == (first.is_variable, source(first)))
-                .count();
-            let (now, later) = rest.split_at(here);
-            settings.replace(now);
-            rest = later;
+        for source in of_this.chunk_by(|one, next| one.source() == next.source()) {
+            let keys: Vec<&str> = source.iter().map(|entry| entry.key.as_str()).collect();
+            settings.retain(|((key, _), _)| !is_said_anew(key, &keys));
+            for Setting { key, value, origin, .. } in source {
+                // Of two for the same key in one source, the later one counts.
+                settings.retain(|((earlier, _), _)| earlier != key);
+                settings.push(((key, value), origin.clone()));
+            }
         }
-        settings
+        let (pairs, origins) = settings.into_iter().unzip();
+        SettingsOfJob { pairs, origins, name }
     }
 }
 
+/// A key and its value.
+type Pair<'a> = (&'a str, &'a str);
+
 /// The settings of one job, each with its source.
-pub(super) struct SettingsOfJob {
-    pairs: Vec<(String, String)>,
+pub(super) struct SettingsOfJob<'a> {
+    pairs: Vec<Pair<'a>>,
     origins: Vec<String>,
     name: &'static str,
 }
 
-impl SettingsOfJob {
-    fn replace(&mut self, anew: &[&Setting]) {
-        let keys: Vec<&str> = anew.iter().map(|entry| entry.key.as_str()).collect();
-        let kept: Vec<bool> = self.pairs.iter().map(|(key, _)| !is_said_anew(key, &keys)).collect();
-        let mut keep = kept.iter();
-        self.pairs.retain(|_| keep.next().is_some_and(|keep| *keep));
-        let mut keep = kept.iter();
-        self.origins.retain(|_| keep.next().is_some_and(|keep| *keep));
-        for (place, entry) in anew.iter().enumerate() {
-            // Of two for the same key in one source, the later one counts.
-            if keys[place + 1..].contains(&entry.key.as_str()) {
-                continue;
-            }
-            self.pairs.push((entry.key.clone(), entry.value.clone()));
-            self.origins.push(entry.origin.clone());
-        }
-    }
-
+impl SettingsOfJob<'_> {
     /// Reads them. Every fault has its source.
     pub(super) fn read<T>(
         &self,
-        read: impl for<'s> FnOnce(&[(&'s str, &'s str)]) -> Result<T, Vec<Fault>>,
+        read: impl FnOnce(&[Pair<'_>]) -> Result<T, Vec<Fault>>,
     ) -> Result<T, Vec<String>> {
-        let pairs: Vec<(&str, &str)> =
-            self.pairs.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-        read(&pairs).map_err(|faults| {
-            let origin = |at: Option<usize>| {
-                let origin = at.and_then(|at| self.origins.get(at));
-                origin.map_or_else(
-                    || format!("job {:?}", self.name),
-                    |origin| match at.map(|at| pairs[at].0) {
-                        Some(key) if origin.starts_with("job ") => format!("{origin}, {key:?}"),
-                        Some(_) | None => origin.clone(),
-                    },
-                )
-            };
-            faults.into_iter().map(|fault| format!("{}: {}", origin(fault.at), fault.text)).collect()
-        })
+        let with_origin = |Fault { at, text, .. }| match at.and_then(|at| self.origins.get(at)) {
+            Some(origin) => format!("{origin}: {text}"),
+            None => format!("job {:?}: {text}", self.name),
+        };
+        read(&self.pairs).map_err(|faults| faults.into_iter().map(with_origin).collect())
     }
 }
 
 /// All errors in jobs and their settings, one per line.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", .faults.join("\n"))]
 pub struct JobsError {
     faults: Vec<String>,
 }
@@ -365,11 +325,3 @@ impl JobsError {
         &self.faults
     }
 }
-
-impl fmt::Display for JobsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.faults.join("\n"))
-    }
-}
-
-impl std::error::Error for JobsError {}

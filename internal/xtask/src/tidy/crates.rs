@@ -174,7 +174,6 @@ const TABLE: &[Allowed] = &[
             "subtle",
             "serde",
             "serde_json",
-            "toml",
             "tokio",
             "rustix",
             "signal-hook",

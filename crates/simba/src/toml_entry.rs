@@ -1,0 +1,72 @@
+//! The one reader of settings files. The timing, the jobs and the command each take their keys from its entries.
+
+use simba_schedule::text::line_numbers;
+use toml::de::{DeTable, DeValue};
+
+/// A key of a TOML document, with its value and its line. For programs that keep their own settings beside those of Simba.
+#[derive(Clone, Debug)]
+pub struct TomlEntry {
+    /// The key, without the names of the tables around it.
+    pub key: String,
+    /// The source and the line, such as `simba.toml:2`, for error messages.
+    pub origin: String,
+    pub(crate) value: Value,
+}
+
+/// Numbers stay text, because flags and environment variables are text too.
+#[derive(Clone, Debug)]
+pub(crate) enum Value {
+    String(String),
+    Integer(String),
+    Float(String),
+    Boolean(bool),
+    Table(Vec<TomlEntry>),
+    /// An array or a date, which no setting accepts.
+    Other,
+}
+
+impl TomlEntry {
+    /// Returns the top-level entries of a document. `source` is its name in error messages.
+    ///
+    /// # Errors
+    /// Why the document is not valid TOML. The message has the number of the line but not its text, which may hold a password.
+    pub fn parse(text: &str, source: &str) -> Result<Vec<Self>, String> {
+        let line = line_numbers(text);
+        let origin = |offset: usize| format!("{source}:{}", line(offset));
+        let table = DeTable::parse(text).map_err(|error| {
+            let at = error.span().map_or_else(|| source.to_owned(), |span| origin(span.start));
+            format!("{at} is not valid TOML: {}", error.message())
+        })?;
+        Ok(entries(table.get_ref(), &origin))
+    }
+
+    /// Returns the entries of a table, or `None` for any other value.
+    #[must_use]
+    pub fn table(&self) -> Option<&[Self]> {
+        if let Value::Table(entries) = &self.value { Some(entries) } else { None }
+    }
+
+    /// Returns a string or a number as text, or `None` for any other value.
+    #[must_use]
+    pub fn text(&self) -> Option<&str> {
+        match &self.value {
+            Value::String(text) | Value::Integer(text) | Value::Float(text) => Some(text),
+            Value::Boolean(_) | Value::Table(_) | Value::Other => None,
+        }
+    }
+}
+
+fn entries(table: &DeTable<'_>, origin: &impl Fn(usize) -> String) -> Vec<TomlEntry> {
+    let all = table.iter().map(|(key, value)| {
+        let value = match value.get_ref() {
+            DeValue::String(text) => Value::String(text.to_string()),
+            DeValue::Integer(number) => Value::Integer(number.to_string()),
+            DeValue::Float(number) => Value::Float(number.to_string()),
+            DeValue::Boolean(value) => Value::Boolean(*value),
+            DeValue::Table(inner) => Value::Table(entries(inner, origin)),
+            DeValue::Array(_) | DeValue::Datetime(_) => Value::Other,
+        };
+        TomlEntry { key: key.get_ref().to_string(), origin: origin(key.span().start), value }
+    });
+    all.collect()
+}
