@@ -138,7 +138,7 @@ fn record(mut events: Events, journal: Weak<Journal>) {
     let run = move || {
         while let Ok(Some(event)) = wait(events.next()) {
             let Some(journal) = to.upgrade() else { return };
-            event_text::note(&event).into_iter().for_each(|note| journal.add(note));
+            Note::from_event(&event).into_iter().for_each(|note| journal.add(note));
         }
     };
     if let Err(error) = std::thread::Builder::new().name("simba-journal".to_owned()).spawn(run)

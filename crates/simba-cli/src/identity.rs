@@ -1,7 +1,7 @@
-//! Which store this is: the messages about a new store and another one, and the lines of `status`, `doctor` and `config show`.
+//! Which store this is: the message about a new store, and the lines of `status`, `doctor` and `config show`.
 
 use simba::{
-    Event, Identity, IdentityState, Simba, StoreId,
+    Identity, IdentityState, Simba, StoreId,
     backend::{Finding, Level},
 };
 
@@ -32,15 +32,6 @@ pub(crate) fn report(found: &Identity) {
 fn report_new(found: &Identity) {
     if let IdentityState::Born(_) = found.state {
         log::notice(birth(&found.place));
-    }
-}
-
-pub(crate) fn report_change(event: &Event) {
-    if let Event::StoreChanged { place, before, id } = event {
-        log::warn(format!(
-            "the store at {place} was emptied or replaced: its ID changed from {before} to {id}; nodes that still use the old store may \
-             hold the same leases; set store_id to reject any other store"
-        ));
     }
 }
 

@@ -9,7 +9,8 @@
 //! | `command` | the subcommands |
 //! | `keeper` | holds a lease while a command runs |
 //! | `guard` | the process that terminates the command before the deadline |
-//! | `identity` | the store ID, and messages about a new or replaced store |
+//! | `identity` | the store ID, and the message about a new store |
+//! | `client`, `events` | the connection to the store, and the messages about its events |
 //! | `screen` | the screen of `simba top` |
 //! | `http` | the HTTP server and authentication for the web UI, health checks and metrics |
 //! | `demo` | `simba demo`, its nodes, and the checker that the tests share |
@@ -23,6 +24,7 @@ mod command;
 #[cfg(feature = "sqlite")]
 mod demo;
 mod duration;
+mod events;
 mod exit;
 mod guard;
 mod http;
@@ -31,8 +33,6 @@ mod keeper;
 mod key;
 mod library_log;
 mod log;
-mod lost_data;
-mod lost_lease;
 mod output;
 mod panics;
 mod parse;

@@ -17,7 +17,7 @@ use tracing::{
     span, subscriber,
 };
 
-use crate::{client::REPORTED, log};
+use crate::{events::REPORTED, log};
 
 /// How long the exit waits for the last events of a client. One that was not closed has no last event.
 const PATIENCE: Duration = Duration::from_millis(200);

@@ -1,0 +1,160 @@
+//! Which events of the client become messages, and how often. Most texts are those of the web UI's [journal](Note::from_event).
+
+use std::mem::{replace, take};
+
+use simba::{
+    Event,
+    backend::{Failure, FailureKind},
+};
+use simba_axum::overview::Note;
+
+use crate::{duration::show, log, sd_notify};
+
+/// The events that the CLI reports itself: here, in `keeper`, or as the result of a command. The
+/// library's warnings about them would be duplicates.
+pub(crate) const REPORTED: &[&str] = &[
+    "GroupHeldUp",
+    "HistoryNotSaved",
+    "LockedOut",
+    "NotAdvertised",
+    "OpenFailed",
+    "PatternCaution",
+    "PatternsDiffer",
+    "ReleaseFailed",
+    "RunAbandoned",
+    "RunCutOff",
+    "RunFinished",
+    "ScheduleHeldUp",
+    "SessionSuspended",
+    "Stalled",
+    "StoreChanged",
+    "TermLost",
+    "TokenNotRaised",
+    "TokenRaised",
+    "TokenRegressed",
+    "Undrainable",
+    "WatchEnded",
+    "WorkFailed",
+];
+
+/// Reports the events of one client, and remembers what it need not repeat.
+#[derive(Debug, Default)]
+pub(crate) struct Reporter {
+    /// A short run on a host without a directory for sockets is no reason for a mail by cron.
+    is_service: bool,
+    /// Why the last lease was lost. A lost session takes all leases with it, and one message is enough for them.
+    loss: String,
+    /// The last reason why a schedule or an address is held up.
+    held_up: String,
+    warned_of_watch: bool,
+    /// The failures before the first session are reported by the wait for it.
+    had_a_session: bool,
+    no_session: bool,
+    no_lease: bool,
+    other_store: bool,
+}
+
+impl Reporter {
+    pub(crate) fn new(is_service: bool) -> Self {
+        Self { is_service, ..Self::default() }
+    }
+
+    pub(crate) fn report(&mut self, event: &Event) {
+        if log::style().verbose {
+            log::notice(format!("{event:?}"));
+        }
+        self.report_outage(event);
+        match event {
+            Event::StoreChanged { .. }
+            | Event::TokenRegressed { .. }
+            | Event::TokenRaised { .. }
+            | Event::TokenNotRaised { .. }
+            | Event::ReleaseFailed { .. }
+            | Event::PatternsDiffer { .. }
+            | Event::PatternCaution { .. }
+            | Event::RunCutOff { .. }
+            | Event::RunAbandoned { .. }
+            | Event::HistoryNotSaved { .. }
+            | Event::Lagged(_) => print(event, log::warn),
+            Event::Drained { .. } => print(event, log::info),
+            Event::Undrainable { .. } if self.is_service => print(event, log::warn),
+            Event::ScheduleHeldUp { why, .. } | Event::NotAdvertised { why, .. } if self.held_up != **why => {
+                self.held_up = why.to_string();
+                print(event, log::warn);
+            }
+            Event::GroupHeldUp { why, .. } => log::warn(why),
+            Event::Elected { .. } => self.loss.clear(),
+            Event::TermLost { loss, .. } if self.loss != loss.to_string() => {
+                self.loss = loss.to_string();
+                log::warn(format!("lost a lease: {loss}"));
+            }
+            Event::Stalled { name, idle, .. } => log::warn(format!(
+                "no `simba progress` for \"{name}\" in {}; terminating the command and stepping down",
+                show(*idle)
+            )),
+            Event::WatchEnded { failure, .. }
+                if is_lasting(failure) && !replace(&mut self.warned_of_watch, true) =>
+            {
+                log::warn(format!(
+                    "cannot subscribe to lease releases, so a handover may take up to one renew interval: {failure}"
+                ));
+            }
+            _ => {}
+        }
+    }
+
+    /// Reports when this process begins to have no session or to get no leases, and when that is over.
+    fn report_outage(&mut self, event: &Event) {
+        match event {
+            Event::SessionOpened { .. } | Event::SessionResumed { .. } => {
+                (self.had_a_session, self.other_store) = (true, false);
+                if take(&mut self.no_session) {
+                    outage_ends("the store is reachable again");
+                }
+            }
+            // Also during an outage, which the replacement of a store usually begins with.
+            Event::OpenFailed { failure, .. }
+                if self.had_a_session && failure.is_other_store() && !self.other_store =>
+            {
+                (self.no_session, self.other_store) = (true, true);
+                outage_begins(&format!("cannot open a session; retrying: {failure}"));
+            }
+            Event::SessionSuspended { failure, .. } | Event::OpenFailed { failure, .. }
+                if self.had_a_session && !replace(&mut self.no_session, true) =>
+            {
+                outage_begins(&format!("cannot renew the session; retrying: {failure}"));
+            }
+            Event::AttemptFailed { failure, .. }
+                if !self.no_session && !replace(&mut self.no_lease, true) =>
+            {
+                outage_begins(&format!("cannot acquire the lease; retrying: {failure}"));
+            }
+            Event::Elected { .. } | Event::Refused { .. } if take(&mut self.no_lease) => {
+                outage_ends("the store is granting leases again");
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Prints the journal's text for an event, after the name of its lease.
+fn print(event: &Event, log: fn(String)) {
+    if let Some(Note { lease, text, .. }) = Note::from_event(event) {
+        log(lease.map_or_else(String::new, |lease| format!("{lease:?}: ")) + &text);
+    }
+}
+
+fn outage_begins(text: &str) {
+    sd_notify::trouble(Some(text));
+    log::warn(text);
+}
+
+fn outage_ends(text: &str) {
+    sd_notify::trouble(None);
+    log::notice(text);
+}
+
+/// Whether a failure lasts until an operator changes something.
+pub(crate) fn is_lasting(failure: &Failure) -> bool {
+    matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable)
+}
