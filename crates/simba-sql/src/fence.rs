@@ -1,7 +1,5 @@
 //! The results of the fenced writers of all stores.
 
-use std::fmt;
-
 pub use simba_backend::Written;
 
 /// Whether a term still owns its lease.
@@ -15,15 +13,17 @@ pub enum LeaseCheck {
 }
 
 /// Why a fenced write failed. It says nothing about the token.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum FenceError<E> {
     /// No row has this key.
+    #[error("the table {table:?} has no row with this key; create it once with `ensure`")]
     NoRow {
         /// The table.
         table: String,
     },
     /// Several rows have this key, so there is no single token to compare.
+    #[error("several rows of the table {table:?} have this value in {column:?}; use a unique column")]
     ManyRows {
         /// The table.
         table: String,
@@ -31,6 +31,10 @@ pub enum FenceError<E> {
         column: String,
     },
     /// The token column does not hold integers.
+    #[error(
+        "the token column {column:?} of the table {table:?} holds {kind} values, which may not compare as integers; declare it \
+         `bigint` (in SQLite `integer`)"
+    )]
     TokenColumn {
         /// The table.
         table: String,
@@ -40,72 +44,25 @@ pub enum FenceError<E> {
         kind: String,
     },
     /// The write sets the key column or the token column.
+    #[error("cannot set the column {column:?}: it holds the key or the token; remove it from the write")]
     Reserved {
         /// The column.
         column: String,
     },
     /// `admit` was called outside a transaction.
+    #[error("`admit` protects only writes of the same transaction; begin one, or use `write`")]
     NoTransaction,
     /// The row exists and its token is not higher, but the database did not change it. The table may be a view, a trigger may
     /// ignore the change, or another transaction has just created the row.
+    #[error(
+        "the table {table:?} did not accept the write; try again, and check that it is an ordinary table without a \
+         trigger that ignores changes"
+    )]
     NotWritten {
         /// The table.
         table: String,
     },
     /// The database failed. If it was busy, try again with the same token.
-    Database(E),
-}
-
-impl<E: fmt::Display> fmt::Display for FenceError<E> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoRow { table } => {
-                write!(f, "the table {table:?} has no row with this key; create it once with `ensure`")
-            }
-            Self::ManyRows { table, column } => write!(
-                f,
-                "several rows of the table {table:?} have this value in {column:?}; use a unique column"
-            ),
-            Self::TokenColumn { table, column, kind } => write!(
-                f,
-                "the token column {column:?} of the table {table:?} holds {kind} values, which may not compare as integers; declare it \
-                 `bigint` (in SQLite `integer`)"
-            ),
-            Self::Reserved { column } => {
-                write!(
-                    f,
-                    "cannot set the column {column:?}: it holds the key or the token; remove it from the write"
-                )
-            }
-            Self::NoTransaction => {
-                write!(f, "`admit` protects only writes of the same transaction; begin one, or use `write`")
-            }
-            Self::NotWritten { table } => write!(
-                f,
-                "the table {table:?} did not accept the write; try again, and check that it is an ordinary table without a \
-                 trigger that ignores changes"
-            ),
-            Self::Database(error) => write!(f, "the fenced write failed in the database: {error}"),
-        }
-    }
-}
-
-impl<E: std::error::Error + 'static> std::error::Error for FenceError<E> {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Database(error) => Some(error),
-            Self::NoRow { .. }
-            | Self::ManyRows { .. }
-            | Self::TokenColumn { .. }
-            | Self::Reserved { .. }
-            | Self::NoTransaction
-            | Self::NotWritten { .. } => None,
-        }
-    }
-}
-
-impl<E> From<E> for FenceError<E> {
-    fn from(error: E) -> Self {
-        Self::Database(error)
-    }
+    #[error("the fenced write failed in the database: {0}")]
+    Database(#[from] E),
 }

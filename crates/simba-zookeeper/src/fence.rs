@@ -19,44 +19,27 @@
 //! # }
 //! ```
 
-use std::fmt;
-
 use simba_backend::FencingToken;
 pub use simba_backend::Written;
 use zookeeper_client::{Acls, Client, CreateMode, Error as ZkError, MultiWriteError};
 
 /// Why a fenced write failed. It proves nothing about the token, and the data may or may not have been written.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// An error of the client library.
-    ZooKeeper(ZkError),
+    #[error("ZooKeeper: {0}")]
+    ZooKeeper(#[from] ZkError),
     /// The token's znode does not hold a valid token, because another program has written it.
+    #[error(
+        "the .fence znode next to the data does not hold a valid token; write the highest accepted token into it, as a decimal number"
+    )]
     NoToken,
     /// The path ends in `.fence`, and nothing was written.
+    #[error(
+        "a znode whose path ends in .fence holds the highest token of another znode; choose another path"
+    )]
     Reserved,
 }
-
-impl From<ZkError> for Error {
-    fn from(error: ZkError) -> Self {
-        Self::ZooKeeper(error)
-    }
-}
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::ZooKeeper(error) => write!(f, "ZooKeeper: {error}"),
-            Self::Reserved => f.write_str(
-                "a znode whose path ends in .fence holds the highest token of another znode; choose another path",
-            ),
-            Self::NoToken => f.write_str(
-                "the .fence znode next to the data does not hold a valid token; write the highest accepted token into it, as a decimal number",
-            ),
-        }
-    }
-}
-
-impl std::error::Error for Error {}
 
 /// Writes `data` to the znode `path` if `token` is at least the highest accepted one. Creates both znodes with `acls` if they are missing;
 /// their parent must exist.

@@ -188,36 +188,14 @@ impl fmt::Display for TermExpired {
 impl std::error::Error for TermExpired {}
 
 /// Why [`lead`](crate::ElectionBuilder::lead) returned no value.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LeadError<E> {
     /// The election could not start, or the client was closed.
-    Simba(Error),
-    /// The work failed, and the policy is [`OnError::Stop`](crate::OnError::Stop).
+    #[error("{0}")]
+    Simba(#[from] Error),
+    /// The work failed, and the policy is [`OnError::Stop`](crate::OnError::Stop). Your error need not implement `Error`, so it is not
+    /// the `source` of this one: match on this variant.
+    #[error("the leader's work failed: {0}")]
     Work(E),
-}
-
-impl<E> From<Error> for LeadError<E> {
-    fn from(error: Error) -> Self {
-        Self::Simba(error)
-    }
-}
-
-impl<E: fmt::Display> fmt::Display for LeadError<E> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Simba(error) => error.fmt(f),
-            Self::Work(error) => write!(f, "the leader's work failed: {error}"),
-        }
-    }
-}
-
-impl<E: fmt::Debug + fmt::Display> std::error::Error for LeadError<E> {
-    /// The [`Error`] of Simba. An error of your work need not have a type that fits here: match on [`LeadError::Work`].
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Simba(error) => Some(error),
-            Self::Work(_) => None,
-        }
-    }
 }

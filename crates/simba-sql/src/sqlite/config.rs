@@ -2,7 +2,6 @@
 
 use std::{
     ffi::OsString,
-    fmt,
     os::unix::ffi::{OsStrExt, OsStringExt},
     path::{Path, PathBuf, absolute},
 };
@@ -242,7 +241,8 @@ fn is_another_store(earlier: &Path, path: &Path) -> bool {
 }
 
 /// Why a string is not the URL of an `SQLite` file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("cannot use {given:?} as the URL of an SQLite file: {fault}")]
 pub struct UrlError {
     given: String,
     fault: String,
@@ -259,14 +259,6 @@ impl UrlError {
         Self { given, fault }
     }
 }
-
-impl fmt::Display for UrlError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "cannot use {:?} as the URL of an SQLite file: {}", self.given, self.fault)
-    }
-}
-
-impl std::error::Error for UrlError {}
 
 #[cfg(test)]
 mod tests {

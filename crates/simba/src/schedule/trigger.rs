@@ -328,49 +328,25 @@ impl fmt::Display for NotStarted {
 }
 
 /// Why a manual run did not start, or its outcome is unknown.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TriggerError {
     /// Nothing ran for this request, and nothing will.
+    #[error("{0}")]
     NotStarted(Box<NotStarted>),
     /// The leader accepted the request, and has died or lost its lease since. The run was interrupted, or never started. It is not retried.
+    #[error(
+        "the leader of \"{schedule}\" accepted the request, but the outcome is unknown: the run was interrupted, or never \
+         started; check its side effects before you trigger it again"
+    )]
     Lost {
         /// The schedule.
         schedule: LeaseName,
     },
     /// The request could not be written or withdrawn. If it was written, the leader may still run it.
-    Lock(LockError),
+    #[error("cannot update the request, which the leader may still run: {0}")]
+    Lock(#[from] LockError),
     /// The store or the client failed.
-    Simba(Error),
+    #[error(transparent)]
+    Simba(#[from] Error),
 }
-
-impl From<LockError> for TriggerError {
-    fn from(error: LockError) -> Self {
-        Self::Lock(error)
-    }
-}
-
-impl From<Error> for TriggerError {
-    fn from(error: Error) -> Self {
-        Self::Simba(error)
-    }
-}
-
-impl fmt::Display for TriggerError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotStarted(why) => why.fmt(f),
-            Self::Lost { schedule } => write!(
-                f,
-                "the leader of \"{schedule}\" accepted the request, but the outcome is unknown: the run was interrupted, or never \
-                 started; check its side effects before you trigger it again"
-            ),
-            Self::Lock(error) => {
-                write!(f, "cannot update the request, which the leader may still run: {error}")
-            }
-            Self::Simba(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for TriggerError {}

@@ -52,6 +52,7 @@ const TABLE: &[Allowed] = &[
         outside: &[
             "rusqlite",
             "rustix",
+            "thiserror",
             "tracing",
             "tokio",
             "tokio-postgres",
@@ -77,7 +78,7 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "simba-zookeeper",
         ours: &["simba-backend", "simba-store"],
-        outside: &["zookeeper-client", "rustix", "tokio"],
+        outside: &["zookeeper-client", "rustix", "thiserror", "tokio"],
     },
     Allowed {
         name: "simba-observed",
