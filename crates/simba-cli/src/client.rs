@@ -37,17 +37,19 @@ pub(crate) enum Drainable {
     Yes,
 }
 
-/// Connects to the store, and waits for a session.
-pub(crate) async fn connect(
+/// Connects for one short task, and closes the client after it.
+pub(crate) async fn with<T>(
     settings: &Settings,
-    patience: Patience,
-    drainable: Drainable,
-) -> Result<Simba, Exit> {
-    connect_as(settings, patience, drainable, None).await
+    task: impl AsyncFnOnce(&Simba) -> Result<T, Exit>,
+) -> Result<T, Exit> {
+    let client = connect(settings, Patience::AtMost(settings.connect_timeout), Drainable::No, None).await?;
+    let result = task(&client).await;
+    client.close().await;
+    result
 }
 
-/// Like [`connect`], for a node that may advertise an address.
-pub(crate) async fn connect_as(
+/// Connects to the store, and waits for a session. The node advertises `address`.
+pub(crate) async fn connect(
     settings: &Settings,
     patience: Patience,
     drainable: Drainable,

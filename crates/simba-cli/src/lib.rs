@@ -145,10 +145,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Progress => command::check::progress(),
         Command::Status(args) => command::status::status(&settings()?, &args, format),
         Command::Groups(args) => command::groups::groups(&settings()?, &args, format),
-        Command::Resize(args::ResizeArgs { group, slots: Some(slots), .. }) => {
-            command::slots::resize(&settings()?, group.as_str(), slots, format)
-        }
-        Command::Resize(args) => command::groups::resize(&settings()?, &args, format),
+        Command::Resize(args) => command::resize::resize(&settings()?, &args, format),
         Command::Nodes => command::nodes::nodes(&settings()?, format),
         Command::Who(mut args) => {
             args.key.apply(&mut args.name)?;

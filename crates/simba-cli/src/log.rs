@@ -100,9 +100,7 @@ pub(crate) fn failed_run(text: &str, job: &str, exit_code: u8, lasted: Duration)
         return warn(text);
     }
     let line = serde_json::to_string(&FailedRunJson {
-        v: 1,
-        level: "warning",
-        message: &hide_in_text(text),
+        message: MessageJson { v: 1, level: "warning", message: &hide_in_text(text), exit: None },
         job,
         exit_code,
         duration_ms: millis(lasted),
@@ -135,9 +133,8 @@ struct MessageJson<'a> {
 
 #[derive(Serialize)]
 struct FailedRunJson<'a> {
-    v: u8,
-    level: &'static str,
-    message: &'a str,
+    #[serde(flatten)]
+    message: MessageJson<'a>,
     /// The lease, schedule or group.
     job: &'a str,
     exit_code: u8,

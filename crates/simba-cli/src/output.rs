@@ -45,13 +45,15 @@ pub(crate) fn complete(code: ExitCode) -> Result<ExitCode, Exit> {
 }
 
 /// Prints a table for people. The columns in `right` hold numbers.
-pub(crate) fn table<const N: usize>(head: [&str; N], rows: &[[String; N]], right: &[usize]) {
-    let head = head.map(str::to_owned);
-    let width = |column: usize| {
-        rows.iter().chain([&head]).map(|row| row[column].chars().count()).max().unwrap_or_default()
-    };
+pub(crate) fn table<const N: usize>(
+    head: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+    right: &[usize],
+) {
+    let rows: Vec<_> = [head.map(str::to_owned)].into_iter().chain(rows).collect();
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or_default();
     let widths: [usize; N] = std::array::from_fn(width);
-    for row in [&head].into_iter().chain(rows) {
+    for row in &rows {
         let cell = |(column, text): (usize, &String)| {
             let width = widths[column];
             if right.contains(&column) { format!("{text:>width$}") } else { format!("{text:width$}") }

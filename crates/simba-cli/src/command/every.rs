@@ -14,11 +14,9 @@ use crate::{
     args::EveryArgs,
     clock::boot_nanos,
     exit::{Exit, LOST, USAGE},
-    http,
-    keeper::{self, Handoff, Keeper, Outcome, Plan},
+    keeper::{self, Handoff, Keeper, Outcome},
     log,
     output::{self, Format},
-    runtime::block_on,
     sd_notify::ready,
     settings::Settings,
     signals::Signals,
@@ -29,17 +27,10 @@ pub(crate) fn every(settings: Settings, args: &EveryArgs, format: Format) -> Res
     if let Some(count) = args.next {
         return show_next(&when, count, format);
     }
-    let plan = Plan::new(&settings, &args.command)?;
-    http::begin(&args.page, &settings)?;
-    block_on(async {
-        let (keeper, mut signals) = Keeper::start_service(settings, plan).await?;
+    Keeper::serve(settings, &args.command, &args.page, async |keeper, signals| {
         let (to, queue) = mpsc::unbounded_channel();
-        let result = match start(&keeper, args, when, to) {
-            Ok(election) => stand_by(&keeper, &mut signals, &election, queue, args.history_stderr).await,
-            Err(error) => Err(error.into()),
-        };
-        keeper.client.close().await;
-        result
+        let election = start(keeper, args, when, to)?;
+        stand_by(keeper, signals, &election, queue, args.history_stderr).await
     })
 }
 

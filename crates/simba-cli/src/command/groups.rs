@@ -1,22 +1,17 @@
-//! `simba groups` and `simba resize`: partition groups.
+//! `simba groups`: lists partition groups.
 
 use std::process::ExitCode;
 
-use simba::{
-    LockError,
-    group::{GroupRecord, NameTooLong},
-};
+use simba::group::GroupRecord;
 use simba_axum::view::Group;
 
 use super::leases::{owner, read};
 use crate::{
-    args::{GroupsArgs, ResizeArgs},
-    client::{self, Drainable, Patience},
+    args::GroupsArgs,
     duration::show,
-    exit::{BUSY, Exit},
+    exit::Exit,
     log,
     output::{self, Format},
-    runtime::block_on,
     settings::Settings,
 };
 
@@ -34,8 +29,7 @@ pub(crate) fn groups(settings: &Settings, args: &GroupsArgs, format: Format) -> 
                 let owned = format!("{} of {}", group.owners.len(), group.partitions);
                 [group.name.clone(), owned, group.members.len().to_string(), group.members.join(", ")]
             };
-            let rows: Vec<_> = all.iter().map(row).collect();
-            output::table(["GROUP", "OWNED", "MEMBERS", "NODES"], &rows, &[2]);
+            output::table(["GROUP", "OWNED", "MEMBERS", "NODES"], all.iter().map(row), &[2]);
         }
         (Format::Text, Some(_)) => all.iter().for_each(print_partitions),
     }
@@ -48,45 +42,10 @@ pub(crate) fn groups(settings: &Settings, args: &GroupsArgs, format: Format) -> 
     Ok(ExitCode::from(u8::from(all.is_empty() && args.group.is_some())))
 }
 
-pub(super) fn not_resized(group: &str, error: LockError) -> Exit {
-    let text = format!("cannot resize {group}: {error}");
-    let code = match error {
-        LockError::Simba(error) => Exit::from(error).code,
-        LockError::TimedOut { failure: Some(failure), .. } => Exit::from(&*failure).code,
-        _ => BUSY,
-    };
-    Exit::new(code, text)
-}
-
-pub(crate) fn resize(settings: &Settings, args: &ResizeArgs, format: Format) -> Result<ExitCode, Exit> {
-    let (group, partitions) = (args.group.as_str(), args.partitions.unwrap_or_default());
-    NameTooLong::check(group, partitions).map_err(simba::Error::from)?;
-    let had = block_on(async {
-        let client =
-            client::connect(settings, Patience::AtMost(settings.connect_timeout), Drainable::No).await?;
-        let resized = client.group(group, partitions)?.resize().await;
-        client.close().await;
-        resized.map_err(|error| not_resized(group, error))
-    })?;
-    if format == Format::Json {
-        output::json(&serde_json::json!({ "v": 1, "name": group, "had": had, "partitions": partitions }));
-    }
-    log::info(match had {
-        None => format!("created {group} with {partitions} partitions"),
-        Some(had) if had == partitions => format!("{group} already has {partitions} partitions"),
-        Some(had) => format!(
-            "{group} now has {partitions} partitions instead of {had}; restart the members with --partitions {partitions}, because members \
-             with {had} leave the group"
-        ),
-    });
-    Ok(ExitCode::SUCCESS)
-}
-
 fn print_partitions(group: &GroupRecord) {
     let row = |index: u32| match group.owners.get(&index) {
         Some(held) => [index.to_string(), owner(held), show(held.held_for), show(held.remaining)],
         None => [index.to_string(), "-".to_owned(), "-".to_owned(), "free".to_owned()],
     };
-    let rows: Vec<_> = (0..group.partitions).map(row).collect();
-    output::table(["PARTITION", "OWNER", "HELD FOR", "LEFT"], &rows, &[0]);
+    output::table(["PARTITION", "OWNER", "HELD FOR", "LEFT"], (0..group.partitions).map(row), &[0]);
 }

@@ -11,7 +11,7 @@ use simba::{
 
 use super::{
     holders::{Holder, on_this_host},
-    leases::{held_slots, read, store_is_missing},
+    leases::{held_slots, inspect, read},
 };
 use crate::{
     args::{DrainArgs, StepDownArgs},
@@ -146,11 +146,7 @@ fn is_final(answer: &Answer) -> bool {
 
 /// The owner of the lease or of a slot of the semaphore, if it is a process of this host.
 fn owner_here(settings: &Settings, args: &StepDownArgs) -> Result<Option<Holder>, Exit> {
-    if store_is_missing(settings) {
-        return Ok(None);
-    }
-    let inspector = store::inspector(settings)?;
-    block_on(async {
+    inspect(settings, async |inspector| {
         let (record, slots) =
             (inspector.who(args.name.as_str()).await?, held_slots(&inspector, &args.name).await?);
         Ok(on_this_host(record).pop().or_else(|| on_this_host(slots).pop()))

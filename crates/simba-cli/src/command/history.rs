@@ -87,8 +87,8 @@ pub(crate) fn history(settings: &Settings, args: &ScheduleArgs, format: Format) 
         ];
         cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
     };
-    let rows: Vec<_> = history.runs.iter().map(row).collect();
-    output::table(["SCHEDULED", "STARTED", "DURATION", "NODE", "TOKEN", "OUTCOME"], &rows, &[2, 4]);
+    let head = ["SCHEDULED", "STARTED", "DURATION", "NODE", "TOKEN", "OUTCOME"];
+    output::table(head, history.runs.iter().map(row), &[2, 4]);
     for run in &history.runs {
         if let Some(stderr) = &run.stderr {
             output::line(format!("\nstderr of {} ({}):", scheduled(run), outcome(run)));

@@ -13,28 +13,21 @@ use simba_axum::{
     view::{Job, PLACES, last_run, result_in_words},
 };
 
-use super::leases::{owner, store_is_missing};
+use super::leases::{inspect, owner};
 use crate::{
     args::JobsArgs,
     exit::Exit,
     log,
     output::{self, Format},
-    runtime::block_on,
     screen::printable,
     settings::Settings,
-    store,
 };
 
 pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Result<ExitCode, Exit> {
-    let (jobs, drained) = if store_is_missing(settings) {
-        Default::default()
-    } else {
-        let inspector = store::inspector(settings)?;
-        block_on(async {
-            let drained = presence::drained(&inspector, &inspector.leases(PLACES).await?).await?;
-            Ok((inspector.schedules(&args.prefix).await?, drained))
-        })?
-    };
+    let (jobs, drained) = inspect(settings, async |inspector| {
+        let drained = presence::drained(&inspector, &inspector.leases(PLACES).await?).await?;
+        Ok((inspector.schedules(&args.prefix).await?, drained))
+    })?;
     let now = PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or(PlannedInstant::MAX);
     let drained: BTreeMap<_, _> =
         drained.iter().map(|node| (node.owner.node.as_str(), output::instant(node.until))).collect();
@@ -48,10 +41,9 @@ pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Resu
                 log::info("there are no schedules in this store");
                 return Ok(ExitCode::SUCCESS);
             }
-            let rows: Vec<_> = jobs.iter().map(|job| row(job, now)).collect();
             output::table(
                 ["JOB", "STATE", "SCHEDULE", "LAST RUN", "RESULT", "NEXT RUN", "LEADER", "DETAIL"],
-                &rows,
+                jobs.iter().map(|job| row(job, now)),
                 &[],
             );
             for (node, until) in &drained {

@@ -20,10 +20,8 @@ use crate::{
     clock::boot_nanos,
     duration::show,
     exit::{Exit, INTERNAL},
-    http,
-    keeper::{self, Handoff, Keeper, Outcome, Plan},
+    keeper::{self, Handoff, Keeper, Outcome},
     log,
-    runtime::block_on,
     sd_notify::ready,
     settings::Settings,
     signals::{Caught, Signals},
@@ -37,14 +35,8 @@ const LOOK_FOR_OTHERS: Duration = Duration::from_secs(20);
 
 pub(crate) fn join(settings: Settings, args: &JoinArgs) -> Result<ExitCode, Exit> {
     NameTooLong::check(args.group.as_str(), args.partitions).map_err(simba::Error::from)?;
-    let plan = Plan::new(&settings, &args.command)?;
-    http::begin(&args.page, &settings)?;
-    block_on(async {
-        let (keeper, mut signals) = Keeper::start_service(settings, plan).await?;
-        let keeper = Rc::new(keeper);
-        let result = LocalSet::new().run_until(member(&keeper, args, &mut signals)).await;
-        keeper.client.close().await;
-        result
+    Keeper::serve(settings, &args.command, &args.page, async |keeper, signals| {
+        LocalSet::new().run_until(member(keeper, args, signals)).await
     })
 }
 

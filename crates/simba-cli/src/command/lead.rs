@@ -10,10 +10,8 @@ use crate::{
     clock::boot_nanos,
     duration::show,
     exit::Exit,
-    http,
-    keeper::{self, FailureStreak, Handoff, Keeper, Outcome, Plan},
+    keeper::{self, FailureStreak, Handoff, Keeper, Outcome},
     log,
-    runtime::block_on,
     sd_notify::{ready, status},
     settings::Settings,
     signals::Signals,
@@ -23,16 +21,9 @@ use crate::{
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) fn lead(settings: Settings, args: &LeadArgs) -> Result<ExitCode, Exit> {
-    let plan = Plan::new(&settings, &args.command)?;
-    http::begin(&args.page, &settings)?;
-    block_on(async {
-        let (keeper, mut signals) = Keeper::start_service(settings, plan).await?;
-        let result = match args.slots {
-            Some(slots) => stand_by_for_slot(&keeper, args, slots, &mut signals).await,
-            None => stand_by(&keeper, args, &mut signals).await,
-        };
-        keeper.client.close().await;
-        result
+    Keeper::serve(settings, &args.command, &args.page, async |keeper, signals| match args.slots {
+        Some(slots) => stand_by_for_slot(keeper, args, slots, signals).await,
+        None => stand_by(keeper, args, signals).await,
     })
 }
 

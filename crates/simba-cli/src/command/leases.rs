@@ -1,6 +1,6 @@
 //! Leases as the verbs read and show them.
 
-use simba::{HeldRecord, Inspector, LeaseName, LeaseRecord};
+use simba::{HeldRecord, Inspector, LeaseName, LeaseRecord, semaphore::SemaphoreRecord};
 
 use crate::{
     duration::show,
@@ -25,13 +25,21 @@ pub(super) fn check_that_there_is_a_store(settings: &Settings) -> Result<(), Exi
     store::check_id(settings, false)
 }
 
-/// Reads all leases and held keys whose names begin with the prefix.
-pub(super) fn read(settings: &Settings, prefix: &str) -> Result<Vec<LeaseRecord>, Exit> {
+/// Reads from the store. A [missing](store_is_missing) one gives the empty result.
+pub(super) fn inspect<T: Default>(
+    settings: &Settings,
+    read: impl AsyncFnOnce(Inspector) -> Result<T, simba::Error>,
+) -> Result<T, Exit> {
     if store_is_missing(settings) {
-        return Ok(Vec::new());
+        return Ok(T::default());
     }
     let inspector = store::inspector(settings)?;
-    block_on(async { Ok(inspector.leases_and_keys(prefix).await?) })
+    block_on(async { Ok(read(inspector).await?) })
+}
+
+/// Reads all leases and held keys whose names begin with the prefix.
+pub(super) fn read(settings: &Settings, prefix: &str) -> Result<Vec<LeaseRecord>, Exit> {
+    inspect(settings, async |inspector| inspector.leases_and_keys(prefix).await)
 }
 
 /// The held slots of the semaphore with this name.
@@ -70,4 +78,14 @@ pub(super) fn describe(name: &str, record: Option<&LeaseRecord>) -> String {
             show(held.remaining),
         ),
     }
+}
+
+/// A semaphore, and a line for each holder.
+pub(super) fn describe_semaphore(SemaphoreRecord { name, slots, holders, .. }: &SemaphoreRecord) -> String {
+    let mut lines = vec![format!("{name}: semaphore, {} of {slots} slots held", holders.len())];
+    lines.extend(holders.iter().filter_map(|(slot, lease)| {
+        let removed = if slot < slots { "" } else { " (removed by a resize)" };
+        Some(format!("  slot {slot}{removed}: {}, as {}", holder(lease)?, lease.name))
+    }));
+    lines.join("\n")
 }

@@ -5,26 +5,19 @@ use std::process::ExitCode;
 use simba::presence::drained;
 use simba_axum::view::{Node, Session, sessions};
 
-use super::leases::{owner, store_is_missing};
+use super::leases::{inspect, owner};
 use crate::{
     duration::show,
     exit::Exit,
     output::{self, Format},
-    runtime::block_on,
     settings::Settings,
-    store,
 };
 
 pub(crate) fn nodes(settings: &Settings, format: Format) -> Result<ExitCode, Exit> {
-    let (sessions, drained) = if store_is_missing(settings) {
-        (Vec::new(), Vec::new())
-    } else {
-        let inspector = store::inspector(settings)?;
-        block_on(async {
-            let leases = inspector.leases_and_keys("").await?;
-            Ok((sessions(&leases), drained(&inspector, &leases).await?))
-        })?
-    };
+    let (sessions, drained) = inspect(settings, async |inspector| {
+        let leases = inspector.leases_and_keys("").await?;
+        Ok((sessions(&leases), drained(&inspector, &leases).await?))
+    })?;
     let nodes: Vec<Node> = sessions.iter().map(|session| Node::new(session, &drained)).collect();
     match format {
         Format::Json => {
@@ -43,10 +36,9 @@ pub(crate) fn nodes(settings: &Settings, format: Format) -> Result<ExitCode, Exi
                     node.drained_until.map_or_else(String::new, |until| format!("drained until {until}")),
                 ]
             };
-            let rows: Vec<_> = sessions.iter().zip(nodes).map(row).collect();
             output::table(
                 ["NODE", "HOST", "LEASES", "RENEWED", "LEFT", "VERSION", "SESSION", ""],
-                &rows,
+                sessions.iter().zip(nodes).map(row),
                 &[2],
             );
         }

@@ -14,14 +14,13 @@ use simba::{
 };
 use simba_axum::view::{self, is_idle};
 
-use super::leases::{owner, store_is_missing};
+use super::leases::{inspect, owner};
 use crate::{
     args::StatusArgs,
     duration::show,
     exit::Exit,
     identity, log,
     output::{self, Format},
-    runtime::block_on,
     secret::hide_in_url,
     settings::Settings,
     store,
@@ -57,20 +56,19 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
         let single = shown.iter().filter(|record| !groups.iter().any(|group| is_part(record, group)));
         let mut rows: Vec<[String; 5]> = single.map(row).chain(groups.iter().map(group_row)).collect();
         rows.sort_by(|one, other| one[0].cmp(&other[0]));
-        output::table(["LEASE", "OWNER", "TOKEN", "HELD FOR", "LEFT"], &rows, &[2]);
+        output::table(["LEASE", "OWNER", "TOKEN", "HELD FOR", "LEFT"], rows, &[2]);
     }
     if !families.is_empty() {
-        let rows: Vec<[String; 4]> = families.iter().map(family_row).collect();
-        output::table(["KEYED LOCKS", "HELD", "SESSIONS", "LONGEST"], &rows, &[1, 2]);
+        output::table(
+            ["KEYED LOCKS", "HELD", "SESSIONS", "LONGEST"],
+            families.iter().map(family_row),
+            &[1, 2],
+        );
     }
     if !semaphores.is_empty() {
         let row =
             |one: &SemaphoreRecord| [one.name.clone(), one.holders.len().to_string(), one.slots.to_string()];
-        output::table(
-            ["SEMAPHORE", "HELD", "SLOTS"],
-            &semaphores.iter().map(row).collect::<Vec<_>>(),
-            &[1, 2],
-        );
+        output::table(["SEMAPHORE", "HELD", "SLOTS"], semaphores.iter().map(row), &[1, 2]);
     }
     let held = records.iter().filter(|record| record.held.is_some()).count();
     let id = found.and_then(|found| found.id()).map_or_else(String::new, |id| format!("; store {id}"));
@@ -91,12 +89,9 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
 type Listing = (Vec<LeaseRecord>, Vec<Family>, Vec<SemaphoreRecord>, Option<Identity>);
 
 fn read(settings: &Settings, args: &StatusArgs) -> Result<Listing, Exit> {
-    if store_is_missing(settings) {
-        return Ok((Vec::new(), Vec::new(), Vec::new(), None));
-    }
-    // Two primaries are a warning here.
-    let inspector = store::inspector(settings)?.compare_hosts(false);
-    block_on(async {
+    inspect(settings, async |inspector| {
+        // Two primaries are a warning here.
+        let inspector = inspector.compare_hosts(false);
         let mut leases = match &args.keys {
             Some(family) => inspector.keyed_locks(family.as_str()).await?,
             None => inspector.leases(&args.prefix).await?,

@@ -11,7 +11,7 @@ use simba::{
 use super::{leases::store_is_missing, steer::find_schedule};
 use crate::{
     args::TriggerArgs,
-    client::{self, Drainable, Patience},
+    client,
     duration::show,
     exit::{BUSY, Exit, LOST, NO},
     log,
@@ -60,11 +60,7 @@ pub(crate) fn trigger(settings: &Settings, args: &TriggerArgs, format: Format) -
             log::info(format!("a run is in progress; waiting up to {} for it to finish", show(args.timeout)));
         }
         let mut signals = Signals::new(false)?;
-        let client =
-            client::connect(settings, Patience::AtMost(settings.connect_timeout), Drainable::No).await?;
-        let result = request(&client, args, format, &mut signals).await;
-        client.close().await;
-        result
+        client::with(settings, async |client| request(client, args, format, &mut signals).await).await
     })
 }
 

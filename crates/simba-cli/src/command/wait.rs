@@ -5,10 +5,7 @@ use std::{process::ExitCode, time::Duration};
 use simba::{Inspector, LeaseName, LeaseRecord, semaphore::SemaphoreRecord};
 use simba_axum::view::Lease;
 
-use super::{
-    leases::{describe, store_is_missing},
-    slots,
-};
+use super::leases::{describe, describe_semaphore, store_is_missing};
 use crate::{
     args::WaitArgs,
     duration::show,
@@ -74,7 +71,7 @@ pub(crate) fn wait(settings: &Settings, args: &WaitArgs, format: Format) -> Resu
                 }
                 match (format, &semaphore) {
                     (Format::Text, None) => log::info(describe(args.name.as_str(), record.as_ref())),
-                    (Format::Text, Some(semaphore)) => log::info(slots::describe(semaphore)),
+                    (Format::Text, Some(semaphore)) => log::info(describe_semaphore(semaphore)),
                     (Format::Json, _) => {
                         output::json(&lease);
                     }

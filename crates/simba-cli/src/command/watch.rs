@@ -27,10 +27,8 @@ struct LeaseChange {
     event: &'static str,
     lease: String,
     token: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    node: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pid: Option<u32>,
+    node: String,
+    pid: u32,
 }
 
 pub(crate) fn watch(settings: &Settings, args: &WatchArgs, format: Format) -> Result<ExitCode, Exit> {
@@ -84,8 +82,8 @@ fn changes(before: &Holders, now: &Holders) -> Vec<LeaseChange> {
         event,
         lease: lease.to_owned(),
         token: token.to_string(),
-        node: Some(node.clone()),
-        pid: Some(*pid),
+        node: node.clone(),
+        pid: *pid,
     };
     let ended = before.iter().filter(|(name, holder)| now.get(*name).is_none_or(|n| n.0 != holder.0));
     let begun = now.iter().filter(|(name, holder)| before.get(*name).is_none_or(|b| b.0 != holder.0));
@@ -97,10 +95,8 @@ fn print(change: &LeaseChange, format: Format) -> bool {
     match format {
         Format::Json => output::json(change),
         Format::Text => {
-            let owner =
-                format!("{} (pid {})", change.node.as_deref().unwrap_or("-"), change.pid.unwrap_or(0));
-            let what = if change.event == "held" { "held by" } else { "released by" };
-            output::line(format!("{}: {what} {owner}, token {}", change.lease, change.token))
+            let LeaseChange { event, lease, token, node, pid, .. } = change;
+            output::line(format!("{lease}: {event} by {node} (pid {pid}), token {token}"))
         }
     }
 }

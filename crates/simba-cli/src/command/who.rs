@@ -5,18 +5,13 @@ use std::{process::ExitCode, sync::Arc, time::Duration};
 use simba::{HeldRecord, Inspector, LeaseName, LeaseRecord, backend::Level};
 use simba_axum::view::{self, Lease};
 
-use super::{
-    leases::{describe, holder, owner, store_is_missing},
-    slots,
-};
+use super::leases::{describe, describe_semaphore, holder, inspect, owner};
 use crate::{
     args::{Field, WhoArgs},
     duration::millis,
     exit::{Exit, NO},
     output::{self, Format},
-    runtime::block_on,
     settings::Settings,
-    store,
 };
 
 /// `--field address` waits this long for a new leader to publish its address.
@@ -28,28 +23,23 @@ const MOST_KEYS: usize = 20;
 
 pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result<ExitCode, Exit> {
     let mut keys = Vec::new();
-    let (record, address, blockers, semaphore) = if store_is_missing(settings) {
-        (None, None, Vec::new(), None)
-    } else {
-        let inspector = store::inspector(settings)?;
-        block_on(async {
-            let (record, address) = read(&inspector, args).await?;
-            let blockers = match record.as_ref().filter(|_| args.field.is_none()) {
-                // The owner of a held lease may be waiting for a fenced row. The answer stands if the search fails.
-                Some(found) => inspector
-                    .blockers(found.held.is_none().then_some(args.name.as_str()))
-                    .await
-                    .unwrap_or_default(),
-                None => Vec::new(),
-            };
-            let semaphore =
-                if args.name.is_keyed() { None } else { inspector.semaphore(args.name.as_str()).await? };
-            if args.field.is_none() && record.as_ref().is_none_or(|lease| lease.held.is_none()) {
-                keys = args.key.meant(&inspector, &args.name).await;
-            }
-            Ok((record, address, blockers, semaphore))
-        })?
-    };
+    let (record, address, blockers, semaphore) = inspect(settings, async |inspector| {
+        let (record, address) = read(&inspector, args).await?;
+        let blockers = match record.as_ref().filter(|_| args.field.is_none()) {
+            // The owner of a held lease may be waiting for a fenced row. The answer stands if the search fails.
+            Some(found) => inspector
+                .blockers(found.held.is_none().then_some(args.name.as_str()))
+                .await
+                .unwrap_or_default(),
+            None => Vec::new(),
+        };
+        let semaphore =
+            if args.name.is_keyed() { None } else { inspector.semaphore(args.name.as_str()).await? };
+        if args.field.is_none() && record.as_ref().is_none_or(|lease| lease.held.is_none()) {
+            keys = args.key.meant(&inspector, &args.name).await;
+        }
+        Ok((record, address, blockers, semaphore))
+    })?;
     // A finding of the level `Ok` says only that the free lease is unconfirmed.
     let is_blocked = blockers.iter().any(|found| found.level > Level::Ok);
     let blockers = blockers.iter().map(|found| format!("{}; {}", found.text, found.advice));
@@ -86,7 +76,7 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
             output::line(format!("  {blocker}"));
         }
         if let Some(semaphore) = &semaphore {
-            output::line(slots::describe(semaphore));
+            output::line(describe_semaphore(semaphore));
         }
         show_keys(&args.name, &keys);
     }
@@ -115,7 +105,7 @@ fn show_keys(name: &LeaseName, keys: &[LeaseRecord]) {
 async fn read(
     inspector: &Inspector,
     args: &WhoArgs,
-) -> Result<(Option<LeaseRecord>, Option<Arc<str>>), Exit> {
+) -> Result<(Option<LeaseRecord>, Option<Arc<str>>), simba::Error> {
     let mut pauses = 0..PUBLISHED_WITHIN.as_millis() / PAUSE.as_millis();
     loop {
         let record = inspector.who(args.name.as_str()).await?;

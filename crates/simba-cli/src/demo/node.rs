@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     args::NodeArgs,
-    client::{self, Drainable, Patience},
+    client,
     exit::{Exit, INTERNAL},
     output,
     runtime::block_on,
@@ -31,18 +31,14 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 pub(crate) fn node(settings: &Settings, args: NodeArgs) -> Result<ExitCode, Exit> {
     die_with_parent()?;
-    block_on(async {
-        let client =
-            client::connect(settings, Patience::AtMost(settings.connect_timeout), Drainable::No).await?;
+    block_on(client::with(settings, async |client| {
         let ledger = args.ledger.as_deref().map(Ledger::open).transpose()?;
         let mut node = Node { client: client.clone(), ledger, stale: None };
         node.record(What::Ready);
-        let led = node.lead(args.name.as_str()).await;
-        client.close().await;
-        led?;
+        node.lead(args.name.as_str()).await?;
         node.record(What::Stopped);
         Ok(ExitCode::SUCCESS)
-    })
+    }))
 }
 
 /// Makes the kernel kill this node with the demo, however that ends.

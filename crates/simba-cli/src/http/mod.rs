@@ -21,7 +21,12 @@ use simba::Simba;
 
 pub(crate) use server::Server;
 
-use crate::{args::ListenArgs, exit::Exit, log, settings::Settings};
+use crate::{
+    args::ListenArgs,
+    exit::{Exit, USAGE},
+    log,
+    settings::Settings,
+};
 
 /// The routes of this process's client, once it has one. Empty if nobody listens.
 static ROUTES: OnceLock<OnceLock<Router>> = OnceLock::new();
@@ -29,17 +34,12 @@ static ROUTES: OnceLock<OnceLock<Router>> = OnceLock::new();
 /// Opens the address for the page, if the user wants one, and serves it on a thread of its own from now on.
 pub(crate) fn begin(args: &ListenArgs, settings: &Settings) -> Result<(), Exit> {
     let Some(address) = args.listen else {
-        return match args.login.password_file {
-            Some(_) => Err(Exit::new(
-                crate::exit::USAGE,
-                "--password-file applies only to the web UI; add --listen ADDRESS",
-            )),
-            None if args.login.allow_actions => Err(Exit::new(
-                crate::exit::USAGE,
-                "--allow-actions applies only to the web UI; add --listen ADDRESS",
-            )),
-            None => Ok(()),
+        let stray = match args.login.password_file {
+            Some(_) => "--password-file",
+            None if args.login.allow_actions => "--allow-actions",
+            None => return Ok(()),
         };
+        return Err(Exit::new(USAGE, format!("{stray} applies only to the web UI; add --listen ADDRESS")));
     };
     let server = Server::open(address, &args.login, settings)?;
     log::info(format!("serving health checks, metrics and the web UI at {}", server.url()));

@@ -15,18 +15,21 @@ pub(crate) use plan::{Plan, Variables, check_timing};
 pub(crate) use program::Program;
 pub(crate) use supervise::{Outcome, loss};
 
-use std::{ops::ControlFlow, process::ExitCode, time::Duration};
+use std::{ops::ControlFlow, process::ExitCode, rc::Rc, time::Duration};
 
 use simba::{Election, Simba, Term};
 use tokio::sync::mpsc;
 
 use self::{lockout::Lockout, stderr_tail::StderrTail};
 use crate::{
+    args::{CommandArgs, ListenArgs},
     client::{self, Drainable, Patience},
     clock::boot_nanos,
     exit::{Exit, INTERNAL},
     guard::{self, KillTiming},
-    log, sd_notify,
+    http, log,
+    runtime::block_on,
+    sd_notify,
     settings::Settings,
     signals::Signals,
     watchdog,
@@ -43,18 +46,29 @@ pub(crate) struct Keeper {
 }
 
 impl Keeper {
-    /// Starts a service: waits for the store as long as it takes. On a drained host it connects too, and stands by.
-    pub(crate) async fn start_service(settings: Settings, plan: Plan) -> Result<(Self, Signals), Exit> {
-        let mut signals = handle_signals(&plan)?;
-        watchdog::begin();
-        sd_notify::status("starting");
-        // The jitter may last longer than a service manager waits for a service to be ready.
-        if plan.jitter.is_some() {
-            sd_notify::ready("waiting");
-        }
-        let keeper = Self::connect(settings, plan, Patience::Endless, &mut signals).await?;
-        tokio::spawn(simba::presence::hold(keeper.client.clone()));
-        Ok((keeper, signals))
+    /// Runs a service, and closes its client. It waits for the store as long as it takes. On a drained host it connects too, and stands by.
+    pub(crate) fn serve(
+        settings: Settings,
+        command: &CommandArgs,
+        page: &ListenArgs,
+        service: impl AsyncFnOnce(&Rc<Self>, &mut Signals) -> Result<ExitCode, Exit>,
+    ) -> Result<ExitCode, Exit> {
+        let plan = Plan::new(&settings, command)?;
+        http::begin(page, &settings)?;
+        block_on(async {
+            let mut signals = handle_signals(&plan)?;
+            watchdog::begin();
+            sd_notify::status("starting");
+            // The jitter may last longer than a service manager waits for a service to be ready.
+            if plan.jitter.is_some() {
+                sd_notify::ready("waiting");
+            }
+            let keeper = Rc::new(Self::connect(settings, plan, Patience::Endless, &mut signals).await?);
+            tokio::spawn(simba::presence::hold(keeper.client.clone()));
+            let result = service(&keeper, &mut signals).await;
+            keeper.client.close().await;
+            result
+        })
     }
 
     /// Waits for the jitter, and connects to the store. A signal that asks to end is an error.
@@ -70,7 +84,7 @@ impl Keeper {
             }
             let begun = boot_nanos();
             let client =
-                client::connect_as(&settings, patience, Drainable::Yes, plan.advertise.as_deref()).await?;
+                client::connect(&settings, patience, Drainable::Yes, plan.advertise.as_deref()).await?;
             Ok::<_, Exit>((client, Duration::from_nanos(boot_nanos().saturating_sub(begun))))
         };
         let (client, connected_in) = tokio::select! {
@@ -103,7 +117,7 @@ impl Keeper {
 
     /// Runs the command under a term until no process of it is left.
     pub(crate) async fn run(&self, term: &Term, variables: Variables, signals: &mut Signals) -> Outcome {
-        supervise::supervise(&self.client, &self.settings, &self.plan, term, (variables, None), signals).await
+        supervise::supervise(self, term, variables, None, signals).await
     }
 
     /// Like [`run`](Self::run), and returns the end of the command's standard error too.
@@ -117,9 +131,7 @@ impl Keeper {
         let opened = opened
             .inspect_err(|error| log::warn(format!("cannot capture the command's standard error: {error}")));
         let (tail, pipe) = opened.ok().unzip();
-        let outcome =
-            supervise::supervise(&self.client, &self.settings, &self.plan, term, (variables, pipe), signals)
-                .await;
+        let outcome = supervise::supervise(self, term, variables, pipe, signals).await;
         (outcome, if let Some(tail) = tail { tail.text().await } else { String::new() })
     }
 

@@ -2,16 +2,15 @@
 
 use std::{io::PipeWriter, pin::Pin, time::Duration};
 
-use simba::{Event, LeaseName, RevokeReason, Simba, Term};
+use simba::{Event, LeaseName, RevokeReason, Term};
 use tokio::time::Sleep;
 
-use super::plan::{Plan, Variables};
+use super::{Keeper, Plan, Variables};
 use crate::{
     clock::boot_nanos,
     exit::{INTERNAL, LOST, TIMED_OUT, refused},
     guard::{Ended, GuardHandle, KillTiming, Report},
     log,
-    settings::Settings,
     signals::{Caught, Signals},
     term_socket::TermSocket,
 };
@@ -103,11 +102,10 @@ pub(crate) fn loss(name: &LeaseName, reason: Option<RevokeReason>) -> String {
 
 /// Runs the command until it has ended. No process of it is left when this returns or is dropped.
 pub(super) async fn supervise(
-    client: &Simba,
-    settings: &Settings,
-    plan: &Plan,
+    Keeper { client, settings, plan, .. }: &Keeper,
     term: &Term,
-    (mut variables, stderr): (Variables, Option<PipeWriter>),
+    mut variables: Variables,
+    stderr: Option<PipeWriter>,
     signals: &mut Signals,
 ) -> Outcome {
     let mut events = client.events();
