@@ -14,7 +14,11 @@ use simba_store::{new_session_id, next_token};
 use super::{
     clock::{Limit, StoreClock},
     config::SqliteConfig,
-    connection::{Create, Durability, LazyConnection},
+    connection::{
+        Create,
+        Durability::{self, Relaxed, Synced},
+        LazyConnection,
+    },
     doctor,
     failure::unsuitable,
     file::check_file,
@@ -76,8 +80,18 @@ impl SqliteBackend {
         &self.0.config
     }
 
-    /// Runs one transaction, and wakes waiting processes if it has freed a lease.
+    /// Runs one transaction on the worker for leases, in a file that exists.
     async fn write<T: Send + 'static>(
+        &self,
+        durability: Durability,
+        limit: Duration,
+        act: impl FnOnce(&Statements, &Transaction<'_>) -> rusqlite::Result<Applied<T>> + Send + 'static,
+    ) -> Result<T, Failure> {
+        self.write_on(&self.0.leases, (Create::No, durability), limit, act).await
+    }
+
+    /// Runs one transaction, and wakes waiting processes if it has freed a lease.
+    async fn write_on<T: Send + 'static>(
         &self,
         worker: &Worker,
         how: (Create, Durability),
@@ -132,8 +146,8 @@ impl Backend for SqliteBackend {
             )));
         }
         let (session, owner) = (new_session_id()?, owner.clone());
-        let how = (Create::Yes, Durability::Relaxed);
-        self.write(&self.0.sessions, how, limit, move |statements, tx| {
+        let how = (Create::Yes, Relaxed);
+        self.write_on(&self.0.sessions, how, limit, move |statements, tx| {
             statements.open(tx, session, lease, &owner)
         })
         .await?;
@@ -146,10 +160,10 @@ impl Backend for SqliteBackend {
         known: Option<Version>,
         limit: Duration,
     ) -> Result<KeepAlive, Failure> {
-        let how = (Create::No, Durability::Relaxed);
+        let how = (Create::No, Relaxed);
         let renew =
             move |statements: &Statements, tx: &Transaction<'_>| statements.keep_alive(tx, session, known);
-        let renewed: KeepAlive = self.write(&self.0.sessions, how, limit, renew).await?;
+        let renewed: KeepAlive = self.write_on(&self.0.sessions, how, limit, renew).await?;
         if matches!(renewed, KeepAlive::Expired) {
             self.0.wakeups.remove(session);
         }
@@ -163,9 +177,7 @@ impl Backend for SqliteBackend {
         limit: Duration,
     ) -> Result<Acquired, Failure> {
         let names = names.to_vec();
-        let how = (Create::No, Durability::Synced);
-        self.write(&self.0.leases, how, limit, move |statements, tx| statements.acquire(tx, session, &names))
-            .await
+        self.write(Synced, limit, move |statements, tx| statements.acquire(tx, session, &names)).await
     }
 
     fn keeps_queues(&self) -> bool {
@@ -192,8 +204,7 @@ impl Backend for SqliteBackend {
                 let join = move |statements: &Statements, tx: &Transaction<'_>| {
                     statements.join_queues(tx, session, &waits)
                 };
-                let how = (Create::No, Durability::Relaxed);
-                drop(self.write(&self.0.leases, how, until.left(), join).await);
+                drop(self.write(Relaxed, until.left(), join).await);
             }
         } else {
             self.0.wakeups.remove(session);
@@ -208,11 +219,7 @@ impl Backend for SqliteBackend {
         limit: Duration,
     ) -> Result<(), Failure> {
         let names = names.to_vec();
-        let how = (Create::No, Durability::Relaxed);
-        self.write(&self.0.leases, how, limit, move |statements, tx| {
-            statements.leave_queues(tx, session, &names)
-        })
-        .await
+        self.write(Relaxed, limit, move |statements, tx| statements.leave_queues(tx, session, &names)).await
     }
 
     async fn release(
@@ -222,15 +229,13 @@ impl Backend for SqliteBackend {
         limit: Duration,
     ) -> Result<Released, Failure> {
         let grants = grants.to_vec();
-        let how = (Create::No, Durability::Relaxed);
-        self.write(&self.0.leases, how, limit, move |statements, tx| statements.release(tx, session, &grants))
-            .await
+        self.write(Relaxed, limit, move |statements, tx| statements.release(tx, session, &grants)).await
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
         self.0.wakeups.remove(session);
-        let how = (Create::No, Durability::Relaxed);
-        self.write(&self.0.sessions, how, limit, move |statements, tx| statements.close(tx, session)).await
+        let how = (Create::No, Relaxed);
+        self.write_on(&self.0.sessions, how, limit, move |statements, tx| statements.close(tx, session)).await
     }
 
     async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
@@ -245,16 +250,11 @@ impl Backend for SqliteBackend {
         limit: Duration,
     ) -> Result<Forced, Failure> {
         let name = name.clone();
-        let how = (Create::No, Durability::Synced);
-        self.write(&self.0.leases, how, limit, move |statements, tx| {
-            statements.force_release(tx, &name, token)
-        })
-        .await
+        self.write(Synced, limit, move |statements, tx| statements.force_release(tx, &name, token)).await
     }
 
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
-        let how = (Create::No, Durability::Relaxed);
-        self.write(&self.0.leases, how, limit, move |statements, tx| statements.evict(tx, session)).await
+        self.write(Relaxed, limit, move |statements, tx| statements.evict(tx, session)).await
     }
 
     fn raises_tokens(&self) -> bool {
@@ -268,11 +268,7 @@ impl Backend for SqliteBackend {
         limit: Duration,
     ) -> Result<FencingToken, Failure> {
         let (name, next) = (name.clone(), next_token(above)?);
-        let how = (Create::No, Durability::Synced);
-        let act = move |statements: &Statements, tx: &Transaction<'_>| {
-            statements.raise_token(tx, &name, above, next)
-        };
-        self.write(&self.0.leases, how, limit, act).await
+        self.write(Synced, limit, move |statements, tx| statements.raise_token(tx, &name, above, next)).await
     }
 
     async fn claim(
@@ -284,18 +280,15 @@ impl Backend for SqliteBackend {
         limit: Duration,
     ) -> Result<Claimed, Failure> {
         let grant = grant.clone();
-        let how = (Create::No, Durability::Synced);
-        let act = move |statements: &Statements, tx: &Transaction<'_>| {
+        self.write(Synced, limit, move |statements, tx| {
             statements.claim(tx, session, &grant, planned, repeat)
-        };
-        self.write(&self.0.leases, how, limit, act).await
+        })
+        .await
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
         let grant = grant.clone();
-        let how = (Create::No, Durability::Synced);
-        self.write(&self.0.leases, how, limit, move |statements, tx| statements.finish(tx, &grant, planned))
-            .await
+        self.write(Synced, limit, move |statements, tx| statements.finish(tx, &grant, planned)).await
     }
 
     async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
@@ -317,10 +310,8 @@ impl Backend for SqliteBackend {
         write: &RecordWrite,
         limit: Duration,
     ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
-        let (write, how) = (write.clone(), (Create::No, Durability::Synced));
-        self.write(&self.0.leases, how, limit, move |statements, tx| statements.write_record(tx, &write))
-            .await
-            .map(Ok)
+        let write = write.clone();
+        self.write(Synced, limit, move |statements, tx| statements.write_record(tx, &write)).await.map(Ok)
     }
 
     async fn claim_unless(
@@ -329,12 +320,10 @@ impl Backend for SqliteBackend {
         claim: &GuardedClaim,
         limit: Duration,
     ) -> Result<IfRecords<Option<Claimed>>, Failure> {
-        let (claim, how) = (claim.clone(), (Create::No, Durability::Synced));
-        self.write(&self.0.leases, how, limit, move |statements, tx| {
-            statements.claim_unless(tx, session, &claim)
-        })
-        .await
-        .map(Ok)
+        let claim = claim.clone();
+        self.write(Synced, limit, move |statements, tx| statements.claim_unless(tx, session, &claim))
+            .await
+            .map(Ok)
     }
 
     async fn examine(&self, limit: Duration) -> Examination {
@@ -359,10 +348,7 @@ impl Backend for SqliteBackend {
     }
 
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
-        self.0
-            .leases
-            .call(limit, |db, limit| db.write(Create::Yes, Durability::Synced, limit, |_| Ok(())))
-            .await
+        self.0.leases.call(limit, |db, limit| db.write(Create::Yes, Synced, limit, |_| Ok(()))).await
     }
 
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
