@@ -50,7 +50,12 @@ pub(crate) fn table<const N: usize>(
     rows: impl IntoIterator<Item = [String; N]>,
     right: &[usize],
 ) {
-    let rows: Vec<_> = [head.map(str::to_owned)].into_iter().chain(rows).collect();
+    columns([head.map(str::to_owned)].into_iter().chain(rows), right);
+}
+
+/// Prints a table without a head.
+pub(crate) fn columns<const N: usize>(rows: impl Iterator<Item = [String; N]>, right: &[usize]) {
+    let rows: Vec<_> = rows.collect();
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or_default();
     let widths: [usize; N] = std::array::from_fn(width);
     for row in &rows {
@@ -61,6 +66,11 @@ pub(crate) fn table<const N: usize>(
         let cells: Vec<String> = row.iter().enumerate().map(cell).collect();
         line(cells.join("  ").trim_end());
     }
+}
+
+/// A number with its noun: `1 lease`, `2 leases`.
+pub(crate) fn count(number: usize, one: &str, many: &str) -> String {
+    format!("{number} {}", if number == 1 { one } else { many })
 }
 
 /// Prints a JSON document in one line. Returns whether anyone still reads.

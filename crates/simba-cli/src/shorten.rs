@@ -8,6 +8,16 @@ const LINE: usize = 1_200;
 /// What stays of the end of a longer line: it says what to do.
 const END: usize = 300;
 
+/// Names the first few.
+pub(crate) fn list(names: &[String]) -> String {
+    const MOST: usize = 5;
+    let more = match names.len().saturating_sub(MOST) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    format!("{}{more}", names[..names.len().min(MOST)].join(", "))
+}
+
 /// Leaves out the middle of each line that is too long to read.
 pub(crate) fn shorten(text: &str) -> Cow<'_, str> {
     if text.lines().all(|line| line.len() <= LINE) {

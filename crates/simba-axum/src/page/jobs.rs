@@ -29,19 +29,12 @@ impl Page<'_> {
             strip(html.cell("runs"), job);
             last_run(html.cell("last"), job);
             next_run(html.cell("next"), job);
-            self.leader(html.cell("owner"), job);
+            self.nodes().owner(html.cell("owner"), job.leader.as_ref());
             if self.has_actions {
                 buttons(html.cell("buttons"), job);
             }
         }
         html.raw("</table></section>");
-    }
-
-    fn leader(&self, html: &mut Html, job: &JobState) {
-        match &job.leader {
-            Some(held) => self.nodes().process(html, held),
-            None => drop(html.raw("<span class='none'>nobody</span>")),
-        }
     }
 
     pub(super) fn job_view(&self, html: &mut Html, fleet: &Fleet, name: &str) {
@@ -59,7 +52,7 @@ impl Page<'_> {
             None => html.raw("<span class='none'>none recorded</span>"),
         };
         next_run(html.fact("Next run"), job);
-        self.leader(html.fact("Leader"), job);
+        self.nodes().owner(html.fact("Leader"), job.leader.as_ref());
         if let Some(address) = fleet.address(&job.name) {
             html.element("<small class='address'>", address, "</small>");
         }

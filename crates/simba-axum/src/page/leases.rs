@@ -38,10 +38,7 @@ impl Page<'_> {
 
     /// The owner of a lease, and its advertised address.
     pub(super) fn owner(&self, html: &mut Html, fleet: &Fleet, record: &LeaseRecord) {
-        match &record.held {
-            Some(held) => self.nodes().process(html, held),
-            None => drop(html.raw("<span class='none'>nobody</span>")),
-        }
+        self.nodes().owner(html, record.held.as_ref());
         if let Some(address) = fleet.address(&record.name) {
             html.element("<small class='address'>", address, "</small>");
         }
@@ -89,7 +86,7 @@ impl Page<'_> {
     fn lock_rows<'a>(&self, html: &mut Html, locks: impl Iterator<Item = &'a LeaseRecord>) {
         for (record, held) in locks.filter_map(|record| Some((record, record.held.as_ref()?))) {
             html.row(format_args!("lease-{}", record.name)).link("lease", &record.name);
-            self.nodes().process(html.cell("owner"), held);
+            self.nodes().owner(html.cell("owner"), Some(held));
             html.cell("for").text(held_for(held));
         }
     }

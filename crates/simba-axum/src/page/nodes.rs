@@ -20,9 +20,14 @@ impl Nodes<'_> {
         self.open(html, label).raw("</span>");
     }
 
-    /// Adds a process: its node and its pid.
-    pub(super) fn process(&self, html: &mut Html, held: &HeldRecord) {
-        self.open(html, held.owner.node.as_str()).element("<small>/", held.owner.pid, "</small></span>");
+    /// Adds the owner of a lease: its node and its pid.
+    pub(super) fn owner(&self, html: &mut Html, held: Option<&HeldRecord>) {
+        match held.map(|held| &held.owner) {
+            Some(owner) => {
+                self.open(html, owner.node.as_str()).element("<small>/", owner.pid, "</small></span>")
+            }
+            None => html.raw("<span class='none'>nobody</span>"),
+        };
     }
 
     fn open<'h>(&self, html: &'h mut Html, label: &str) -> &'h mut Html {

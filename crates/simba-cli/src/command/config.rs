@@ -24,16 +24,8 @@ pub(crate) fn show(settings: &Settings, format: Format) -> Result<ExitCode, Exit
             output::json(&serde_json::json!({ "v": 1, "settings": settings.shown, "store_id": store_id }));
         }
         Format::Text => {
-            let width = |get: fn(&ShownSetting) -> usize| settings.shown.iter().map(get).max().unwrap_or(0);
-            let (keys, values) = (width(|s| s.key.len()), width(|s| s.text().chars().count()));
-            for setting in &settings.shown {
-                output::line(format!(
-                    "{:keys$}  {:values$}  {}",
-                    setting.key,
-                    setting.text(),
-                    setting.origin
-                ));
-            }
+            let row = |shown: &ShownSetting| [shown.key, shown.text(), &shown.origin].map(str::to_owned);
+            output::columns(settings.shown.iter().map(row), &[]);
             output::line(match &found {
                 Ok(found) => match found.id() {
                     Some(id) => format!("the store at {} has ID {id}", found.place),

@@ -7,6 +7,9 @@ use crate::{
     log,
 };
 
+const CANNOT_ASK: &str =
+    "cannot prompt for confirmation without a terminal or with --no-input; add --yes to proceed";
+
 /// Who may be asked.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Confirm {
@@ -18,15 +21,8 @@ pub(crate) struct Confirm {
 
 impl Confirm {
     /// Fails if the user forbids questions and has not agreed. Scripts get this error whatever the store holds.
-    pub(super) fn allow_a_question(self) -> Result<(), Exit> {
-        if self.no_input && !self.yes { Err(Self::cannot_ask()) } else { Ok(()) }
-    }
-
-    fn cannot_ask() -> Exit {
-        Exit::new(
-            USAGE,
-            "cannot prompt for confirmation without a terminal or with --no-input; add --yes to proceed",
-        )
+    pub(super) fn required(yes: bool, no_input: bool) -> Result<Self, Exit> {
+        if no_input && !yes { Err(Exit::new(USAGE, CANNOT_ASK)) } else { Ok(Self { yes, no_input }) }
     }
 
     /// Fails unless the user agrees.
@@ -35,7 +31,7 @@ impl Confirm {
             return Ok(());
         }
         if self.no_input || !io::stdin().is_terminal() {
-            return Err(Self::cannot_ask());
+            return Err(Exit::new(USAGE, CANNOT_ASK));
         }
         log::flush();
         let mut err = io::stderr();

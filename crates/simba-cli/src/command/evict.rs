@@ -20,8 +20,7 @@ pub(crate) fn evict(
     format: Format,
 ) -> Result<ExitCode, Exit> {
     let session = args.session;
-    let confirm = Confirm { yes: args.yes, no_input };
-    confirm.allow_a_question()?;
+    let confirm = Confirm::required(args.yes, no_input)?;
     let inspector = store::inspector(settings)?;
     let ended = block_on(async {
         if !confirm.yes {

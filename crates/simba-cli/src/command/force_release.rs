@@ -22,8 +22,7 @@ pub(crate) fn force_release(
     format: Format,
 ) -> Result<ExitCode, Exit> {
     let (name, token) = (&args.name, args.token);
-    let confirm = Confirm { yes: args.yes, no_input };
-    confirm.allow_a_question()?;
+    let confirm = Confirm::required(args.yes, no_input)?;
     let inspector = store::inspector(settings)?;
     let (mut blocker, mut meant) = (None, None);
     let release = async {

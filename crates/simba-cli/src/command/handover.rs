@@ -191,9 +191,9 @@ pub(crate) fn drain(
     }
     let took = BootClock.now().saturating_since(begun);
     if took < args.long {
-        let processes = if done == 1 { "process" } else { "processes" };
+        let processes = output::count(done, "process", "processes");
         let (long, rest) = (show(args.long), show(args.long - took));
-        log::info(format!("{done} {processes} drained for {long} ({rest} remaining)"));
+        log::info(format!("{processes} drained for {long} ({rest} remaining)"));
     } else {
         left.push(format!(
             "the handovers took {}, longer than the drain of {}, so processes may have resumed work; use a longer --for",

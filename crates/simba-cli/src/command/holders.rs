@@ -9,10 +9,7 @@ use rustix::{
 use simba::{HeldRecord, LeaseRecord};
 use simba_axum::view::is_idle;
 
-use crate::{duration::show, settings::host};
-
-/// The most names in a message.
-const MOST_NAMES: usize = 5;
+use crate::{duration::show, settings::host, shorten::list};
 
 /// A session of this host, and its leases.
 #[derive(Debug)]
@@ -62,13 +59,9 @@ impl Holder {
 
     /// What it holds, and why.
     pub(super) fn describe(&self, has_answered: bool) -> String {
-        let names: Vec<_> = self.names.iter().take(MOST_NAMES).map(|name| format!("{name:?}")).collect();
-        let more = match self.names.len().saturating_sub(MOST_NAMES) {
-            0 => String::new(),
-            more => format!(" and {more} more"),
-        };
+        let names: Vec<_> = self.names.iter().map(|name| format!("{name:?}")).collect();
         let (process, node, reason) = (self.process(), &self.held.owner.node, self.reason(has_answered));
-        format!("process {process} (node {node}) still holds {}{more}: {reason}", names.join(", "))
+        format!("process {process} (node {node}) still holds {}: {reason}", list(&names))
     }
 
     /// Whether a process of this number runs on this host.

@@ -35,16 +35,12 @@ async fn connect_and_run(
     plan: Plan,
     file: Option<&ResultFile>,
 ) -> Result<FinishedRun, Exit> {
-    if !waits(args.wait) {
+    if wait_limit(args).is_none() {
         check_drain()?;
     }
     // A host that cannot run the command would refuse the lease to one that can.
     plan.program().check()?;
-    let patience = match args.wait {
-        Some(Wait::AtMost(limit)) if !limit.is_zero() => Patience::Waiting(limit),
-        Some(Wait::Forever) => Patience::Waiting(FOREVER),
-        _ => Patience::AtMost(settings.connect_timeout),
-    };
+    let patience = wait_limit(args).map_or(Patience::AtMost(settings.connect_timeout), Patience::Waiting);
     let mut signals = handle_signals(&plan)?;
     let keeper = Keeper::connect(settings, plan, patience, &mut signals).await?;
     let run = decide_and_run(&keeper, args, &mut signals, file).await;
@@ -133,7 +129,7 @@ async fn acquire(keeper: &Keeper, args: &RunArgs) -> Result<(Term, Holding), Exi
     if let Some(timeout) = args.command.progress_timeout {
         election = election.progress_timeout(timeout);
     }
-    let election = if waits(args.wait) { election.start()? } else { election.start_once()? };
+    let election = if wait_limit(args).is_some() { election.start()? } else { election.start_once()? };
     let term = explained(keeper, args, take(args, keeper, election.terms(), events)).await?;
     Ok((term, Holding::Lease(election)))
 }
@@ -145,25 +141,14 @@ async fn take_slot(args: &RunArgs, waited: Duration, semaphore: &Semaphore) -> R
         1 => format!("the only slot of {name:?} is held (`simba who {name}` shows the holder)"),
         _ => format!("all {slots} slots of {name:?} are held (`simba who {name}` lists the holders)"),
     };
-    let limit = match args.wait.filter(|wait| waits(Some(*wait))) {
-        Some(Wait::AtMost(limit)) => limit,
-        Some(Wait::Forever) => FOREVER,
-        None => {
-            let permit = semaphore.try_acquire().await?;
-            let advice = if args.busy_code() == 0 { "" } else { ", or --busy-ok to exit with 0" };
-            let busy = || Exit::new(BUSY, format!("{full}; add --wait 30s to wait{advice}"));
-            return permit.ok_or_else(|| drained().map_or_else(busy, while_drained));
-        }
+    let Some(limit) = wait_limit(args) else {
+        let permit = semaphore.try_acquire().await?;
+        return permit.ok_or_else(|| drained().map_or_else(|| refused(args, &full), while_drained));
     };
     let acquire = semaphore.acquire().wait(limit.saturating_sub(waited).max(ONE_ATTEMPT.min(limit)));
     let report = async {
         tokio::time::sleep(ONE_ATTEMPT).await;
-        let text = format!("waiting: {name:?} has no permit yet; `simba who {name}` lists the holders");
-        if args.busy_code() == 0 {
-            log::detail(text)
-        } else {
-            log::info(text)
-        }
+        report_wait(args, &format!("{name:?} has no permit yet; `simba who {name}` lists the holders"));
         std::future::pending::<Infallible>().await
     };
     tokio::select! {
@@ -219,8 +204,23 @@ fn while_drained(left: Duration) -> Exit {
     Exit::new(BUSY, text)
 }
 
-fn waits(wait: Option<Wait>) -> bool {
-    wait.is_some_and(|wait| wait != Wait::AtMost(Duration::ZERO))
+/// How long to wait for the lease. `None` without `--wait`, and for `--wait 0s`.
+fn wait_limit(args: &RunArgs) -> Option<Duration> {
+    match args.wait? {
+        Wait::AtMost(limit) => Some(limit).filter(|limit| !limit.is_zero()),
+        Wait::Forever => Some(FOREVER),
+    }
+}
+
+/// The end of a run that does not wait.
+fn refused(args: &RunArgs, why: &str) -> Exit {
+    let advice = if args.busy_code() == 0 { "" } else { ", or --busy-ok to exit with 0" };
+    Exit::new(BUSY, format!("{why}; add --wait 30s to wait{advice}"))
+}
+
+fn report_wait(args: &RunArgs, why: &str) {
+    let text = format!("waiting: {why}");
+    if args.busy_code() == 0 { log::detail(text) } else { log::info(text) }
 }
 
 /// Stands for ever.
@@ -232,15 +232,12 @@ const ONE_ATTEMPT: Duration = Duration::from_secs(1);
 /// Waits for the lease. Without `--wait` the first refusal is final.
 async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Events) -> Result<Term, Exit> {
     let name = &args.name;
-    let wait = args.wait.filter(|wait| waits(Some(*wait)));
+    let wait = wait_limit(args);
     if wait.is_none() {
         // For a drain that began before these events. With --wait the client competes again when the drain is over.
         check_drain()?;
     }
-    let limit = match wait {
-        Some(Wait::AtMost(limit)) => limit,
-        Some(Wait::Forever) | None => FOREVER,
-    };
+    let limit = wait.unwrap_or(FOREVER);
     let left = limit.saturating_sub(keeper.connected_in).max(ONE_ATTEMPT.min(limit));
     let mut timeout = std::pin::pin!(tokio::time::sleep(left));
     let (until, mut is_observing) = (timeout.deadline(), false);
@@ -276,13 +273,10 @@ async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Eve
                     }
                     timeout.as_mut().reset(until);
                     if wait.is_none() {
-                        let advice = if args.busy_code() == 0 { "" } else { ", or --busy-ok to exit with 0" };
-                        let text = format!("{}; add --wait 30s to wait{advice}", busy(name, &holder));
-                        return Err(Exit::new(BUSY, text));
+                        return Err(refused(args, &busy(name, &holder)));
                     }
                     if !std::mem::replace(&mut reported, true) {
-                        let text = format!("waiting: {}", busy(name, &holder));
-                        if args.busy_code() == 0 { log::detail(text) } else { log::info(text) }
+                        report_wait(args, &busy(name, &holder));
                     }
                 }
                 Some(Event::AttemptFailed { failure, .. }) if wait.is_none() => return Err(Exit::from(&failure)),

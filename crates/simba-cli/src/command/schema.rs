@@ -1,11 +1,11 @@
 //! `simba schema`: prints, creates or checks the store's tables.
 
-use std::{process::ExitCode, sync::Arc};
+use std::process::ExitCode;
 
 use serde::Serialize;
 use simba::{
     Inspector,
-    backend::{DynBackend, Finding, Level, Schema, SchemaState},
+    backend::{Finding, Level, Schema, SchemaState},
 };
 
 use super::{confirm::Confirm, doctor::finding_json};
@@ -29,59 +29,44 @@ pub(crate) fn schema(
     let Some(schema) = simba::store_schema(&settings.url)? else {
         log::info("this store has no tables");
         if matches!(what, SchemaCommand::Check) && format == Format::Json {
-            output::json(&StateJson {
-                v: 1,
-                state: "not_needed",
-                found: None,
-                needed: None,
-                findings: Vec::new(),
-            });
+            output::json(&StateJson { v: 1, state: "not_needed", ..StateJson::default() });
         }
         return Ok(ExitCode::SUCCESS);
     };
     match what {
         SchemaCommand::Print => {
             output::line(schema.sql.trim_end());
-            Ok(ExitCode::SUCCESS)
         }
-        SchemaCommand::Grants => {
-            match &schema.grants {
-                Some(grants) => {
-                    output::line(grants.trim_end());
-                }
-                None => log::info(
-                    "this store has no user accounts; anyone with write permission on the file can use its leases",
-                ),
+        SchemaCommand::Grants => match &schema.grants {
+            Some(grants) => {
+                output::line(grants.trim_end());
             }
-            Ok(ExitCode::SUCCESS)
-        }
+            None => log::info(
+                "this store has no user accounts; anyone with write permission on the file can use its leases",
+            ),
+        },
         SchemaCommand::Apply { yes } => {
-            let confirm = Confirm { yes: *yes, no_input };
-            let store = store::open(settings, Open::Create)?;
-            apply(settings, &store, &schema, confirm)?;
-            identify(settings)
+            apply(settings, &schema, Confirm { yes: *yes, no_input })?;
+            identify(settings)?;
         }
-        SchemaCommand::Check => check(settings, &schema, format),
+        SchemaCommand::Check => check(settings, &schema, format)?,
     }
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Gives the store its identity, which clients may lack the right to do. A store without tables need not be up for this command.
-fn identify(settings: &Settings) -> Result<ExitCode, Exit> {
+fn identify(settings: &Settings) -> Result<(), Exit> {
     // Connections belong to the runtime of their first call, so these are new ones.
     let inspector = Inspector::new(store::open(settings, Open::Create)?).limit(settings.connect_timeout);
     match block_on(async { Ok(inspector.create_store().await?) }) {
         Ok(found) => identity::report(&found),
         Err(exit) => log::warn(format!("cannot read the store ID: {}", exit.message)),
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
-fn apply(
-    settings: &Settings,
-    store: &Arc<dyn DynBackend>,
-    schema: &Schema,
-    confirm: Confirm,
-) -> Result<(), Exit> {
+fn apply(settings: &Settings, schema: &Schema, confirm: Confirm) -> Result<(), Exit> {
+    let store = store::open(settings, Open::Create)?;
     let (limit, version) = (settings.connect_timeout, schema.version);
     block_on(async {
         let found = store.check_schema(limit).await.map_err(|failure| Exit::from(&failure))?;
@@ -110,7 +95,7 @@ fn apply(
 }
 
 /// The state of the tables, for programs.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct StateJson<'a> {
     v: u8,
     state: &'a str,
@@ -120,7 +105,7 @@ struct StateJson<'a> {
     findings: Vec<serde_json::Value>,
 }
 
-fn check(settings: &Settings, schema: &Schema, format: Format) -> Result<ExitCode, Exit> {
+fn check(settings: &Settings, schema: &Schema, format: Format) -> Result<(), Exit> {
     let needed = schema.version;
     let store = store::open(settings, Open::Existing)?;
     let (state, missing) = block_on(async {
@@ -165,5 +150,5 @@ fn check(settings: &Settings, schema: &Schema, format: Format) -> Result<ExitCod
     if format == Format::Text {
         output::line(text);
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }

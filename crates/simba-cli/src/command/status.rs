@@ -20,7 +20,7 @@ use crate::{
     duration::show,
     exit::Exit,
     identity, log,
-    output::{self, Format},
+    output::{self, Format, count},
     secret::hide_in_url,
     settings::Settings,
     store,
@@ -72,7 +72,8 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
     }
     let held = records.iter().filter(|record| record.held.is_some()).count();
     let id = found.and_then(|found| found.id()).map_or_else(String::new, |id| format!("; store {id}"));
-    log::info(format!("{}: {}{id}", hide_in_url(&settings.url), summary(held, records.len() - held)));
+    let (leases, free) = (count(held, "lease", "leases"), records.len() - held);
+    log::info(format!("{}: {leases} held, {free} free{id}", hide_in_url(&settings.url)));
     if held < records.len()
         && store::open_unchecked(settings, store::Open::Existing)
             .is_ok_and(|store| store.profile().expiry == Expiry::Observed)
@@ -112,11 +113,6 @@ fn family_row(family: &Family) -> [String; 4] {
     [family.name.clone(), family.held.to_string(), family.sessions.to_string(), longest]
 }
 
-fn summary(held: usize, free: usize) -> String {
-    let leases = if held == 1 { "lease" } else { "leases" };
-    format!("{held} {leases} held, {free} free")
-}
-
 /// Whether a lease is a slot of the group, or a partition that a member owns.
 fn is_part(record: &LeaseRecord, group: &GroupRecord) -> bool {
     let rest = record.name.as_str().strip_prefix(&group.name).and_then(|rest| rest.strip_prefix('.'));
@@ -127,10 +123,7 @@ fn is_part(record: &LeaseRecord, group: &GroupRecord) -> bool {
 }
 
 fn group_row(group: &GroupRecord) -> [String; 5] {
-    let members = match group.members.len() {
-        1 => "1 member".to_owned(),
-        count => format!("{count} members"),
-    };
+    let members = count(group.members.len(), "member", "members");
     let owners = format!("{members}, {}/{} partitions", group.owners.len(), group.partitions);
     [format!("{} (group)", group.name), owners, "-".to_owned(), "-".to_owned(), "-".to_owned()]
 }

@@ -36,13 +36,13 @@ fn raise(
     let inspector = store::inspector(settings)?;
     let counter =
         if *family { LeaseName::of_family(name.as_str()).map_err(simba::Error::from)? } else { name.clone() };
-    let token = block_on(async { Ok(inspector.raise_token(counter.as_str(), *above).await?) })?;
-    if !*family {
-        block_on(async {
+    let token = block_on(async {
+        let token = inspector.raise_token(counter.as_str(), *above).await?;
+        if !*family {
             warn_of_namesakes(&inspector, name.as_str()).await;
-            Ok(())
-        })?;
-    }
+        }
+        Ok(token)
+    })?;
     if format == Format::Json {
         output::json(&serde_json::json!({ "v": 1, "name": name.as_str(), "token": token.to_string() }));
     }
@@ -68,8 +68,7 @@ async fn warn_of_namesakes(inspector: &Inspector, name: &str) {
 
 fn forget(settings: &Settings, args: &ForgetArgs, no_input: bool, format: Format) -> Result<ExitCode, Exit> {
     let ForgetArgs { prefix, unused_for, yes } = args;
-    let confirm = Confirm { yes: *yes, no_input };
-    confirm.allow_a_question()?;
+    let confirm = Confirm::required(*yes, no_input)?;
     let inspector = store::inspector(settings)?;
     let refused = |error: simba::Error| match &error {
         // Another time, or another URL, would do.

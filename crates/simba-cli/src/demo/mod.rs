@@ -366,13 +366,12 @@ impl<'a> Stage<'a> {
             }
             Format::Text => {
                 let tokens: Vec<String> = verdict.tokens.iter().map(ToString::to_string).collect();
-                let refused = verdict.stale_writes_refused;
-                let writes = if refused == 1 { "stale write" } else { "stale writes" };
+                let writes = output::count(verdict.stale_writes_refused, "stale write", "stale writes");
                 output::line(String::new());
                 if verdict.is_clean() {
                     output::line(format!(
                         "checked: no two valid terms at once, tokens {}, every \"elected\" has one \"revoked\", \
-                         {refused} {writes} refused",
+                         {writes} refused",
                         tokens.join(" < ")
                     ));
                 } else {

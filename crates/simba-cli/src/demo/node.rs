@@ -90,11 +90,7 @@ impl Node {
                 biased;
                 () = &mut stop => break,
                 event = terms.next() => match event {
-                    Some(TermEvent::Elected(term)) => leading = Some(self.elected(term)),
-                    Some(TermEvent::Revoked { term, reason }) => {
-                        self.revoked(&term, reason.as_str(), leading.take());
-                    }
-                    Some(_) => {}
+                    Some(event) => self.follow(event, &mut leading),
                     None => return Ok(()),
                 },
                 event = events.next(), if !told_candidate => {
@@ -110,17 +106,19 @@ impl Node {
             }
         }
         election.stop().await;
+        // A term may have been on its way when this process was asked to stop.
         while let Some(event) = terms.next().await {
-            match event {
-                // It was on its way when this process was asked to stop.
-                TermEvent::Elected(term) => leading = Some(self.elected(term)),
-                TermEvent::Revoked { term, reason } => {
-                    self.revoked(&term, reason.as_str(), leading.take());
-                }
-                _ => {}
-            }
+            self.follow(event, &mut leading);
         }
         Ok(())
+    }
+
+    fn follow(&mut self, event: TermEvent, leading: &mut Option<Leading>) {
+        match event {
+            TermEvent::Elected(term) => *leading = Some(self.elected(term)),
+            TermEvent::Revoked { term, reason } => self.revoked(&term, reason.as_str(), leading.take()),
+            _ => {}
+        }
     }
 
     fn elected(&mut self, term: Term) -> Leading {

@@ -2,7 +2,7 @@
 
 use std::{env, ffi::OsStr, path::Path, time::Duration};
 
-use crate::duration::show;
+use crate::{duration::show, shorten::list};
 
 /// Why the guard kills what is left of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,16 +83,6 @@ impl CommandName {
             self.0
         )
     }
-}
-
-/// Names the first few.
-fn list(processes: &[String]) -> String {
-    const MOST: usize = 5;
-    let more = match processes.len().saturating_sub(MOST) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    format!("{}{more}", processes[..processes.len().min(MOST)].join(", "))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use simba::{HeldRecord, LeaseRecord, group::GroupRecord, schedule::State};
 use simba_axum::overview::{Entry, Fleet, JobState, Level, NodeState, Overview, show};
 
 use super::text::{Line, Look, Piece, cut, faint, plain, table, width, wrap};
+use crate::output::count;
 
 /// A part of the screen, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,10 +132,6 @@ fn row(fleet: &Fleet, lease: &LeaseRecord, owner: Line) -> [Line; 6] {
     ]
 }
 
-fn count(number: usize, one: &str, many: &str) -> Line {
-    vec![plain(format_args!("{number} {}", if number == 1 { one } else { many }))]
-}
-
 fn node_row(seen: &Overview, fleet: &Fleet, node: &NodeState) -> [Line; 6] {
     let hosts = if node.hosts == node.label { String::new() } else { format!("on {}", node.hosts) };
     let mut label =
@@ -145,8 +142,8 @@ fn node_row(seen: &Overview, fleet: &Fleet, node: &NodeState) -> [Line; 6] {
     [
         label,
         vec![time_left(fleet, &node.next)],
-        count(node.leases, "lease", "leases"),
-        count(node.processes, "process", "processes"),
+        vec![plain(count(node.leases, "lease", "leases"))],
+        vec![plain(count(node.processes, "process", "processes"))],
         vec![faint(format_args!("simba {}", node.versions))],
         vec![faint(hosts)],
     ]
