@@ -1,6 +1,7 @@
 //! The store: each call of the contract, on one of three connections.
 
 use std::{
+    collections::HashMap,
     fmt,
     future::Future,
     sync::{
@@ -16,7 +17,7 @@ use simba_backend::{
     KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion,
     RecordWrite, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
-use simba_store::{Deadline, Pool, Retries, Retry, Stays, again_if_cut};
+use simba_store::{Deadline, Pool, Retries, Retry, Stays, again_if_cut, queue::Places};
 
 use crate::{
     admin,
@@ -28,12 +29,9 @@ use crate::{
     identity, keep_alive, keyed,
     layout::lease_of,
     lease, ledger,
-    places::QueueKeys,
-    queue::Manner,
+    queue::{AcquireMode, pass_first},
     rpc::Client,
-    session,
-    stall::pass_first,
-    versioned, watch,
+    session, versioned, watch,
 };
 
 /// Leases on etcd. Clones share the connections, which belong to the runtime of the first call.
@@ -82,7 +80,7 @@ impl EtcdBackend {
         Self::on(config, Arc::clone(&self.0.members), Arc::clone(&self.0.context.places))
     }
 
-    fn on(config: EtcdConfig, members: Arc<Members>, places: Arc<QueueKeys>) -> Result<Self, Failure> {
+    fn on(config: EtcdConfig, members: Arc<Members>, places: Arc<Places>) -> Result<Self, Failure> {
         let config = Arc::new(config);
         let connector =
             Arc::new(EtcdConnector { config: Arc::clone(&config), members: Arc::clone(&members) });
@@ -100,13 +98,13 @@ impl EtcdBackend {
         &self,
         session: SessionId,
         names: &[LeaseName],
-        manner: Manner<'_>,
+        mode: AcquireMode<'_>,
         limit: Duration,
     ) -> Result<Acquired, Failure> {
         let Some(lease) = lease_of(session) else { return Ok(Acquired::Expired) };
         let Inner { context, leases, .. } = &*self.0;
         let deadline = Deadline::after(limit);
-        let first = |client| lease::acquire(context, client, lease, names, &manner, limit);
+        let first = |client| lease::acquire(context, client, lease, names, &mode, limit);
         let Some(mut judged) = call(leases, limit, first).await? else {
             context.places.forget(lease);
             return Ok(Acquired::Expired);
@@ -123,8 +121,8 @@ impl EtcdBackend {
                 drop(call(leases, deadline.left(), pass).await);
             }
             let (names, limit) = (kept.keys().cloned().collect::<Vec<_>>(), deadline.left());
-            let manner = if retry == Retry::Take { Manner::TriesAgain(kept.clone()) } else { Manner::Tries };
-            let again = |client| lease::acquire(context, client, lease, &names, &manner, limit);
+            let mode = AcquireMode::Tries(if retry == Retry::Take { kept.clone() } else { HashMap::new() });
+            let again = |client| lease::acquire(context, client, lease, &names, &mode, limit);
             // What it may have won without an answer is in the next list of the session's leases.
             let Ok(Some(later)) = call(leases, limit, again).await else { break };
             kept.retain(|name, _| later.kept.contains_key(name));
@@ -208,7 +206,7 @@ impl Backend for EtcdBackend {
         names: &[LeaseName],
         limit: Duration,
     ) -> Result<Acquired, Failure> {
-        self.acquire_as(session, names, Manner::Tries, limit).await
+        self.acquire_as(session, names, AcquireMode::Tries(HashMap::new()), limit).await
     }
 
     fn keeps_queues(&self) -> bool {
@@ -222,9 +220,10 @@ impl Backend for EtcdBackend {
         once: &[LeaseName],
         limit: Duration,
     ) -> Result<Acquired, Failure> {
-        let waits = self.config().broadcast;
-        let manner = if waits { Manner::Waits(once.iter().collect()) } else { Manner::Tries };
-        self.acquire_as(session, names, manner, limit).await
+        if !self.config().broadcast {
+            return self.acquire(session, names, limit).await;
+        }
+        self.acquire_as(session, names, AcquireMode::Waits(once.iter().collect()), limit).await
     }
 
     async fn leave_queues(

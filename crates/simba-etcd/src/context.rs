@@ -9,16 +9,16 @@ use std::{
 };
 
 use simba_backend::{FencingToken, Grant, LeaseName, Owner, Version};
+use simba_store::queue::Places;
 
 use crate::{
-    carrier_renewals::CarrierRenewals, config::EtcdConfig, family::Families, layout::Layout,
-    places::QueueKeys, rpc::KeyValue,
+    carrier_renewals::CarrierRenewals, config::EtcdConfig, family::Families, layout::Layout, rpc::KeyValue,
 };
 
 pub(crate) struct Context {
     pub(crate) config: Arc<EtcdConfig>,
     pub(crate) layout: Layout,
-    pub(crate) places: Arc<QueueKeys>,
+    pub(crate) places: Arc<Places>,
     /// The sessions of this process, by their leases.
     own: Mutex<HashMap<i64, SessionMemory>>,
     /// The owners of the sessions that calls have met.
@@ -40,7 +40,7 @@ fn make_room<T>(sessions: &mut HashMap<i64, T>, session: i64) {
 }
 
 impl Context {
-    pub(crate) fn new(config: Arc<EtcdConfig>, places: Arc<QueueKeys>) -> Self {
+    pub(crate) fn new(config: Arc<EtcdConfig>, places: Arc<Places>) -> Self {
         let layout = Layout::new(config.prefix());
         Self {
             layout,

@@ -7,7 +7,10 @@ use std::{
 };
 
 use simba_backend::{Acquired, FencingToken, Grant, Held, LeaseName, Outcome, Released, Version};
-use simba_store::{Era, Steps};
+use simba_store::{
+    Era, Steps,
+    queue::{Place, Waiter},
+};
 use tokio::task::JoinSet;
 use tonic::Status;
 
@@ -20,8 +23,7 @@ use crate::{
     keyed,
     layout::{CHUNK, Layout},
     owners::{OwnerSession, owners},
-    places::{Asking, Place, Right},
-    queue::{Kept, Manner, Refusal, is_open, refusal},
+    queue::{AcquireMode, Condition, Kept, QueuePlan, Refusal, is_open, refusal},
     records::{LastTerm, Parsed, read_era, token, write_era},
     rpc::{
         Client, RequestOp, TxnRequest, TxnResponse, delete, exists, get, get_all, made_at, nested, nested_at,
@@ -155,10 +157,11 @@ pub(crate) async fn acquire(
     mut client: Client,
     lease: i64,
     names: &[LeaseName],
-    manner: &Manner<'_>,
+    mode: &AcquireMode<'_>,
     limit: Duration,
 ) -> Result<Option<Judged>, Fault> {
-    let want = |name, last| Wanted { name, last, family: None, asking: manner.asking(context, lease, name) };
+    let want =
+        |name, last| Wanted { name, last, family: None, plan: mode.plan(&context.places, lease, name) };
     let once: BTreeSet<&LeaseName> = names.iter().collect();
     let mut wanted: Vec<Wanted<'_>> = once.into_iter().map(|name| want(name, None)).collect();
     let (mut steps, mut attempts) = (Steps::default(), HashMap::new());
@@ -210,7 +213,7 @@ pub(crate) async fn acquire(
             Attempt::Changed => Outcome::Held(Held { remaining: Some(Duration::ZERO), ..Held::default() }),
             Attempt::Kept { kept, token } => {
                 let outcome = held(kept.session(), token);
-                if !manner.waits(name) {
+                if !mode.waits(name) {
                     judged.kept.insert(name.clone(), kept);
                 }
                 outcome
@@ -227,7 +230,7 @@ struct Wanted<'a> {
     last: Option<Abandoned>,
     /// That of a keyed lock.
     family: Option<Family>,
-    asking: Asking,
+    plan: QueuePlan,
 }
 
 /// Tries to acquire names. Returns `None` if the session is over.
@@ -261,7 +264,7 @@ async fn attempt<'a>(
     for ((part, result), carrier) in parts.iter().zip(&results).zip(carriers) {
         let (version, revision) = after(context, lease, result, part.len())?;
         let mut won = 0;
-        for (n, Wanted { name, last, family, asking }) in part.iter().enumerate() {
+        for (n, Wanted { name, last, family, plan }) in part.iter().enumerate() {
             let judged = nested_at(&result.responses, n).map(innermost).ok_or("an outcome is missing")?;
             won += u64::from(judged.succeeded);
             let refusal = Refusal::read(nested_at(&judged.responses, QUEUE), revision);
@@ -270,15 +273,18 @@ async fn attempt<'a>(
                 read_attempt([lease, carrier], era_after(*last, *family), judged, refusal, revision)?;
             let attempt = attempt.or(family.map(|_| Attempt::Changed)).ok_or("a held lease has no owner")?;
             match attempt {
-                Attempt::Won { .. } => context.places.leave(lease, name),
-                // The session needs its turn for the second round.
+                Attempt::Won { .. } => drop(context.places.leave(lease, name)),
+                // The session needs its reservation for the second round.
                 Attempt::Abandoned(_) => {}
                 Attempt::Held { .. } | Attempt::Kept { .. } | Attempt::Changed => {
-                    context.places.refused(lease, name, asking, joined)
+                    if let Condition::NoTermSince(used, _) = plan.condition {
+                        context.places.reservation(lease, name, |own| own.take_if(|own| own.version == used));
+                    }
+                    if let Some(created) = joined {
+                        let place = Place { key: context.layout.place(lease, name), created };
+                        context.places.joined(Waiter { session: lease, name: (*name).clone(), place });
+                    }
                 }
-            }
-            if let (Attempt::Kept { .. }, Some(joined)) = (&attempt, joined) {
-                context.places.kept(&Place { session: lease, name: (*name).clone(), joined }, revision);
             }
             attempts.push((*name, attempt));
         }
@@ -321,15 +327,15 @@ fn era_after(last: Option<Abandoned>, family: Option<Family>) -> Era {
 fn take(
     layout: &Layout,
     [lease, carrier]: [i64; 2],
-    Wanted { name, last, family, asking }: &Wanted<'_>,
+    Wanted { name, last, family, plan }: &Wanted<'_>,
     count: RequestOp,
 ) -> TxnRequest {
     let (holder, record) = (layout.holder(name), layout.record(name));
     let mut success = own(layout, [lease, carrier], name, era_after(*last, *family), count);
-    if asking.has_place {
+    if plan.has_place {
         success.push(delete(&layout.place(lease, name)));
     }
-    if let Right::Since(_, Some(passed)) = &asking.right {
+    if let Condition::NoTermSince(_, Some(passed)) = &plan.condition {
         success.push(delete(passed));
     }
     let other: Option<i64> = last.and_then(|last| last.by).filter(|by| *by != lease);
@@ -356,9 +362,9 @@ fn take(
         TxnRequest { compare: known, success, failure: vec![nested(new)] }
     };
     TxnRequest {
-        compare: is_open(layout, lease, name, &asking.right),
+        compare: is_open(layout, lease, name, &plan.condition),
         success: vec![nested(if_open)],
-        failure: reads(refusal(layout, lease, name, asking)),
+        failure: reads(refusal(layout, lease, name, plan)),
     }
 }
 
@@ -420,7 +426,7 @@ pub(crate) async fn leave_queues(
     for part in once.chunks(CHUNK) {
         let success = part.iter().map(|name| delete(&context.layout.place(lease, name))).collect();
         client.call(TxnRequest { success, ..TxnRequest::default() }).await?;
-        part.iter().for_each(|name| context.places.leave(lease, name));
+        part.iter().for_each(|name| drop(context.places.leave(lease, name)));
     }
     Ok(())
 }

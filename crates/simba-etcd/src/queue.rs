@@ -3,14 +3,19 @@
 use std::collections::{BTreeSet, HashMap};
 
 use simba_backend::LeaseName;
+use simba_store::{
+    STALLED,
+    queue::{Place, Places, Position, Reservation},
+};
+use tokio::time::sleep;
+use tonic::Status;
 
 use crate::{
-    context::Context,
     layout::{Layout, session_at},
-    places::{Asking, Neighbour, Right},
+    records::LastTerm,
     rpc::{
-        Compare, RangeRequest, TxnRequest, TxnResponse, behind, get, get_range, made_at, nested, nested_at,
-        none, none_made_before, not_made_at, not_written_after, put,
+        Client, Compare, KeyValue, RangeRequest, TxnRequest, TxnResponse, behind, delete, get, get_range,
+        made_at, nested, nested_at, none, none_made_before, not_made_at, not_written_after, put,
         range_request::{SortOrder, SortTarget},
         read_at,
     },
@@ -18,32 +23,61 @@ use crate::{
 
 /// How an acquire treats the queues of its names.
 #[derive(Clone, Debug)]
-pub(crate) enum Manner<'a> {
+pub(crate) enum AcquireMode<'a> {
     /// The session waits for all but these, and joins the queues of those that it is refused.
     Waits(BTreeSet<&'a LeaseName>),
-    /// It waits for none.
-    Tries,
-    /// It waits for none, and they were kept for long enough.
-    TriesAgain(HashMap<LeaseName, Kept>),
+    /// It waits for none. These were reserved for others for long enough.
+    Tries(HashMap<LeaseName, Kept>),
 }
 
-impl Manner<'_> {
+impl AcquireMode<'_> {
     pub(crate) fn waits(&self, name: &LeaseName) -> bool {
         matches!(self, Self::Waits(once) if !once.contains(name))
     }
 
-    pub(crate) fn asking(&self, context: &Context, lease: i64, name: &LeaseName) -> Asking {
-        let asking = context.places.ask(lease, name, self.waits(name));
-        match self {
-            Self::Waits(_) | Self::Tries => asking,
-            Self::TriesAgain(kept) => match kept.get(name).cloned() {
-                Some(Kept { free_at, first }) => {
-                    Asking { right: Right::Since(free_at, Some(first)), ..asking }
-                }
-                None => asking,
-            },
-        }
+    /// Prepares the acquire of one name. If the session waits, it may have a place from now on.
+    pub(crate) fn plan(&self, places: &Places, lease: i64, name: &LeaseName) -> QueuePlan {
+        let (position, waits) = (places.position(lease, name), self.waits(name));
+        let (has_place, joins) = (position.is_some(), waits && places.begin_join(lease, name));
+        let reservation = places.reservation(lease, name, |own| own.filter(Reservation::has_begun));
+        let Position { place, ahead } = position.unwrap_or_default();
+        let condition = if let Self::Tries(overdue) = self
+            && let Some(kept) = overdue.get(name)
+        {
+            Condition::NoTermSince(kept.free_at, Some(kept.first.clone()))
+        } else if let Some(Reservation { version, is_first, .. }) = reservation {
+            Condition::NoTermSince(version, ahead.filter(|_| !is_first).map(|first| first.key))
+        } else if let Some(place) = place {
+            Condition::IsFirst(place.created, ahead)
+        } else if waits && !joins {
+            Condition::None
+        } else {
+            Condition::NobodyWaits
+        };
+        QueuePlan { joins, has_place, condition }
     }
+}
+
+/// How an acquire treats the queue of one name.
+#[derive(Clone, Debug)]
+pub(crate) struct QueuePlan {
+    /// Whether the session joins the queue if it is refused.
+    pub(crate) joins: bool,
+    /// Whether it may have a place already, which it gives up when it gets the lease.
+    pub(crate) has_place: bool,
+    pub(crate) condition: Condition,
+}
+
+/// When a session may take a free lease.
+#[derive(Clone, Debug)]
+pub(crate) enum Condition {
+    /// At once. The session waits for more leases than it may have places.
+    None,
+    NobodyWaits,
+    /// Nobody has joined the queue before this session, which did so at this revision. The place was ahead of it.
+    IsFirst(i64, Option<Place>),
+    /// No term has begun since this revision. The key is the place of a session that has missed its turn.
+    NoTermSince(i64, Option<String>),
 }
 
 /// A free name that is kept for those who wait for it.
@@ -77,28 +111,30 @@ pub(crate) fn places(queue: &str, order: SortOrder, limit: i64) -> RangeRequest 
 
 /// Compares that a name is free, and not kept from the session. etcd stops at the first comparison that fails. So the one that reads the
 /// whole queue comes last.
-pub(crate) fn is_open(layout: &Layout, lease: i64, name: &LeaseName, right: &Right) -> Vec<Compare> {
+pub(crate) fn is_open(layout: &Layout, lease: i64, name: &LeaseName, condition: &Condition) -> Vec<Compare> {
     let mut compare: Vec<Compare> = vec![made_at(&layout.holder(name), 0)];
-    match right {
-        Right::Always => {}
-        Right::IfNobodyWaits => compare.extend(layout.queue_samples(lease, name).map(|sample| none(&sample))),
-        Right::IfFirst(joined, neighbour) => {
-            compare.extend(neighbour.iter().map(|Neighbour { key, joined }| not_made_at(key, *joined)));
+    match condition {
+        Condition::None => {}
+        Condition::NobodyWaits => {
+            compare.extend(layout.queue_samples(lease, name).map(|sample| none(&sample)))
+        }
+        Condition::IsFirst(joined, ahead) => {
+            compare.extend(ahead.iter().map(|place| not_made_at(&place.key, place.created)));
             compare
                 .extend(layout.queue_samples(lease, name).map(|sample| none_made_before(&sample, *joined)));
         }
         // Each term writes the record.
-        Right::Since(free_at, _) => compare.push(not_written_after(&layout.record(name), *free_at)),
+        Condition::NoTermSince(free_at, _) => compare.push(not_written_after(&layout.record(name), *free_at)),
     }
     compare
 }
 
 /// What follows if a name is not open. A session that waits joins the queue, unless it is the owner itself. Any other reads the first
 /// place, which it may have to pass.
-pub(crate) fn refusal(layout: &Layout, lease: i64, name: &LeaseName, asking: &Asking) -> TxnRequest {
+pub(crate) fn refusal(layout: &Layout, lease: i64, name: &LeaseName, plan: &QueuePlan) -> TxnRequest {
     let place: String = layout.place(lease, name);
     let is_free = TxnRequest { compare: vec![made_at(&layout.holder(name), 0)], ..TxnRequest::default() };
-    let success = if asking.joins {
+    let success = if plan.joins {
         let join = TxnRequest {
             compare: vec![made_at(&place, 0), made_at(&layout.owned(lease, name), 0)],
             success: vec![put(&place, "", lease)],
@@ -127,10 +163,34 @@ impl Refusal {
             let place = read_at(&join.responses, 0).first().map(|place| place.create_revision);
             if join.succeeded { Some(revision) } else { place }
         });
-        let first = nested_at(&result.responses, 0).filter(|free| free.succeeded).map(|free| {
-            let first = read_at(&free.responses, 0).first();
-            first.map(|place| String::from_utf8_lossy(&place.key).into_owned()).unwrap_or_default()
-        });
+        let free = nested_at(&result.responses, 0).filter(|free| free.succeeded);
+        let first =
+            free.map(|free| read_at(&free.responses, 0).first().map(KeyValue::key_text).unwrap_or_default());
         Self { joined, kept: first.map(|first| Kept { free_at: revision, first }) }
     }
+}
+
+/// Removes the first place of a queue if it is older than the revision `joined`, and no term begins after `free_at`.
+pub(crate) async fn pass_first(
+    mut client: Client,
+    layout: &Layout,
+    name: &LeaseName,
+    joined: i64,
+    free_at: i64,
+) -> Result<bool, Status> {
+    let record: String = layout.record(name);
+    let mut compare: Vec<Compare> = vec![not_written_after(&record, free_at)];
+    let success = vec![get_range(places(&layout.queue(name), SortOrder::Ascend, 1)), get(&record)];
+    let found: TxnResponse =
+        client.call(TxnRequest { compare: compare.clone(), success, failure: Vec::new() }).await?;
+    let first: Option<&KeyValue> = read_at(&found.responses, 0).first();
+    let Some(first) = first.filter(|first| first.create_revision < joined) else { return Ok(false) };
+    let key: String = first.key_text();
+    compare.push(made_at(&key, first.create_revision));
+    // While the guard of the last owner lasts, nobody can take the lease.
+    let owner: Option<i64> =
+        read_at(&found.responses, 1).first().and_then(|last| LastTerm::read(last).ok()?.owner);
+    compare.extend(owner.map(|owner| made_at(&layout.guard(owner), 0)));
+    sleep(STALLED).await;
+    Ok(client.call(TxnRequest { compare, success: vec![delete(&key)], failure: Vec::new() }).await?.succeeded)
 }

@@ -1,13 +1,13 @@
-//! Notifies the engine of releases. A release, a close and an expiry all delete a key `h/NAME`, and etcd reports
-//! deletions. A client whose sessions wait in queues hears only of its turns, see `follower.rs`. Others hear of every release.
+//! The connection of the watch. A release, a close and an expiry all delete a key `h/NAME`, and etcd reports deletions. `follower.rs`
+//! has the requests.
 //!
 //! A watch has a connection of its own. A connection that was cut without a word looks like a quiet store, so the watch
 //! asks the member for a sign of life now and then.
 
 use std::{sync::Arc, time::Duration};
 
-use simba_backend::{Effect, Failure, FailureKind, Hint, HintSink};
-use simba_store::{Deadline, Followers, Hosts};
+use simba_backend::{Effect, Failure, FailureKind, HintSink};
+use simba_store::{Deadline, Hosts, queue::watch_queues};
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -15,13 +15,10 @@ use crate::{
     connection::reach,
     context::Context,
     failure::{before, during, timed_out},
-    follower::Follower,
-    records::name,
+    follower::EtcdQueues,
     relay::is_relayed,
-    rpc::{
-        Client, KeyValue, Requests, WatchProgressRequest, WatchRequest, behind, watch_request::RequestUnion,
-    },
-    watches::Watches,
+    rpc::{Client, Requests, WatchProgressRequest, WatchRequest, watch_request::RequestUnion},
+    watches::{Deletions, Watches},
 };
 
 /// The longest time for a step of the watch.
@@ -31,8 +28,6 @@ const QUIET: Duration = Duration::from_secs(3);
 /// A member forgets a login that was not used for a while, and then opens no more watches. A login that was refused earlier
 /// is wrong.
 const LOGIN: Duration = Duration::from_secs(60);
-/// The names that one notification lists. With more, the engine looks for itself.
-const LISTED: usize = 64;
 
 /// Watches one member after the other. When none is left the engine starts the watch again.
 pub(crate) async fn watch(context: &Context, sink: HintSink) -> Failure {
@@ -76,12 +71,18 @@ fn ended(context: &Context) -> Failure {
 }
 
 async fn listen(context: &Context, client: Client, is_relayed: bool, sink: &HintSink) -> Result<(), Failure> {
-    let config = &context.config;
     let (requests, queue) = mpsc::unbounded_channel();
     let watches = Watches::new(requests);
+    let (layout, places) = (context.layout.clone(), Arc::clone(&context.places));
+    let queues = EtcdQueues { layout, places, client: client.clone(), watches: watches.clone() };
+    let notify = async {
+        // A member sends signs of life only on a stream with a watch.
+        let _quiet = watches.open(&context.layout.nothing(), Vec::new(), &Deletions::default()).await;
+        watch_queues(queues, sink).await.unwrap_or_else(Status::internal)
+    };
     tokio::select! {
-        ended = receive(context, client.clone(), Requests(queue), &watches, is_relayed) => ended,
-        error = report(context, &client, &watches, sink) => Err(during(config, &error)),
+        ended = receive(context, client, Requests(queue), &watches, is_relayed) => ended,
+        error = notify => Err(during(&context.config, &error)),
     }
 }
 
@@ -122,67 +123,4 @@ fn cancelled(context: &Context, reason: &str) -> Failure {
     let kind = if is_denied { FailureKind::Denied } else { FailureKind::Busy };
     let text = format!("{}: etcd cancelled the watch: {reason}", context.config.shown());
     Failure::new(kind, Effect::None, text)
-}
-
-/// Reports releases, and notifies the queued sessions of this process. Returns why it cannot continue.
-async fn report(context: &Context, client: &Client, watches: &Watches, sink: &HintSink) -> Status {
-    let Context { layout, places, .. } = context;
-    let (deletions, mut deleted) = mpsc::unbounded_channel();
-    // A member sends signs of life only on a stream with a watch.
-    let _quiet = watches.open(&layout.nothing(), Vec::new(), &deletions).await;
-    let (mut all, mut keys, mut has_begun) = (None, None, false);
-    let (mut changes, mut followers) = (places.changes(), Followers::default());
-    let follower = |place| Follower {
-        place,
-        layout: layout.clone(),
-        places: Arc::clone(places),
-        client: client.clone(),
-        watches: watches.clone(),
-        sink: sink.clone(),
-    };
-    loop {
-        changes.mark_unchanged();
-        if !places.hear_all() {
-            all = None;
-        } else if all.is_none() {
-            all = Some(watches.open(&layout.holders(), behind(&layout.holders()), &deletions).await);
-            has_begun = false;
-        }
-        if keys.is_none() && places.overflows() {
-            let holders = layout.keyed_holders();
-            keys = Some(watches.open(&holders, behind(&holders), &deletions).await);
-            has_begun = false;
-        }
-        if !has_begun {
-            // Nobody has heard of earlier releases.
-            sink.send(Hint::Missed);
-            has_begun = true;
-        }
-        followers.follow(places.all(), |place| follower(place).follow());
-        loop {
-            tokio::select! {
-                _ = changes.changed() => break,
-                Some(keys) = deleted.recv() => notify(context, &keys, sink),
-                ended = followers.ended() => return match ended {
-                    Ok(Err(error)) => error,
-                    Err(panic) => Status::internal(panic),
-                },
-            }
-        }
-    }
-}
-
-fn notify(context: &Context, freed: &[KeyValue], sink: &HintSink) {
-    if freed.len() > LISTED {
-        sink.send(Hint::Missed);
-        return;
-    }
-    for key in freed {
-        match name(key, &context.layout.holders()).or_else(|_| name(key, &context.layout.keyed_holders())) {
-            // It is called when it is its turn.
-            Ok(name) if context.places.has(&name) => {}
-            Ok(name) => sink.send(Hint::Freed(name)),
-            Err(_) => sink.send(Hint::Missed),
-        }
-    }
 }

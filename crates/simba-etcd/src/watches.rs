@@ -15,8 +15,24 @@ use crate::rpc::{
     watch_create_request::FilterType, watch_request::RequestUnion,
 };
 
-/// Takes the keys that were deleted, those of each transaction together.
-pub(crate) type Deletions = mpsc::UnboundedSender<Vec<KeyValue>>;
+/// The keys that some watches report as deleted.
+pub(crate) struct Deletions(Sender, mpsc::UnboundedReceiver<Vec<KeyValue>>);
+
+type Sender = mpsc::UnboundedSender<Vec<KeyValue>>;
+
+impl Default for Deletions {
+    fn default() -> Self {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        Self(sender, receiver)
+    }
+}
+
+impl Deletions {
+    /// The keys of one response, in the order of their deletion.
+    pub(crate) async fn next(&mut self) -> Vec<KeyValue> {
+        self.1.recv().await.unwrap_or_default()
+    }
+}
 
 #[derive(Clone, Debug)]
 pub(crate) struct Watches(Arc<Stream>);
@@ -31,13 +47,13 @@ struct Stream {
 struct Table {
     /// The first of them was requested, and the others were not.
     wanted: VecDeque<Wanted>,
-    open: HashMap<i64, Deletions>,
+    open: HashMap<i64, Sender>,
 }
 
 #[derive(Debug)]
 struct Wanted {
     request: WatchCreateRequest,
-    deletions: Deletions,
+    deletions: Sender,
     confirm: oneshot::Sender<Watch>,
 }
 
@@ -79,7 +95,7 @@ impl Watches {
         let (confirm, confirmed) = oneshot::channel();
         {
             let mut table = self.table();
-            table.wanted.push_back(Wanted { request, deletions: deletions.clone(), confirm });
+            table.wanted.push_back(Wanted { request, deletions: deletions.0.clone(), confirm });
             if table.wanted.len() == 1 {
                 self.request_next(&table);
             }

@@ -14,11 +14,11 @@ use simba_backend::{
     LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
     Released, Repeat, Schema, SessionId, StoreId, Version,
 };
-use simba_store::{Deadline, again_if_cut};
+use simba_store::{Deadline, again_if_cut, queue::Places};
 
 use crate::{
     admin, config::ZooKeeperConfig, connection::SharedConnection, doctor, free_leases::FreeLeases, identity,
-    ledger, places::QueueNodes, session::Session, tick::LastTick, versioned, watch,
+    ledger, session::Session, tick::LastTick, versioned, watch,
 };
 
 /// Leases on ZooKeeper. Clones share the connections, which belong to the runtime of the first call.
@@ -30,7 +30,7 @@ struct Inner {
     /// For people, and for reports of finished runs.
     shared: SharedConnection,
     free: Arc<FreeLeases>,
-    places: Arc<QueueNodes>,
+    places: Arc<Places>,
     last_tick: Arc<LastTick>,
 }
 

@@ -469,6 +469,14 @@ impl Connection {
         Ok(set(self.committed(writer.commit(), deadline).await?))
     }
 
+    /// Carries out all steps or none. Returns `false` if a node is missing, exists already, or has another version.
+    pub(crate) async fn try_commit(&self, ops: &[Op], deadline: Deadline) -> Result<bool, Fault> {
+        match self.commit(ops, deadline).await {
+            Err(Fault::Node { .. }) => Ok(false),
+            committed => committed.map(|_| true),
+        }
+    }
+
     /// Carries out all steps or none. Returns the path of each node that was created, in their order.
     pub(crate) async fn create(&self, ops: &[Op], deadline: Deadline) -> Result<Vec<String>, Fault> {
         let mut writer = self.transaction(ops)?;

@@ -1,162 +1,152 @@
-//! Notifies a session of this process when the lease that it waits for becomes free.
+//! The requests with which a waiter follows a queue. [`simba_store::queue`] decides when to make them.
 //!
-//! The servers tell everybody of a release who watches the lease. So each waiting client watches only the two places
-//! before its own, and the first two of a queue watch the lease. A release then reaches two clients, however many wait:
-//! the first one tries at once, and the second one a little later, in case the first one is paused.
+//! A watch of a place or of a lease reports one event. So after each event the follower reads again, which opens new watches.
 
-use std::{
-    future::{Future, pending, poll_fn},
-    pin::Pin,
-    sync::Arc,
-    task::Poll,
-    time::Duration,
+use std::{convert::Infallible, future::poll_fn, pin::Pin, sync::Arc, task::Poll, time::Duration};
+
+use simba_backend::{Hint, HintSink};
+use simba_store::{
+    Deadline,
+    queue::{Event, Place, Places, Queues, View, Waiter},
 };
-
-use simba_backend::{Effect, Hint, HintSink, Turn};
-use simba_store::Deadline;
-use zookeeper_client::{EventType, WatchedEvent};
+use zookeeper_client::{EventType, SessionState, WatchedEvent};
 
 use crate::{
-    connection::{Connection, Read},
+    connection::Connection,
     failure::Fault,
     free_leases::FreeLeases,
-    layout::{Layout, session_id},
-    places::{Place, QueueNodes},
-    queue::in_order,
+    layout::{Layout, name_of},
+    queue::{list, pass_first},
     records::LeaseState,
 };
 
-/// Follows the queue from one place.
-pub(crate) struct Follower {
-    pub(crate) place: Place,
-    pub(crate) layout: Layout,
-    pub(crate) places: Arc<QueueNodes>,
-    pub(crate) free: Arc<FreeLeases>,
-    pub(crate) connection: Arc<Connection>,
-    pub(crate) sink: HintSink,
-}
-
-/// The limit of each step.
+/// The time limit of each step of the watch.
 pub(crate) const STEP: Duration = Duration::from_secs(5);
 
-type Change = Pin<Box<dyn Future<Output = WatchedEvent> + Send>>;
+pub(crate) struct ZooKeeperQueues {
+    pub(crate) layout: Layout,
+    pub(crate) places: Arc<Places>,
+    pub(crate) free: Arc<FreeLeases>,
+    pub(crate) connection: Connection,
+}
 
-impl Follower {
-    /// Notifies the session until the place is given up, and this future is dropped. Returns why it cannot continue.
-    pub(crate) async fn follow(self) -> Fault {
-        let ended = async {
-            let (before, ahead) = self.before().await?;
-            tokio::select! {
-                ended = self.move_up(before) => ended,
-                Err(fault) = self.end_stalls(ahead) => Err(fault),
-            }
-        };
-        if let Err(fault) = ended.await {
-            return fault;
-        }
-        // The session has let its turn pass. Its next attempt joins the queue again.
-        self.places.leave(self.place.session, &self.place.name);
-        self.sink.send(Hint::Freed(self.place.name.clone()));
-        pending().await
-    }
+#[derive(Default)]
+pub(crate) struct Watches {
+    events: Vec<Pin<Box<dyn Future<Output = WatchedEvent> + Send>>>,
+    /// The lease's node when it was read. A release does not change it.
+    lease: Option<LeaseState>,
+}
 
-    /// Returns when this place is gone.
-    async fn move_up(&self, mut before: Vec<String>) -> Result<(), Fault> {
-        let mut notified: Option<(i32, bool)> = None;
-        loop {
-            match self.step(&before, &mut notified).await? {
-                Some(gone) if gone == self.place.path => return Ok(()),
-                // Nobody joins a queue before others, and the list of a long one is costly.
-                Some(_) if before.len() < 2 => before.clear(),
-                Some(_) => before = self.before().await?.0,
-                None => {}
-            }
-        }
-    }
-
-    /// The paths of the last two places before this one, and how many there are in all.
-    async fn before(&self) -> Result<(Vec<String>, usize), Fault> {
-        let queue: String = self.layout.lease(&self.place.name);
-        let places: Vec<String> = in_order(self.connection.children(&queue, Deadline::after(STEP)).await?);
-        let own: &str = self.place.path.rsplit('/').next().unwrap_or_default();
-        // A server that lags does not list this place yet. If it is gone, the next step notices it.
-        let at: usize = places.iter().position(|place| place == own).unwrap_or(places.len());
-        Ok((places[at.saturating_sub(2)..at].iter().map(|place| format!("{queue}/{place}")).collect(), at))
-    }
-
-    /// Waits until the lease, this place or one of those `before` it changes. Returns the path of a place that is gone. `notified` is the
-    /// last version of the lease for which the session was notified.
-    async fn step(
-        &self,
-        before: &[String],
-        notified: &mut Option<(i32, bool)>,
-    ) -> Result<Option<String>, Fault> {
-        let Place { name, path, .. } = &self.place;
-        let queue = self.layout.lease(name);
-        let deadline = Deadline::after(STEP);
-        let mut watched: Vec<String> = before.to_vec();
-        watched.push(path.clone());
-        let held = self.layout.held(name);
-        let is_near = before.len() < 2;
-        if is_near {
-            watched.push(held.clone());
-        }
-        let lease = [Read::Stat(queue)];
-        let (found, lease) = tokio::join!(
-            self.connection.changes(&watched, deadline),
-            self.connection.read(&lease, Effect::None, deadline),
-        );
-        let (found, lease) = (found?, lease?);
-        let lease = lease.first().and_then(|lease| lease.stat.as_ref()).map(LeaseState::of);
-        let exists =
-            |path: &String| watched.iter().zip(&found).any(|(of, (stat, _))| of == path && stat.is_some());
-        if let Some(gone) = watched[..=before.len()].iter().rfind(|place| !exists(place)) {
-            return Ok(Some(gone.clone()));
-        }
-        if is_near && !exists(&held) {
-            self.notify(before.is_empty(), lease, notified);
-        }
-        let mut changes: Vec<Change> =
-            found.into_iter().map(|(_, change)| Box::pin(change.changed()) as Change).collect();
-        let event = first_of(&mut changes).await;
-        match event.event_type {
-            EventType::NodeDeleted if event.path == held => self.notify(before.is_empty(), lease, notified),
-            EventType::NodeDeleted => return Ok(Some(event.path)),
-            _ => {}
-        }
-        Ok(None)
-    }
-
-    /// The lease is free in this state, which no release changes.
-    fn notify(&self, is_first: bool, lease: Option<LeaseState>, notified: &mut Option<(i32, bool)>) {
-        let Some(lease) = lease else { return };
-        // A follower ends a moment after its session has left.
-        if !self.places.all().contains(&self.place) {
-            return;
-        }
-        if notified.replace((lease.version, is_first)) == Some((lease.version, is_first)) {
-            return;
-        }
-        let Place { session, name, .. } = &self.place;
-        let (lasts, after) =
-            if is_first { (Duration::ZERO, Duration::ZERO) } else { (Turn::LASTS, Turn::NEXT_AFTER) };
-        self.places.turn(&self.place, lease.version, lasts);
-        if is_first {
-            // So its acquire needs no read.
-            self.free.released(name, lease);
-        }
-        self.sink.call(Turn { session: session_id(*session), name: name.clone(), after });
+impl Watches {
+    fn version(&self) -> i64 {
+        self.lease.map_or(0, |lease| lease.version.into())
     }
 }
 
-/// Waits for the first of several changes.
-async fn first_of(changes: &mut [Change]) -> WatchedEvent {
-    poll_fn(|context| {
-        let ready = changes.iter_mut().find_map(|change| match change.as_mut().poll(context) {
-            Poll::Ready(event) => Some(event),
-            Poll::Pending => None,
+impl Queues for ZooKeeperQueues {
+    type Error = Fault;
+    type Watches = Watches;
+    // The second waiter keeps its reservation until a term begins.
+    const PASSES_BEHIND: usize = 2;
+
+    async fn list(&self, waiter: &Waiter) -> Result<(Vec<Place>, usize), Fault> {
+        let mut paths =
+            list(&self.connection, &self.layout.lease(&waiter.name), Deadline::after(STEP)).await?;
+        // If the place is gone, the next read notices it.
+        paths.truncate(paths.iter().position(|path| *path == waiter.place.key).unwrap_or(paths.len()));
+        let count: usize = paths.len();
+        Ok((paths.into_iter().rev().take(2).map(|key| Place { key, created: 0 }).collect(), count))
+    }
+
+    async fn read(
+        &self,
+        waiter: &Waiter,
+        ahead: &[Place],
+        with_lease: bool,
+        watches: &mut Watches,
+    ) -> Result<View, Fault> {
+        let mut paths: Vec<String> =
+            ahead.iter().chain([&waiter.place]).map(|place| place.key.clone()).collect();
+        if with_lease {
+            // These are separate reads. If a term begins between them, the watch of the first one reports it.
+            paths.extend([self.layout.lease(&waiter.name), self.layout.held(&waiter.name)]);
+        }
+        let (mut stats, mut events) = (Vec::new(), Vec::new());
+        for (stat, watch) in self.connection.changes(&paths, Deadline::after(STEP)).await? {
+            stats.push(stat);
+            events.push(Box::pin(watch.changed()) as _);
+        }
+        let mut stats = stats.into_iter();
+        let mut next = || stats.next().flatten();
+        let ahead = ahead.iter().filter(|_| next().is_some()).cloned().collect();
+        let (own, lease, held) = (next(), next(), next());
+        *watches = Watches { events, lease: lease.as_ref().map(LeaseState::of) };
+        let is_free = lease.is_some() && held.is_none();
+        Ok(View { ahead, has_place: own.is_some(), is_free, version: watches.version() })
+    }
+
+    async fn next_event(&self, waiter: &Waiter, watches: &mut Watches) -> Event {
+        let mut events = std::mem::take(&mut watches.events);
+        if events.is_empty() {
+            return Event::Changed;
+        }
+        // In the order of the reads, so that a release is reported only if the rest is unchanged.
+        let first = poll_fn(|context| {
+            let mut polled = events.iter_mut().map(|event| event.as_mut().poll(context));
+            polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
         });
-        ready.map_or(Poll::Pending, Poll::Ready)
-    })
-    .await
+        let WatchedEvent { event_type, path, .. } = first.await;
+        match event_type {
+            EventType::NodeDeleted if path == self.layout.held(&waiter.name) => {
+                Event::Freed(watches.version())
+            }
+            EventType::NodeDeleted => Event::Left(path),
+            _ => Event::Changed,
+        }
+    }
+
+    async fn pass_first(&self, waiter: &Waiter, version: i64) -> Result<bool, Fault> {
+        let queue: String = self.layout.lease(&waiter.name);
+        pass_first(&self.connection, &queue, &waiter.place.key, version, Deadline::after(STEP)).await
+    }
+
+    /// So the acquire needs no read.
+    fn prepare_acquire(&self, waiter: &Waiter, watches: &Watches) {
+        if let Some(lease) = watches.lease {
+            self.free.released(&waiter.name, lease);
+        }
+    }
+
+    async fn report_releases(&self, with_keys: bool, sink: &HintSink) -> Result<Infallible, Fault> {
+        let (deadline, [_, keys]) = (Deadline::after(STEP), self.layout.keyed_directories());
+        let mut named = self.connection.watch(&self.layout.all_held(), deadline).await?;
+        let mut keys = if with_keys { Some(self.connection.watch(&keys, deadline).await?) } else { None };
+        sink.send(Hint::Missed);
+        loop {
+            let event: WatchedEvent = tokio::select! {
+                event = named.changed() => event,
+                Some(event) = async { Some(keys.as_mut()?.changed().await) } => event,
+            };
+            match (event.event_type, name_of(&event.path)) {
+                (EventType::NodeDeleted, Some(name)) if self.places.is_queued(&name) => {}
+                (EventType::NodeDeleted, Some(name)) => {
+                    self.free.reported(&name, true);
+                    sink.send(Hint::Freed(name));
+                }
+                (EventType::NodeCreated, Some(name)) => self.free.reported(&name, false),
+                // Whatever its documentation says, the library does not register a watch of this kind with the next server. So the
+                // watch ends with its connection.
+                (EventType::Session, _) if event.session_state != SessionState::SyncConnected => {
+                    return Err(Fault::Over);
+                }
+                (EventType::NodeDeleted | EventType::Session, _) => sink.send(Hint::Missed),
+                (EventType::NodeCreated | EventType::NodeDataChanged | EventType::NodeChildrenChanged, _) => {
+                }
+            }
+        }
+    }
+
+    fn places(&self) -> &Places {
+        &self.places
+    }
 }

@@ -8,7 +8,7 @@ use std::{
 use simba_backend::{
     Acquired, Effect, Failure, FailureKind, Grant, Held, LeaseName, Outcome, Released, Version, VersionStep,
 };
-use simba_store::{Deadline, Era, Retries, Retry, Steps};
+use simba_store::{Deadline, Era, Retries, Retry, Steps, queue::Reservation};
 use tokio::sync::MutexGuard;
 
 use crate::{
@@ -16,10 +16,9 @@ use crate::{
     failure::{Fault, timed_out, unreadable},
     mutex::lock,
     owners::{LeaseNodes, Owners},
-    places::Leave,
+    queue::{pass_first, remove_first},
     records::{LeaseState, token_of_held, waiting, write_era},
     session::{OwnedLease, Session, version},
-    stall::pass_first,
 };
 
 /// How many names go into one transaction. A server takes no request above a megabyte.
@@ -61,9 +60,9 @@ const fn unchanged(version: Version) -> VersionStep {
 }
 
 impl Session {
-    async fn turn(&self, deadline: Deadline) -> Result<MutexGuard<'_, ()>, Failure> {
-        let turn = tokio::time::timeout_at(deadline.0, self.turn.lock()).await;
-        turn.map_err(|_| timed_out(&self.config, Effect::None))
+    async fn lock_writes(&self, deadline: Deadline) -> Result<MutexGuard<'_, ()>, Failure> {
+        let locked = tokio::time::timeout_at(deadline.0, self.writes.lock()).await;
+        locked.map_err(|_| timed_out(&self.config, Effect::None))
     }
 
     /// Tries to acquire these names, and joins the queues of those that it is refused and waits for.
@@ -89,8 +88,8 @@ impl Session {
         {
             let kept = std::mem::take(&mut progress.kept);
             if retry != Retry::Take {
-                let version: Option<i32> = self.places.forget_refusals(self.id, &kept);
-                if retry == Retry::Pass {
+                let version: Option<i64> = self.cancel_reservations(&kept);
+                if let (Retry::Pass, Some(version)) = (retry, version) {
                     // The next attempt shows what has become of it.
                     drop(pass_first(&connection, &self.layout.lease(&kept[0]), "", version, deadline).await);
                 }
@@ -100,14 +99,14 @@ impl Session {
                 break;
             }
         }
-        self.places.forget_refusals(self.id, &tried);
+        self.cancel_reservations(&tried);
         let Progress { steps, outcomes, left_out, .. } = progress;
         if left_out > 0 && !outcomes.values().any(|outcome| matches!(outcome, Outcome::Won { .. })) {
             return Err(self.full(left_out));
         }
         let refused = outcomes.iter().filter(|(_, outcome)| matches!(outcome, Outcome::Held(_)));
         let refused = refused.map(|(name, _)| name).filter(|name| waits(name));
-        self.join(&connection, self.places.to_join(self.id, refused), deadline).await;
+        self.join(&connection, refused.cloned().collect(), deadline).await;
         // A lease that was left out counts as held by an unknown owner. So the engine tries it again at the usual pace.
         let outcome = |name| outcomes.get(name).cloned().unwrap_or(Outcome::Held(Held::default()));
         Ok(Acquired::Judged {
@@ -124,7 +123,7 @@ impl Session {
         progress: &mut Progress,
         deadline: Deadline,
     ) -> Result<Version, Fault> {
-        let _turn = self.turn(deadline).await.map_err(Fault::Failed)?;
+        let _writes = self.lock_writes(deadline).await.map_err(Fault::Failed)?;
         let mut batches = wanted.chunks(BATCH);
         let mut batch = batches.next().unwrap_or_default();
         let seen = loop {
@@ -135,29 +134,42 @@ impl Session {
         for name in std::mem::take(&mut progress.passed) {
             if let Some(Outcome::Won { .. }) = progress.outcomes.get(&name) {
                 // If that fails, the next release waits for it once more.
-                drop(self.pass(connection, &name, deadline).await);
+                drop(remove_first(connection, &self.layout.lease(&name), deadline).await);
             }
         }
         Ok(seen)
     }
 
-    /// Those of the free leases that are not kept for others.
+    /// Those of the free leases that are not kept for others. The session may take the rest after a turn, unless a term begins.
     fn open_to_us(&self, mut free: Vec<LeaseNodes>, progress: &mut Progress) -> Vec<LeaseNodes> {
         free.retain(|LeaseNodes { name, lease, waiting, .. }| {
-            let Some(lease) = lease else { return true };
-            match self.places.may_take(self.id, name, lease.version, *waiting) {
-                Leave::Granted => return true,
-                Leave::Passed => {
-                    progress.passed.push(name.clone());
-                    return true;
-                }
-                Leave::Kept => {}
+            let Some(version) = lease.map(|lease| i64::from(lease.version)) else { return true };
+            let has_place = self.place(name).is_some();
+            if *waiting <= usize::from(has_place) || (!has_place && self.places.is_full(self.id)) {
+                return true;
             }
-            progress.kept.push(name.clone());
-            progress.outcomes.insert(name.clone(), Outcome::Held(Held::default()));
-            false
+            let reservation = self.places.reservation(self.id, name, |own| {
+                own.take_if(|own| own.version != version);
+                *own.get_or_insert_with(|| Reservation::new(version, false))
+            });
+            if !reservation.has_begun() {
+                progress.kept.push(name.clone());
+                progress.outcomes.insert(name.clone(), Outcome::Held(Held::default()));
+                return false;
+            }
+            if !reservation.is_first {
+                progress.passed.push(name.clone());
+            }
+            true
         });
         free
+    }
+
+    /// Makes the session wait for another turn before it takes these leases. Returns the version at which the first one was free.
+    fn cancel_reservations(&self, names: &[LeaseName]) -> Option<i64> {
+        let cancel = |name| self.places.reservation(self.id, name, Option::take);
+        let cancelled: Vec<Option<Reservation>> = names.iter().map(cancel).collect();
+        cancelled.first()?.map(|reservation| reservation.version)
     }
 
     /// Those of the free leases that the session has room for, so that the servers can still end it.
@@ -184,9 +196,7 @@ impl Session {
 
     /// Assumes that these names have no nodes, unless the session knows better.
     fn as_new(&self, names: &[LeaseName]) -> Vec<LeaseNodes> {
-        let is_unknown = |name: &&LeaseName| {
-            !self.owned().contains_key(*name) && self.places.path(self.id, name).is_none()
-        };
+        let is_unknown = |name: &&LeaseName| !self.owned().contains_key(*name) && self.place(name).is_none();
         let new = |name: &LeaseName| LeaseNodes { name: name.clone(), lease: None, held: None, waiting: 0 };
         self.fitting(names.iter().filter(is_unknown).map(new).collect(), &mut Progress::default())
     }
@@ -359,7 +369,7 @@ impl Session {
             eras.push(era);
             ops.push(Op::CreateEphemeral(self.layout.held(name), write_era(era)));
             ops.push(Op::Set(self.layout.set(self.id), Vec::new(), ANY));
-            if let Some(place) = self.places.path(self.id, name) {
+            if let Some(place) = self.place(name) {
                 places.insert(ops.len(), name);
                 ops.push(Op::Delete(place, ANY));
             }
@@ -399,7 +409,7 @@ impl Session {
 
     pub(crate) async fn release(&self, grants: &[Grant], deadline: Deadline) -> Result<Released, Failure> {
         let Some(connection) = self.connection() else { return Ok(Released { step: None }) };
-        let _turn = self.turn(deadline).await?;
+        let _writes = self.lock_writes(deadline).await?;
         let grants: Vec<Grant> = grants.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect();
         let mut steps = Steps::default();
         // Keyed locks sort last.

@@ -1,18 +1,30 @@
 //! The queue of a lease: the nodes below `lease/<name>`.
 
-use simba_backend::LeaseName;
-use simba_store::Deadline;
+use simba_backend::{Effect, LeaseName};
+use simba_store::{
+    Deadline, STALLED,
+    queue::{Place, Waiter},
+};
 
 use crate::{
-    connection::{ANY, Connection, Op},
+    connection::{ANY, Connection, Op, Read},
     failure::Fault,
-    places::Place,
     session::Session,
 };
 
+/// The paths of the places in a queue, in their order.
+pub(crate) async fn list(
+    connection: &Connection,
+    queue: &str,
+    deadline: Deadline,
+) -> Result<Vec<String>, Fault> {
+    let places: Vec<String> = in_order(connection.children(queue, deadline).await?);
+    Ok(places.iter().map(|place| format!("{queue}/{place}")).collect())
+}
+
 /// The places of a queue in their order. Their numbers begin again from the lowest after two thousand million, so only
 /// the distance counts.
-pub(crate) fn in_order(mut places: Vec<String>) -> Vec<String> {
+fn in_order(mut places: Vec<String>) -> Vec<String> {
     let number = |place: &str| place.split_once('-').and_then(|(_, number)| number.parse::<i32>().ok());
     let Some(first) = places.iter().find_map(|place| number(place)) else { return Vec::new() };
     places.retain(|place| number(place).is_some());
@@ -21,16 +33,25 @@ pub(crate) fn in_order(mut places: Vec<String>) -> Vec<String> {
 }
 
 impl Session {
-    /// Joins the queues of these names. Nothing depends on it: without a place the session polls.
-    pub(crate) async fn join(&self, connection: &Connection, names: Vec<LeaseName>, deadline: Deadline) {
+    /// The path of the session's place in a queue.
+    pub(crate) fn place(&self, name: &LeaseName) -> Option<String> {
+        Some(self.places.position(self.id, name)?.place?.key)
+    }
+
+    /// Joins the queues of these names, as far as it may. Nothing depends on it: without a place the session polls.
+    pub(crate) async fn join(&self, connection: &Connection, mut names: Vec<LeaseName>, deadline: Deadline) {
+        names.retain(|name| self.place(name).is_none() && self.places.begin_join(self.id, name));
         if names.is_empty() {
             return;
         }
         let mut ops = vec![Op::Check(self.layout.session(self.id), ANY)];
         ops.extend(names.iter().map(|name| Op::CreateInOrder(self.layout.place(name, self.id))));
-        if let Ok(paths) = self.create_places(connection, &names, ops, deadline).await {
-            let place = |(name, path)| Place { session: self.id, name, path };
-            self.places.joined(names.into_iter().zip(paths).map(place).collect());
+        let mut paths = self.create_places(connection, &names, ops, deadline).await.into_iter().flatten();
+        for name in names {
+            match paths.next().map(|key| Place { key, created: 0 }) {
+                Some(place) => self.places.joined(Waiter { session: self.id, name, place }),
+                None => drop(self.places.leave(self.id, &name)),
+            }
         }
     }
 
@@ -38,34 +59,40 @@ impl Session {
     pub(crate) async fn leave_queues(&self, names: &[LeaseName], deadline: Deadline) -> Result<(), Fault> {
         let Some(connection) = self.connection() else { return Ok(()) };
         for name in names {
-            if let Some(path) = self.places.leave(self.id, name) {
-                drop_place(&connection, path, deadline).await?;
+            if let Some(place) = self.places.leave(self.id, name) {
+                connection.try_commit(&[Op::Delete(place.key, ANY)], deadline).await?;
             }
         }
         Ok(())
     }
-
-    /// Removes the first place of a queue, whose session has let its turn pass.
-    pub(crate) async fn pass(
-        &self,
-        connection: &Connection,
-        name: &LeaseName,
-        deadline: Deadline,
-    ) -> Result<(), Fault> {
-        let queue = self.layout.lease(name);
-        let places = in_order(connection.children(&queue, deadline).await?);
-        match places.first() {
-            Some(first) => drop_place(connection, format!("{queue}/{first}"), deadline).await,
-            None => Ok(()),
-        }
-    }
 }
 
-async fn drop_place(connection: &Connection, path: String, deadline: Deadline) -> Result<(), Fault> {
-    match connection.commit(&[Op::Delete(path, ANY)], deadline).await {
-        Ok(_) | Err(Fault::Node { .. }) => Ok(()),
-        Err(fault) => Err(fault),
-    }
+/// Removes the first place of a queue, whose session has missed its turn.
+pub(crate) async fn remove_first(
+    connection: &Connection,
+    queue: &str,
+    deadline: Deadline,
+) -> Result<bool, Fault> {
+    let Some(first) = list(connection, queue, deadline).await?.into_iter().next() else { return Ok(false) };
+    connection.try_commit(&[Op::Delete(first, ANY)], deadline).await
+}
+
+/// Removes the first place of a queue after a while, unless it is `own`, or a term begins after the lease was free at `version`.
+pub(crate) async fn pass_first(
+    connection: &Connection,
+    queue: &str,
+    own: &str,
+    version: i64,
+    deadline: Deadline,
+) -> Result<bool, Fault> {
+    // The list of a long queue is costly.
+    let found = connection.read(&[Read::Stat(queue.to_owned())], Effect::None, deadline).await?;
+    let found: Option<i32> = found.first().and_then(|lease| Some(lease.stat?.version));
+    let Some(version) = found.filter(|found| i64::from(*found) == version) else { return Ok(false) };
+    let first: Option<String> = list(connection, queue, deadline).await?.into_iter().next();
+    let Some(first) = first.filter(|first| first != own) else { return Ok(false) };
+    tokio::time::sleep(STALLED).await;
+    connection.try_commit(&[Op::Check(queue.to_owned(), version), Op::Delete(first, ANY)], deadline).await
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use simba_backend::{
     Effect, Failure, FailureKind, FencingToken, LeaseName, Opened, Owner, Version,
     renewal::{Relay, Renewals},
 };
-use simba_store::Deadline;
+use simba_store::{Deadline, queue::Places};
 use tokio::time::Instant;
 use zookeeper_client::{Stat, StateWatcher};
 
@@ -32,7 +32,6 @@ use crate::{
     free_leases::FreeLeases,
     layout::{Layout, session_id},
     mutex::lock,
-    places::QueueNodes,
     records::{LeaseState, SessionRecord},
     tick::LastTick,
     timeout_check::{AskAgain, GrantedNow, granted_now},
@@ -50,7 +49,7 @@ pub(crate) struct Session {
     pub(crate) config: Arc<ZooKeeperConfig>,
     pub(crate) layout: Layout,
     pub(crate) free: Arc<FreeLeases>,
-    pub(crate) places: Arc<QueueNodes>,
+    pub(crate) places: Arc<Places>,
     pub(crate) id: i64,
     granted: Duration,
     timeout: Duration,
@@ -65,8 +64,8 @@ pub(crate) struct Session {
     pub(crate) rivals: Mutex<BTreeSet<i64>>,
     /// The records of the families whose keys it has acquired.
     pub(crate) families: Mutex<BTreeMap<LeaseName, LeaseState>>,
-    /// Calls that change what is owned take turns. A keep-alive never waits for them.
-    pub(crate) turn: tokio::sync::Mutex<()>,
+    /// Calls that change what is owned run one at a time. A keep-alive never waits for them.
+    pub(crate) writes: tokio::sync::Mutex<()>,
 }
 
 struct State {
@@ -100,7 +99,7 @@ const SAMPLE: usize = 8;
 impl Session {
     pub(crate) async fn open(
         config: &Arc<ZooKeeperConfig>,
-        (free, places): (&Arc<FreeLeases>, &Arc<QueueNodes>),
+        (free, places): (&Arc<FreeLeases>, &Arc<Places>),
         last_tick: &LastTick,
         lease: Duration,
         owner: &Owner,
@@ -169,7 +168,7 @@ impl Session {
             counted: Mutex::default(),
             rivals: Mutex::default(),
             families: Mutex::default(),
-            turn: tokio::sync::Mutex::default(),
+            writes: tokio::sync::Mutex::default(),
         });
         tokio::spawn(end_in_time(Arc::downgrade(&session)));
         tokio::spawn(send_beats(Arc::downgrade(&session)));

@@ -133,6 +133,11 @@ impl Client {
         Ok(self.grpc.unary(request, PathAndQuery::from_static(Q::PATH), codec).await?.into_inner())
     }
 
+    /// Executes operations in one transaction, without a condition.
+    pub(crate) async fn txn(&mut self, success: Vec<RequestOp>) -> Result<TxnResponse, Status> {
+        self.call(TxnRequest { success, ..TxnRequest::default() }).await
+    }
+
     /// Makes a call on a stream of its own, for one request and one response.
     pub(crate) async fn ask_stream<Q: Call>(&mut self, request: Q) -> Result<Q::Response, Status> {
         self.ready().await?;
@@ -218,6 +223,12 @@ pub(crate) fn behind(prefix: &str) -> Vec<u8> {
     }
     // No key comes after it. To etcd this means the end of all keys.
     vec![0]
+}
+
+impl KeyValue {
+    pub(crate) fn key_text(&self) -> String {
+        String::from_utf8_lossy(&self.key).into_owned()
+    }
 }
 
 const fn op(request: request_op::Request) -> RequestOp {

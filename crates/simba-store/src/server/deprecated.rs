@@ -8,7 +8,7 @@ use std::{
 
 use tokio::{sync::watch, time::sleep};
 
-use super::{Kept, KeptGuard, Pool, ServerIdentity, stalls::STALLED};
+use super::{Kept, KeptGuard, Pool, STALLED, ServerIdentity};
 
 /// The former name of [`Pool`].
 #[deprecated(since = "0.1.1", note = "use `Pool`")]

@@ -13,8 +13,7 @@ mod late_login;
 mod line;
 mod pool;
 mod primary;
-mod queues;
-mod stalls;
+pub mod queue;
 mod steps;
 mod store_url;
 mod tls;
@@ -32,8 +31,9 @@ pub use kept::{Kept, KeptGuard, Stays};
 pub use line::{LastUse, Line, SIGNS_OF_LIFE};
 pub use pool::{Checkout, Connector, Link, Pool};
 pub use primary::Primary;
-pub use queues::{Followers, MOST_PLACES};
-pub use stalls::{Retries, Retry, STALLED, pass_silent_sessions};
+pub use queue::places::MOST_PLACES;
+pub use queue::stalls::{Retries, Retry, STALLED, pass_silent_sessions};
+pub use queue::tasks::Followers;
 pub use steps::Steps;
 pub use store_url::{
     Address, CertificateCheck, Password, StoreKind, StoreKind as Kind, StoreUrl, TlsFiles, UrlError,

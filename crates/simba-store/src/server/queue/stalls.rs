@@ -14,7 +14,7 @@ use std::{
 use simba_backend::Turn;
 use tokio::time::sleep;
 
-use super::call::Deadline;
+use crate::Deadline;
 
 /// If a reserved lease stays free for this long, the first two sessions of its queue have not come. It is a little longer than the second
 /// one waits ([`Turn::NEXT_AFTER`]).

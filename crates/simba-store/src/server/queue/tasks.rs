@@ -1,4 +1,4 @@
-//! What stores share whose clients find out by themselves that it is their turn in a queue (clause C17).
+//! Runs one task for each place in a queue.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -8,10 +8,6 @@ use std::{
 };
 
 use tokio::task::{AbortHandle, JoinSet};
-
-/// The most places of a session in queues. Each of them needs two or three watches on the server. A client that waits for more
-/// leases hears of their releases as those do that wait in no queue.
-pub const MOST_PLACES: usize = 64;
 
 /// Follows queues, with one task for each place.
 #[derive(Debug)]
