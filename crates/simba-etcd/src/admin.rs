@@ -16,7 +16,7 @@ use crate::{
     records::{LastTerm, name, token},
     rpc::{
         Client, RangeRequest, TxnRequest, behind, delete, exists, get, get_range, made_at, nested, put,
-        read_at, written_at,
+        read_at, when, written_at,
     },
 };
 
@@ -38,8 +38,7 @@ pub(crate) async fn inspect(
     if page.key >= page.range_end {
         return Ok(Inspection { leases: Vec::new(), more: false });
     }
-    let response =
-        client.call(TxnRequest { success: vec![get_range(page)], ..TxnRequest::default() }).await?;
+    let response = client.txn(vec![get_range(page)]).await?;
     let records = read_at(&response.responses, 0);
     let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
     let shown = records.iter().take(wanted).map(|record| Ok((name(record, &all)?, LastTerm::read(record)?)));
@@ -72,19 +71,13 @@ async fn present(
     name: &LeaseName,
 ) -> Result<Option<(LastTerm, i64)>, Fault> {
     let layout = &context.layout;
-    let read = vec![get(&layout.record(name)), get(&layout.holder(name))];
-    let response = client.call(TxnRequest { success: read, ..TxnRequest::default() }).await?;
+    let response = client.txn(vec![get(&layout.record(name)), get(&layout.holder(name))]).await?;
     let Some(record) = read_at(&response.responses, 0).first() else { return Ok(None) };
     let last = LastTerm::read(record)?;
     let Some(owner) = last.owner else { return Ok(None) };
-    if read_at(&response.responses, 1).is_empty() {
-        let read = vec![get(&layout.guard(owner))];
-        let response = client.call(TxnRequest { success: read, ..TxnRequest::default() }).await?;
-        if read_at(&response.responses, 0).is_empty() {
-            return Ok(None);
-        }
-    }
-    Ok(Some((last, owner)))
+    let is_held =
+        !read_at(&response.responses, 1).is_empty() || client.get(&layout.guard(owner)).await?.is_some();
+    Ok(is_held.then_some((last, owner)))
 }
 
 pub(crate) async fn force_release(
@@ -103,20 +96,10 @@ pub(crate) async fn force_release(
         if found.token != term {
             return Ok(Forced::Other { token: found.token });
         }
-        let tell_owner = TxnRequest {
-            compare: vec![exists(&layout.session(owner))],
-            success: vec![delete(&layout.owned(owner, name)), put(&layout.forced(owner), "", owner)],
-            failure: Vec::new(),
-        };
-        let request = TxnRequest {
-            compare: vec![written_at(&layout.record(name), found.written)],
-            success: vec![
-                delete(&layout.holder(name)),
-                record_release(layout, name, raised),
-                nested(tell_owner),
-            ],
-            failure: Vec::new(),
-        };
+        let tell = vec![delete(&layout.owned(owner, name)), put(&layout.forced(owner), "", owner)];
+        let tell = nested(when(vec![exists(&layout.session(owner))], tell));
+        let free = vec![delete(&layout.holder(name)), record_release(layout, name, raised), tell];
+        let request = when(vec![written_at(&layout.record(name), found.written)], free);
         // Otherwise the name has changed since it was read.
         if client.call(request).await?.succeeded {
             return Ok(Forced::Freed { token: raised });
@@ -139,9 +122,7 @@ pub(crate) async fn raise_token(
     let (holder, record) = (layout.holder(name), layout.record(name));
     let era = Era::above(above).map_err(Fault::Refused)?;
     loop {
-        let read = vec![get(&record)];
-        let response = client.call(TxnRequest { success: read, ..TxnRequest::default() }).await?;
-        let last = read_at(&response.responses, 0).first().map(LastTerm::read).transpose()?;
+        let last = client.get(&record).await?.as_ref().map(LastTerm::read).transpose()?;
         if let Some(last) = last.filter(|last| last.token >= above) {
             return Ok(last.token);
         }
@@ -149,29 +130,21 @@ pub(crate) async fn raise_token(
         let Some((term, owner)) = present(context, &mut client, name).await? else {
             let free = era.token(1).ok_or("an era has no token")?;
             let success = vec![put(&record, LastTerm::released(free), 0)];
-            let request = TxnRequest { compare: vec![written], success, failure: Vec::new() };
+            let request = when(vec![written], success);
             if client.call(request).await?.succeeded {
                 return Ok(free);
             }
             continue;
         };
-        let old = TxnRequest {
-            compare: vec![written.clone(), made_at(&holder, Era::transaction(term.token))],
-            success: vec![delete(&holder)],
-            failure: Vec::new(),
-        };
-        client.call(old).await?;
+        let old = vec![written.clone(), made_at(&holder, Era::transaction(term.token))];
+        client.call(when(old, vec![delete(&holder)])).await?;
         // The owner may still believe in a session that is over. Then the name stays its own, in the new era.
         let new = TxnRequest {
             compare: vec![exists(&layout.session(owner))],
             success: own(layout, [owner; 2], name, era, put(&layout.forced(owner), "", owner)),
             failure: vec![put(&record, LastTerm::owned_by(owner, era, wall_millis()), 0)],
         };
-        let request = TxnRequest {
-            compare: vec![written, made_at(&holder, 0)],
-            success: vec![nested(new)],
-            failure: Vec::new(),
-        };
+        let request = when(vec![written, made_at(&holder, 0)], vec![nested(new)]);
         let response = client.call(request).await?;
         if response.succeeded {
             let revision = response.header.as_ref().map_or(0, |header| header.revision);

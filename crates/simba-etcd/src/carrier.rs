@@ -28,7 +28,7 @@ use crate::{
     layout::{CHUNK, new_lease},
     rpc::{
         Client, KeyValue, LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, RangeRequest,
-        TxnRequest, exists, put,
+        exists, put, when,
     },
 };
 
@@ -48,8 +48,8 @@ pub(crate) async fn carriers(
     let mut carried = context.session(session, |own| own.holdings.carried().clone());
     carried.entry(session).or_default();
     let mut found = Vec::with_capacity(sizes.len());
-    if sizes.iter().sum::<usize>() > OWN && !context.session(session, |own| own.has_slots) {
-        make_slots(context, client, session).await?;
+    if sizes.iter().sum::<usize>() > OWN && !context.session(session, |own| own.has_counters) {
+        make_counters(context, client, session).await?;
     }
     for size in sizes {
         let has_room =
@@ -70,13 +70,13 @@ pub(crate) async fn carriers(
     Ok(found)
 }
 
-/// Creates the slots of a session at once. A write to one that exists need not name its lease, and so is not checked.
-async fn make_slots(context: &Context, client: &mut Client, session: i64) -> Result<(), Status> {
-    let slots = (0..CHUNK).map(|n| put(&context.layout.slot(session, n), "", session));
+/// Creates the counters of a session at once. A write to one that exists need not name its lease, and so is not checked.
+async fn make_counters(context: &Context, client: &mut Client, session: i64) -> Result<(), Status> {
+    let counters = (0..CHUNK).map(|n| put(&context.layout.counter(session, n), "", session));
     let compare = vec![exists(&context.layout.session(session))];
-    let request = TxnRequest { compare, success: slots.collect(), failure: Vec::new() };
+    let request = when(compare, counters.collect());
     let made = client.call(request).await?.succeeded;
-    context.session(session, |own| own.has_slots = made);
+    context.session(session, |own| own.has_counters = made);
     Ok(())
 }
 

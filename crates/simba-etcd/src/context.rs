@@ -4,12 +4,11 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    ops::Bound,
     sync::{Arc, Mutex, PoisonError},
 };
 
 use simba_backend::{FencingToken, Grant, LeaseName, Owner, Version};
-use simba_store::queue::Places;
+use simba_store::{Sampler, queue::Places};
 
 use crate::{
     carrier_renewals::CarrierRenewals, config::EtcdConfig, family::Families, layout::Layout, rpc::KeyValue,
@@ -42,14 +41,8 @@ fn make_room<T>(sessions: &mut HashMap<i64, T>, session: i64) {
 impl Context {
     pub(crate) fn new(config: Arc<EtcdConfig>, places: Arc<Places>) -> Self {
         let layout = Layout::new(config.prefix());
-        Self {
-            layout,
-            places,
-            config,
-            own: Mutex::default(),
-            owners: Mutex::default(),
-            families: Mutex::default(),
-        }
+        let (own, owners, families) = Default::default();
+        Self { config, layout, places, own, owners, families }
     }
 
     pub(crate) fn families<T>(&self, act: impl FnOnce(&mut Families) -> T) -> T {
@@ -90,8 +83,8 @@ pub(crate) struct SessionMemory {
     pub(crate) suspects: BTreeMap<LeaseName, FencingToken>,
     pub(crate) guard: Option<GuardLease>,
     pub(crate) carriers: CarrierRenewals,
-    /// Whether all slots exist that the names of a transaction need.
-    pub(crate) has_slots: bool,
+    /// Whether all counters exist that the names of a transaction need.
+    pub(crate) has_counters: bool,
 }
 
 impl SessionMemory {
@@ -162,22 +155,22 @@ pub(crate) struct GuardLease {
 pub(crate) struct Seen {
     pub(crate) revision: i64,
     pub(crate) version: Version,
-    /// The slot that was written last, and its revision. A cluster that was restored from a backup did not write it
+    /// The counter that was written last, and its revision. A cluster that was restored from a backup did not write it
     /// then, whatever its own revision is by now.
     pub(crate) change: Option<(u8, i64)>,
 }
 
 impl Seen {
-    pub(crate) fn new(revision: i64, slots: &[KeyValue]) -> Self {
-        let number = |slot: &KeyValue| {
-            let digits = slot.key.last_chunk::<2>().and_then(|digits| std::str::from_utf8(digits).ok())?;
+    pub(crate) fn new(revision: i64, counters: &[KeyValue]) -> Self {
+        let number = |counter: &KeyValue| {
+            let digits = counter.key.last_chunk::<2>().and_then(|digits| std::str::from_utf8(digits).ok())?;
             u8::from_str_radix(digits, 16).ok()
         };
-        let last = slots.iter().max_by_key(|slot| slot.mod_revision);
+        let last = counters.iter().max_by_key(|counter| counter.mod_revision);
         Self {
             revision,
-            version: Version(slots.iter().map(|slot| slot.version.unsigned_abs()).sum()),
-            change: last.and_then(|slot| Some((number(slot)?, slot.mod_revision))),
+            version: Version(counters.iter().map(|counter| counter.version.unsigned_abs()).sum()),
+            change: last.and_then(|counter| Some((number(counter)?, counter.mod_revision))),
         }
     }
 }
@@ -189,14 +182,10 @@ pub(crate) struct Holdings {
     leases: BTreeMap<LeaseName, (FencingToken, i64)>,
     /// One without names stays, and has room for the next ones.
     carried: Carried,
-    /// The last one that a keep-alive has looked at.
-    behind: Option<LeaseName>,
+    sampler: Sampler,
 }
 
 impl Holdings {
-    /// How many leases one keep-alive looks at.
-    pub(crate) const SAMPLE: usize = 8;
-
     pub(crate) fn has(&self, name: &LeaseName) -> bool {
         self.leases.contains_key(name)
     }
@@ -230,14 +219,9 @@ impl Holdings {
         }
     }
 
-    /// The next few in the order of their names, and after the last one the first ones again.
+    /// The leases that the next keep-alive checks.
     pub(crate) fn sample(&mut self) -> Vec<(LeaseName, FencingToken)> {
-        let from = self.behind.take().map_or(Bound::Unbounded, Bound::Excluded);
-        let rest = self.leases.range((from, Bound::Unbounded));
-        let round = rest.chain(&self.leases).take(Self::SAMPLE.min(self.leases.len()));
-        let sample: Vec<_> = round.map(|(name, (token, _))| (name.clone(), *token)).collect();
-        self.behind = sample.last().map(|(name, _)| name.clone());
-        sample
+        self.sampler.sample(&self.leases).into_iter().map(|(name, (token, _))| (name, token)).collect()
     }
 }
 

@@ -80,16 +80,15 @@ pub(crate) async fn renew(
             return Ok(GuardRenewal::Stays(guard));
         }
     }
-    let record = TxnRequest { success: vec![get(&context.layout.session(session))], ..TxnRequest::default() };
-    let record = client.call(record).await?;
-    let Some(record) = read_at(&record.responses, 0).first() else { return Ok(GuardRenewal::Unneeded) };
+    let record = client.get(&context.layout.session(session)).await?;
+    let Some(record) = record else { return Ok(GuardRenewal::Unneeded) };
     let lease = new_lease()?;
     let ttl = seconds + relay::spare_seconds(client).await?;
     client.call(LeaseGrantRequest { ttl, id: lease }).await?;
     let from = guard.map_or(0, |guard| guard.id);
     // The transaction may be given up and come late. So the next renewal must not rely on where the guard was.
     context.session(session, |known| known.guard = Some(GuardLease { id: from, term: 0 }));
-    Ok(GuardRenewal::Moves { from, to: GuardLease { id: lease, term }, value: record.value.clone() })
+    Ok(GuardRenewal::Moves { from, to: GuardLease { id: lease, term }, value: record.value })
 }
 
 /// Whether the leader of this term has renewed a lease for that long.

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use simba_backend::{FencingToken, Grant, KeepAlive, LeaseName, Owned, Version, renewal::Proof};
-use simba_store::{Deadline, Era};
+use simba_store::{Deadline, Era, Sampler};
 use tonic::Status;
 
 use crate::{
-    context::{Context, Holdings, Seen, SessionMemory},
+    context::{Context, Seen, SessionMemory},
     failure::Fault,
     guard::{self, GuardRenewal},
     layout::Layout,
@@ -17,7 +17,7 @@ use crate::{
     relay::{renew, seat},
     rpc::{
         Client, RequestOp, TxnRequest, TxnResponse, delete, get, get_all, made_at, nested, nested_at,
-        none_written_since, not_made_at, put, read_at, written_at,
+        none_written_since, not_made_at, put, read_at, when, written_at,
     },
 };
 
@@ -78,7 +78,7 @@ pub(crate) async fn keep_alive(
 // The places in the response to `proof`. The last two are there only if something has changed.
 const GUARD: usize = 0;
 const SESSION: usize = 1;
-const SLOTS: usize = 2;
+const COUNTERS: usize = 2;
 const OWNED: usize = 3;
 
 /// The transaction that proves that the present leader has done the renewal before it.
@@ -90,14 +90,14 @@ fn proof(
     sample: &[(LeaseName, FencingToken)],
 ) -> TxnRequest {
     let revision = seen.map_or(0, |seen| seen.revision + 1);
-    let mut compare = vec![none_written_since(&layout.slots(lease), revision)];
-    if let Some((slot, at)) = seen.and_then(|seen| seen.change) {
-        compare.push(written_at(&layout.slot(lease, slot.into()), at));
+    let mut compare = vec![none_written_since(&layout.counters(lease), revision)];
+    if let Some((counter, at)) = seen.and_then(|seen| seen.change) {
+        compare.push(written_at(&layout.counter(lease, counter.into()), at));
     }
     let held = |(name, token): &(_, _)| made_at(&layout.holder(name), Era::transaction(*token));
     compare.extend(sample.iter().map(held));
     let (guard, session) = (guard.part(layout, lease), get(&layout.session(lease)));
-    let changed = [get_all(&layout.slots(lease)), get_all(&layout.all_owned(lease))];
+    let changed = [get_all(&layout.counters(lease)), get_all(&layout.all_owned(lease))];
     let success = vec![guard, session];
     TxnRequest { compare, failure: [&success[..], &changed].concat(), success }
 }
@@ -115,7 +115,7 @@ fn renew_carriers(context: &Context, client: &Client, lease: i64, limit: Duratio
 /// expired. Returns whether there were any.
 async fn put_back(context: &Context, client: &mut Client, lease: i64) -> Result<bool, Status> {
     let grant = |(name, token): (&LeaseName, &FencingToken)| Grant { name: name.clone(), token: *token };
-    let next = |own: &mut SessionMemory| own.suspects.iter().take(Holdings::SAMPLE).map(grant).collect();
+    let next = |own: &mut SessionMemory| own.suspects.iter().take(Sampler::SIZE).map(grant).collect();
     let mut any = false;
     loop {
         let part: Vec<Grant> = context.session(lease, next);
@@ -125,7 +125,7 @@ async fn put_back(context: &Context, client: &mut Client, lease: i64) -> Result<
         let missed = missed(&context.layout, client, lease, &part).await?;
         if !missed.is_empty() {
             any = true;
-            client.call(TxnRequest { success: missed, ..TxnRequest::default() }).await?;
+            client.txn(missed).await?;
             context.session(lease, |own| own.look_again(&part));
         }
         context.session(lease, |own| part.iter().for_each(|grant| own.clear_suspect(grant)));
@@ -144,8 +144,7 @@ async fn missed(
     let each = |Grant { name, .. }: &Grant| {
         [get(&layout.holder(name)), get(&layout.owned(lease, name)), get(&layout.record(name))]
     };
-    let found = TxnRequest { success: sample.iter().flat_map(each).collect(), ..TxnRequest::default() };
-    let found = client.call(found).await?.responses;
+    let found = client.txn(sample.iter().flat_map(each).collect()).await?.responses;
     let gone = sample.iter().enumerate().filter(|(n, Grant { token, .. })| {
         let revision = Era::transaction(*token);
         let read = |at| read_at(&found, n * 3 + at).first();
@@ -161,16 +160,15 @@ async fn missed(
 fn give_back(layout: &Layout, lease: i64, n: usize, name: &LeaseName, token: FencingToken) -> RequestOp {
     let revision = Era::transaction(token);
     let (holder, owned) = (layout.holder(name), layout.owned(lease, name));
-    // Each has a slot of its own, because a transaction must not write a key twice.
-    let slot = layout.missed(lease, n);
-    let lost = TxnRequest {
-        compare: vec![written_at(&owned, revision), not_made_at(&holder, revision)],
-        success: vec![delete(&owned), put(&slot, "", lease)],
-        failure: Vec::new(),
-    };
+    // Each has a counter of its own, because a transaction must not write a key twice.
+    let counter = layout.missed(lease, n);
+    let lost = when(
+        vec![written_at(&owned, revision), not_made_at(&holder, revision)],
+        vec![delete(&owned), put(&counter, "", lease)],
+    );
     nested(TxnRequest {
         compare: vec![made_at(&holder, 0), written_at(&layout.record(name), revision)],
-        success: own(layout, [lease; 2], name, Era::of(token), put(&slot, "", lease)),
+        success: own(layout, [lease; 2], name, Era::of(token), put(&counter, "", lease)),
         failure: vec![nested(lost)],
     })
 }
@@ -189,7 +187,7 @@ fn owned(
     let keys = read_at(&committed.responses, OWNED);
     let leases = grants(keys, &context.layout.all_owned(lease))?;
     let revision = committed.header.as_ref().ok_or("a response has no header")?.revision;
-    let seen = Seen::new(revision, read_at(&committed.responses, SLOTS));
+    let seen = Seen::new(revision, read_at(&committed.responses, COUNTERS));
     let listed = leases.iter().zip(keys.iter().map(|key| key.lease));
     context.session(lease, |own| {
         own.list(seen, listed);

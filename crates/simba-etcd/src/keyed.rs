@@ -18,7 +18,7 @@ use crate::{
     layout::CHUNK,
     owners::owners,
     records::{LastTerm, name},
-    rpc::{Client, RangeRequest, TxnRequest, behind, delete, get, made_at, nested, put, read_at, written_at},
+    rpc::{Client, RangeRequest, behind, delete, get, made_at, nested, put, read_at, when, written_at},
 };
 
 /// How many records a sweep reads at once.
@@ -35,13 +35,8 @@ pub(crate) async fn family(
         return Ok(Some(known));
     }
     let key = context.layout.family(family);
-    let create = TxnRequest {
-        compare: vec![made_at(&key, 0)],
-        success: vec![put(&key, LastTerm::released(FencingToken::FIRST), 0)],
-        failure: Vec::new(),
-    };
-    let found =
-        client.call(TxnRequest { success: vec![nested(create), get(&key)], ..TxnRequest::default() }).await?;
+    let create = when(vec![made_at(&key, 0)], vec![put(&key, LastTerm::released(FencingToken::FIRST), 0)]);
+    let found = client.txn(vec![nested(create), get(&key)]).await?;
     let record = LastTerm::read(read_at(&found.responses, 1).first().ok_or("a family has no record")?)?;
     let found = Family { era: Era::of(record.token), written: record.written };
     context.families(|families| families.insert(family.to_owned(), found));
@@ -73,11 +68,9 @@ pub(crate) async fn sweep(context: &Context, mut client: Client) -> Result<(), F
                     made_at(&layout.holder(name), 0),
                     made_at(&layout.guard(*owner), 0),
                 ];
-                nested(TxnRequest { compare, success: vec![delete(&record)], failure: Vec::new() })
+                nested(when(compare, vec![delete(&record)]))
             };
-            client
-                .call(TxnRequest { success: part.iter().map(forget).collect(), ..TxnRequest::default() })
-                .await?;
+            client.txn(part.iter().map(forget).collect()).await?;
         }
         match page.kvs.last() {
             Some(last) if i64::try_from(page.kvs.len()) == Ok(PAGE) => key = [&last.key[..], &[0]].concat(),

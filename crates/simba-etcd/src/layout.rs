@@ -5,7 +5,7 @@
 //! | `s/SESSION` | format, lease time in ms, process, node, host, version | the session's lease | open |
 //! | `h/NAME` | the era of the token, nothing in the first one | the owner's lease, or a carrier of it, see `carrier.rs` | acquire; release and force delete it |
 //! | `o/SESSION/NAME` | as `h/NAME` | the same lease | always together with `h/NAME` |
-//! | `c/SESSION/SLOT` | nothing; etcd counts its writes | the session's lease | acquire, release, force |
+//! | `c/SESSION/COUNTER` | nothing; etcd counts its writes | the session's lease | acquire, release, force |
 //! | `g/SESSION` | as `s/SESSION` | a lease of this term of Raft, see `guard.rs` | open, some keep-alives; close and evict delete it |
 //! | `l/NAME` | the owner's session and when it won, by its wall clock; after a release the last token | nothing: it stays | acquire, release, force, raise |
 //! | `q/NAME/SESSION` | nothing | the session's lease | an acquire that is refused; the next one that succeeds deletes it |
@@ -38,8 +38,8 @@
 //! the others first. Versions without eras can read all of that, and begin the first era again.
 //!
 //! # Version
-//! The version of a session is the sum of the write counts that etcd keeps for its `c/SESSION/SLOT`. A transaction must
-//! not write a key twice, so each name of a batch has its own slot, and forced releases have one more. Each name of a
+//! The version of a session is the sum of the write counts that etcd keeps for its `c/SESSION/COUNTER`. A transaction must
+//! not write a key twice, so each name of a batch has its own counter, and forced releases have one more. Each name of a
 //! batch gets a transaction inside the transaction. So nothing is read before, and one name never makes another one
 //! fail.
 //!
@@ -64,12 +64,12 @@
 //! a transaction that was sent after it on the same connection, and committed in the same term of Raft. Then no other
 //! leader existed at the renewal, and every later leader begins with whole leases. The transaction
 //! * deletes `w`. etcd commits only transactions with a write, and this one makes no revision.
-//! * compares that no slot of the session was written since the known revision. So the answer is as short for a million
+//! * compares that no counter of the session was written since the known revision. So the answer is as short for a million
 //!   leases as for one.
-//! * compares that the slot that was written last was written at its known revision. That fails in a restored backup,
+//! * compares that the counter that was written last was written at its known revision. That fails in a restored backup,
 //!   even if its revisions were raised.
 //! * compares a few `h/NAME` of the session, the next few each time. A person who deletes `h/NAME` raises no version.
-//! * returns the slots and `o/SESSION/` if a comparison fails.
+//! * returns the counters and `o/SESSION/` if a comparison fails.
 //!
 //! Only this transaction tells that a session has expired, never the keep-alive itself.
 //!
@@ -137,23 +137,23 @@ impl Layout {
         format!("{}o/{lease:016x}/", self.0)
     }
 
-    /// The slot of the n-th lease of a batch.
-    pub(crate) fn slot(&self, lease: i64, n: usize) -> String {
+    /// The counter of the n-th lease of a batch.
+    pub(crate) fn counter(&self, lease: i64, n: usize) -> String {
         format!("{}c/{lease:016x}/{n:02x}", self.0)
     }
 
-    /// The slot of forced releases.
+    /// The counter of forced releases.
     pub(crate) fn forced(&self, lease: i64) -> String {
-        self.slot(lease, 0xff)
+        self.counter(lease, 0xff)
     }
 
-    /// The slot of the n-th lease that a person took away.
+    /// The counter of the n-th lease that a person took away.
     pub(crate) fn missed(&self, lease: i64, n: usize) -> String {
-        self.slot(lease, 0x80 + n)
+        self.counter(lease, 0x80 + n)
     }
 
-    /// All slots of a session.
-    pub(crate) fn slots(&self, lease: i64) -> String {
+    /// All counters of a session.
+    pub(crate) fn counters(&self, lease: i64) -> String {
         format!("{}c/{lease:016x}/", self.0)
     }
 

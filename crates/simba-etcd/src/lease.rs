@@ -27,7 +27,7 @@ use crate::{
     records::{LastTerm, Parsed, read_era, token, write_era},
     rpc::{
         Client, RequestOp, TxnRequest, TxnResponse, delete, exists, get, get_all, made_at, nested, nested_at,
-        put, read_at, touch, value_above, value_below, written_at,
+        put, read_at, touch, value_above, value_below, when, written_at,
     },
 };
 
@@ -50,9 +50,9 @@ async fn commit(
 ) -> Result<Option<Vec<TxnResponse>>, Status> {
     let whole = |names: Vec<TxnRequest>| {
         let mut success: Vec<_> = names.into_iter().map(nested).collect();
-        success.push(get_all(&context.layout.slots(lease)));
+        success.push(get_all(&context.layout.counters(lease)));
         let compare = vec![exists(&context.layout.session(lease))];
-        TxnRequest { compare, success, failure: Vec::new() }
+        when(compare, success)
     };
     let mut results = vec![TxnResponse::default(); batch.len()];
     let mut waiting = batch.into_iter().map(whole).enumerate();
@@ -74,7 +74,7 @@ async fn commit(
             Err(error) if is_over(&error) => break,
             Err(error) => {
                 // A person may have deleted them.
-                context.session(lease, |own| own.has_slots = false);
+                context.session(lease, |own| own.has_counters = false);
                 return Err(error);
             }
         }
@@ -85,8 +85,8 @@ async fn commit(
 
 /// The operation that counts a change of the n-th name of a transaction.
 fn count(context: &Context, lease: i64, n: usize) -> RequestOp {
-    let slot = context.layout.slot(lease, n);
-    if context.session(lease, |own| own.has_slots) { touch(&slot) } else { put(&slot, "", lease) }
+    let counter = context.layout.counter(lease, n);
+    if context.session(lease, |own| own.has_counters) { touch(&counter) } else { put(&counter, "", lease) }
 }
 
 /// The version of the session after a transaction of `count` names, and the transaction's revision.
@@ -425,7 +425,7 @@ pub(crate) async fn leave_queues(
     let once: Vec<&LeaseName> = names.iter().collect::<BTreeSet<_>>().into_iter().collect();
     for part in once.chunks(CHUNK) {
         let success = part.iter().map(|name| delete(&context.layout.place(lease, name))).collect();
-        client.call(TxnRequest { success, ..TxnRequest::default() }).await?;
+        client.txn(success).await?;
         part.iter().for_each(|name| drop(context.places.leave(lease, name)));
     }
     Ok(())
@@ -472,17 +472,10 @@ fn free(layout: &Layout, lease: i64, grant: &Grant, count: RequestOp) -> TxnRequ
     let owner = format!("{}{lease:016x}", LastTerm::OWNED);
     let rest = vec![delete(&owned), record_release(layout, &grant.name, grant.token), count];
     // A person may have deleted `h/NAME`. That frees nothing: the name stays its last owner's while that session lives.
-    let unheld = TxnRequest {
-        compare: vec![
-            made_at(&holder, 0),
-            written_at(&record, revision),
-            // This session is the owner: a space follows it, and `!` sorts after that.
-            value_above(&record, &owner),
-            value_below(&record, &format!("{owner}!")),
-        ],
-        success: rest.clone(),
-        failure: Vec::new(),
-    };
+    let mut is_last_owner = vec![made_at(&holder, 0), written_at(&record, revision)];
+    // A space follows the session, and `!` sorts after that.
+    is_last_owner.extend([value_above(&record, &owner), value_below(&record, &format!("{owner}!"))]);
+    let unheld = when(is_last_owner, rest.clone());
     TxnRequest {
         compare: vec![made_at(&holder, revision), written_at(&owned, revision)],
         success: [vec![delete(&holder)], rest].concat(),

@@ -1,13 +1,12 @@
 //! The fire ledger: the transaction of a claim compares the last claim.
 
 use simba_backend::{Claim, Claimed, Grant, LeaseName, PlannedInstant, RecordKind, RecordVersion, Repeat};
-use simba_store::Era;
+use simba_store::{Era, read_claim, write_claim};
 
 use crate::{
     context::Context,
     failure::Fault,
-    records::{read_claim, write_claim},
-    rpc::{Client, TxnRequest, exists, get, made_at, put, read_at, written_at},
+    rpc::{Client, TxnRequest, exists, get, made_at, put, read_at, when, written_at},
 };
 
 /// Returns `None` if there is a `guard`, and that record has another version.
@@ -64,7 +63,7 @@ pub(crate) async fn claim(
         }
         revision = match read(0) {
             Some(last) => {
-                let standing = read_claim(last)?;
+                let standing = read_claim(&last.value)?;
                 if !standing.gives_way(planned, grant.token, repeat) {
                     return Ok(Some(Claimed::Refused(standing)));
                 }
@@ -84,22 +83,14 @@ pub(crate) async fn finish(
 ) -> Result<bool, Fault> {
     let key = context.layout.claim(&grant.name);
     loop {
-        let read = TxnRequest { success: vec![get(&key)], ..TxnRequest::default() };
-        let response = client.call(read).await?;
-        let Some(last) = read_at(&response.responses, 0).first() else { return Ok(false) };
-        let claim = read_claim(last)?;
+        let Some(last) = client.get(&key).await? else { return Ok(false) };
+        let claim = read_claim(&last.value)?;
         if claim.planned != planned || claim.token != grant.token {
             return Ok(false);
         }
-        if claim.finished {
-            return Ok(true);
-        }
-        let request = TxnRequest {
-            compare: vec![written_at(&key, last.mod_revision)],
-            success: vec![put(&key, write_claim(&Claim { finished: true, ..claim }), 0)],
-            failure: Vec::new(),
-        };
-        if client.call(request).await?.succeeded {
+        let done = put(&key, write_claim(&Claim { finished: true, ..claim }), 0);
+        let request = when(vec![written_at(&key, last.mod_revision)], vec![done]);
+        if claim.finished || client.call(request).await?.succeeded {
             return Ok(true);
         }
     }
@@ -110,7 +101,5 @@ pub(crate) async fn last_claim(
     mut client: Client,
     name: &LeaseName,
 ) -> Result<Option<Claim>, Fault> {
-    let success = vec![get(&context.layout.claim(name))];
-    let response = client.call(TxnRequest { success, ..TxnRequest::default() }).await?;
-    Ok(read_at(&response.responses, 0).first().map(read_claim).transpose()?)
+    Ok(client.get(&context.layout.claim(name)).await?.map(|last| read_claim(&last.value)).transpose()?)
 }

@@ -16,7 +16,7 @@ use crate::{
     failure::is_over,
     layout::CHUNK,
     records::SessionRecord,
-    rpc::{Client, KeyValue, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, TxnRequest, get, read_at},
+    rpc::{Client, KeyValue, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, get, read_at},
 };
 
 /// A session, or the guard that it has left.
@@ -93,7 +93,7 @@ async fn read(client: &mut Client, keys: Vec<String>) -> Result<Vec<Option<KeyVa
     let mut found = Vec::with_capacity(keys.len());
     for part in keys.chunks(CHUNK) {
         let success = part.iter().map(|key| get(key)).collect();
-        let response = client.call(TxnRequest { success, ..TxnRequest::default() }).await?;
+        let response = client.txn(success).await?;
         found.extend((0..part.len()).map(|n| read_at(&response.responses, n).first().cloned()));
     }
     Ok(found)

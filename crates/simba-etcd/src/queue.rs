@@ -17,7 +17,7 @@ use crate::{
         Client, Compare, KeyValue, RangeRequest, TxnRequest, TxnResponse, behind, delete, get, get_range,
         made_at, nested, nested_at, none, none_made_before, not_made_at, not_written_after, put,
         range_request::{SortOrder, SortTarget},
-        read_at,
+        read_at, when,
     },
 };
 
@@ -181,8 +181,7 @@ pub(crate) async fn pass_first(
     let record: String = layout.record(name);
     let mut compare: Vec<Compare> = vec![not_written_after(&record, free_at)];
     let success = vec![get_range(places(&layout.queue(name), SortOrder::Ascend, 1)), get(&record)];
-    let found: TxnResponse =
-        client.call(TxnRequest { compare: compare.clone(), success, failure: Vec::new() }).await?;
+    let found: TxnResponse = client.call(when(compare.clone(), success)).await?;
     let first: Option<&KeyValue> = read_at(&found.responses, 0).first();
     let Some(first) = first.filter(|first| first.create_revision < joined) else { return Ok(false) };
     let key: String = first.key_text();
@@ -192,5 +191,5 @@ pub(crate) async fn pass_first(
         read_at(&found.responses, 1).first().and_then(|last| LastTerm::read(last).ok()?.owner);
     compare.extend(owner.map(|owner| made_at(&layout.guard(owner), 0)));
     sleep(STALLED).await;
-    Ok(client.call(TxnRequest { compare, success: vec![delete(&key)], failure: Vec::new() }).await?.succeeded)
+    Ok(client.call(when(compare, vec![delete(&key)])).await?.succeeded)
 }

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use simba_backend::{Claim, FencingToken, Grant, LeaseName, NodeLabel, Owner, PlannedInstant};
+use simba_backend::{FencingToken, Grant, LeaseName, NodeLabel, Owner};
 
 use simba_store::Era;
 
@@ -138,25 +138,6 @@ pub(crate) fn grants(owned: &[KeyValue], prefix: &str) -> Parsed<Vec<Grant>> {
     owned.iter().map(grant).collect()
 }
 
-/// The value of `f/NAME`.
-pub(crate) fn write_claim(claim: &Claim) -> String {
-    format!("{} {} {}", claim.planned.as_millis(), claim.token, u8::from(claim.finished))
-}
-
-pub(crate) fn read_claim(kv: &KeyValue) -> Parsed<Claim> {
-    let text = std::str::from_utf8(&kv.value).map_err(|_| "a claim is not valid UTF-8")?;
-    let parts: Vec<&str> = text.split(' ').collect();
-    let [at, token, done] = parts.as_slice() else {
-        return Err("a claim has an unexpected number of fields");
-    };
-    let planned = at.parse().ok().and_then(PlannedInstant::from_millis);
-    Ok(Claim {
-        planned: planned.ok_or("a scheduled time is invalid")?,
-        token: token.parse().map_err(|_| "a token is invalid")?,
-        finished: *done == "1",
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -199,18 +180,6 @@ mod tests {
         }
         for strange in ["", "x", "s", "sx 1", "s1", "s1 x", "0"] {
             assert!(read(strange.to_owned()).is_err(), "{strange:?}");
-        }
-    }
-
-    #[test]
-    fn a_claim_comes_back_as_it_was_written() {
-        let planned = PlannedInstant::MAX;
-        for finished in [false, true] {
-            let one = Claim { planned, token: FencingToken::new(u64::MAX >> 1).unwrap(), finished };
-            assert_eq!(read_claim(&kv(&write_claim(&one))), Ok(one));
-        }
-        for strange in ["", "1 2", "x 1 0", "1 0 0", "1 1 0 0"] {
-            assert!(read_claim(&kv(strange)).is_err(), "{strange:?}");
         }
     }
 }

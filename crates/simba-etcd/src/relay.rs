@@ -84,8 +84,8 @@ pub(crate) async fn renew(client: &mut Client, lease: i64) -> Result<Renewed, St
     let request = LeaseKeepAliveRequest { id: lease };
     if client.proxy().is_relayed.get() != Some(&true) {
         // On a new connection both at once, so that the question costs no time.
-        let mut asking = client.clone();
-        let (is_relayed, renewed) = tokio::join!(is_relayed(&mut asking), client.ask_stream(request));
+        let mut second = client.clone();
+        let (is_relayed, renewed) = tokio::join!(is_relayed(&mut second), client.ask_stream(request));
         if !is_relayed? {
             let renewed = renewed?;
             if renewed.id != lease {

@@ -27,9 +27,9 @@ pub(crate) async fn open(
     lease: Duration,
     owner: &Owner,
 ) -> Result<Opened, Fault> {
-    let mut asking = client.clone();
+    let mut second = client.clone();
     let (refusal, spare) =
-        tokio::join!(unsafe_version(context, &mut client), relay::spare_seconds(&mut asking));
+        tokio::join!(unsafe_version(context, &mut client), relay::spare_seconds(&mut second));
     if let Some(refusal) = refusal {
         return Err(refusal.into());
     }
@@ -42,7 +42,7 @@ pub(crate) async fn open(
     let record = SessionRecord::write(granted, owner);
     let keys = [context.layout.session(id), context.layout.guard(id)];
     let success = keys.iter().map(|key| put(key, record.as_str(), id)).collect();
-    let opened = client.call(TxnRequest { success, ..TxnRequest::default() }).await?;
+    let opened = client.txn(success).await?;
     context.session(id, |known| {
         known.seen = opened.header.map(|header| Seen::new(header.revision, &[]));
         known.is_complete = true;
@@ -96,7 +96,7 @@ pub(crate) async fn end(context: &Context, mut client: Client, lease: i64) -> Re
         Err(error) if is_over(&error) => false,
         Err(error) => return Err(error.into()),
     };
-    let last = client.call(TxnRequest { success: last, ..TxnRequest::default() }).await?;
+    let last = client.txn(last).await?;
     carrier::free(&mut client, read_at(&last.responses, 2)).await?;
     Ok(ended)
 }

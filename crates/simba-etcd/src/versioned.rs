@@ -6,7 +6,7 @@ use crate::{
     context::Context,
     failure::Fault,
     records::name,
-    rpc::{Client, KeyValue, RangeRequest, TxnRequest, behind, get_range, put, read_at, written_at},
+    rpc::{Client, KeyValue, RangeRequest, behind, get_range, put, read_at, when, written_at},
 };
 
 pub(crate) async fn read(
@@ -23,8 +23,7 @@ pub(crate) async fn read(
         return Ok(RecordPage::new());
     }
     let page = RangeRequest { key, range_end, limit: i64::from(*limit).max(1), ..RangeRequest::default() };
-    let response =
-        client.call(TxnRequest { success: vec![get_range(page)], ..TxnRequest::default() }).await?;
+    let response = client.txn(vec![get_range(page)]).await?;
     let record = |kv: &KeyValue| {
         let version = RecordVersion(kv.mod_revision.cast_unsigned());
         let record = Record::unpack(name(kv, &all)?, version, &String::from_utf8_lossy(&kv.value));
@@ -39,11 +38,8 @@ pub(crate) async fn write(
     write: &RecordWrite,
 ) -> Result<Option<RecordVersion>, Fault> {
     let key = context.layout.versioned(write.kind, write.name.as_str());
-    let request = TxnRequest {
-        compare: vec![written_at(&key, write.replaces.0.cast_signed())],
-        success: vec![put(&key, write.packed(), 0)],
-        failure: Vec::new(),
-    };
+    let request =
+        when(vec![written_at(&key, write.replaces.0.cast_signed())], vec![put(&key, write.packed(), 0)]);
     let response = client.call(request).await?;
     let revision = response.header.as_ref().ok_or("a response has no header")?.revision;
     Ok(response.succeeded.then_some(RecordVersion(revision.cast_unsigned())))

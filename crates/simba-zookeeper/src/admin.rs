@@ -6,96 +6,78 @@ use std::{
 };
 
 use simba_backend::{
-    Effect, Failure, FencingToken, Forced, HeldRecord, InspectQuery, Inspection, LeaseName, LeaseRecord,
-    SessionId,
+    Effect, FencingToken, Forced, HeldRecord, InspectQuery, Inspection, LeaseName, LeaseRecord,
 };
-use simba_store::{Deadline, Era};
+use simba_store::Era;
 use zookeeper_client::Stat;
 
 use crate::{
     clock::ServerTime,
-    connection::{ANY, Connection, Op, Read, SharedConnection},
-    failure::{Fault, unreadable},
+    connection::{ANY, Connection, Op, Read},
+    failure::{Fault, ROUNDS},
     keyed::delete_terms,
-    layout::{server_id, session_id},
+    layout::session_id,
     names::Sorted,
     records::{SessionRecord, read_era, token_of_held, token_of_lease, write_era},
+    shared::{Call, SharedConnection},
 };
 
 /// How many nodes one request reads or deletes.
 const PART: usize = 1_000;
-/// How often one call reads what others change.
-const ROUNDS: u32 = 50;
 
 /// A session's record, and when it was renewed by the servers' clock.
 type Owners = BTreeMap<i64, (SessionRecord, i64)>;
 
-impl SharedConnection {
-    async fn stats(
-        &self,
-        connection: &Connection,
-        paths: impl Iterator<Item = String>,
-        deadline: Deadline,
-    ) -> Result<Vec<Option<Stat>>, Failure> {
-        let reads: Vec<_> = paths.map(Read::Stat).collect();
-        let found = connection.read(&reads, Effect::None, deadline).await;
-        let found = found.map_err(|fault| self.failed(connection, fault))?;
+impl Call<'_> {
+    async fn stats(&self, paths: Vec<String>) -> Result<Vec<Option<Stat>>, Fault> {
+        let reads: Vec<_> = paths.into_iter().map(Read::Stat).collect();
+        let found = self.connection.read(&reads, Effect::None, self.deadline).await?;
         Ok(found.into_iter().map(|node| node.stat).collect())
     }
 
+    async fn is_alive(&self, session: i64) -> Result<bool, Fault> {
+        Ok(self.stats(vec![self.shared.layout.session(session)]).await? != [None])
+    }
+
     /// The nodes `lease` and `held` of each name.
-    async fn leases(
-        &self,
-        connection: &Connection,
-        names: &[LeaseName],
-        deadline: Deadline,
-    ) -> Result<Vec<[Option<Stat>; 2]>, Failure> {
+    async fn leases(&self, names: &[LeaseName]) -> Result<Vec<[Option<Stat>; 2]>, Fault> {
         let mut all = Vec::with_capacity(names.len());
         for part in names.chunks(PART) {
-            let paths = part.iter().flat_map(|name| [self.layout.lease(name), self.layout.held(name)]);
-            let found = self.stats(connection, paths, deadline).await?;
+            let paths =
+                part.iter().flat_map(|name| [self.shared.layout.lease(name), self.shared.layout.held(name)]);
+            let found = self.stats(paths.collect()).await?;
             all.extend(found.chunks_exact(2).map(|pair| [pair[0], pair[1]]));
         }
         Ok(all)
     }
 
-    async fn children(
-        &self,
-        connection: &Connection,
-        path: &str,
-        deadline: Deadline,
-    ) -> Result<Vec<LeaseName>, Failure> {
-        let names = connection.children(path, deadline).await;
-        let names = names.map_err(|fault| self.failed(connection, fault))?;
+    async fn children(&self, path: &str) -> Result<Vec<LeaseName>, Fault> {
+        let names = self.connection.children(path, self.deadline).await?;
         Ok(names.iter().filter_map(|text| LeaseName::stored(text).ok()).collect())
     }
 
     /// The names of all leases, sorted.
-    async fn all_names(&self, connection: &Connection, deadline: Deadline) -> Result<Sorted, Failure> {
-        let path = self.layout.leases();
-        let parent = self.stats(connection, std::iter::once(path.clone()), deadline).await?;
+    async fn all_names(&self) -> Result<Sorted, Fault> {
+        let path = self.shared.layout.leases();
+        let parent = self.stats(vec![path.clone()]).await?;
         let Some(&Some(parent)) = parent.first() else { return Ok(Sorted::default()) };
-        match self.names.current(parent) {
+        match self.shared.names.current(parent) {
             Some(names) => Ok(names),
-            None => Ok(self.names.keep(Some(parent), self.children(connection, &path, deadline).await?)),
+            None => Ok(self.shared.names.keep(Some(parent), self.children(&path).await?)),
         }
     }
 
-    async fn owners(
-        &self,
-        connection: &Connection,
-        ids: BTreeSet<i64>,
-        deadline: Deadline,
-    ) -> Result<Owners, Failure> {
-        let both = |id: &i64| [Read::Data(self.layout.session(*id)), Read::Stat(self.layout.beat(*id))];
+    async fn owners(&self, ids: BTreeSet<i64>) -> Result<Owners, Fault> {
+        let both = |id: &i64| {
+            [Read::Data(self.shared.layout.session(*id)), Read::Stat(self.shared.layout.beat(*id))]
+        };
         let reads: Vec<_> = ids.iter().flat_map(both).collect();
-        let found = connection.read(&reads, Effect::None, deadline).await;
-        let found = found.map_err(|fault| self.failed(connection, fault))?;
+        let found = self.connection.read(&reads, Effect::None, self.deadline).await?;
         let mut owners = BTreeMap::new();
         for (id, nodes) in ids.into_iter().zip(found.chunks_exact(2)) {
             let (Some(_), Some(beat)) = (&nodes[0].stat, &nodes[1].stat) else { continue };
             let record = SessionRecord::read(&nodes[0].data)
-                .ok_or_else(|| unreadable(&self.config, "a session has an unknown format"))?;
+                .ok_or(Fault::Unreadable("a session has an unknown format"))?;
             owners.insert(id, (record, beat.mtime));
         }
         Ok(owners)
@@ -103,51 +85,47 @@ impl SharedConnection {
 
     /// The servers' clock, from a write to a node that ends with this connection. `None` if no lease was ever kept
     /// here.
-    async fn time(&self, connection: &Connection, deadline: Deadline) -> Result<Option<ServerTime>, Failure> {
-        let beat = self.layout.beat(connection.id());
+    async fn time(&self) -> Result<Option<ServerTime>, Fault> {
+        let beat = self.shared.layout.beat(self.connection.id());
         let set = [Op::Set(beat.clone(), Vec::new(), ANY)];
-        let written = match connection.commit(&set, deadline).await {
+        let written = match self.connection.commit(&set, self.deadline).await {
             Err(Fault::Node { .. }) => {
                 let create = [Op::CreateEphemeral(beat.clone(), Vec::new()), Op::Set(beat, Vec::new(), ANY)];
-                connection.commit(&create, deadline).await
+                self.connection.commit(&create, self.deadline).await
             }
             written => written,
         };
         match written {
             Ok(set) => Ok(set.first().map(ServerTime::of)),
             Err(Fault::Node { .. }) => Ok(None),
-            Err(fault) => Err(self.failed(connection, fault)),
+            Err(fault) => Err(fault),
         }
     }
 }
 
-pub(crate) async fn inspect(
-    shared: &SharedConnection,
-    query: &InspectQuery,
-    deadline: Deadline,
-) -> Result<Inspection, Failure> {
-    let connection = shared.get(deadline).await?;
+pub(crate) async fn inspect(call: Call<'_>, query: &InspectQuery) -> Result<Inspection, Fault> {
+    let shared = call.shared;
     let is_keyed = query.prefix.starts_with(LeaseName::KEYED);
     let cache = if is_keyed { &shared.keyed_names } else { &shared.names };
     let all = match cache.continued(query) {
         Some(all) => all,
         None if is_keyed => {
             let [families, keys] = shared.layout.keyed_directories();
-            let mut names = shared.children(&connection, &families, deadline).await?;
+            let mut names = call.children(&families).await?;
             // The others are queues.
             names.retain(|name| name.key().is_none());
-            cache.keep(None, [names, shared.children(&connection, &keys, deadline).await?].concat())
+            cache.keep(None, [names, call.children(&keys).await?].concat())
         }
-        None => shared.all_names(&connection, deadline).await?,
+        None => call.all_names().await?,
     };
     let (names, more) = cache.page(&all, query);
     if names.is_empty() {
         return Ok(Inspection { leases: Vec::new(), more });
     }
-    let nodes = shared.leases(&connection, &names, deadline).await?;
+    let nodes = call.leases(&names).await?;
     let ids = nodes.iter().filter_map(|[_, held]| Some(held.as_ref()?.ephemeral_owner)).collect();
-    let owners = shared.owners(&connection, ids, deadline).await?;
-    let time = shared.time(&connection, deadline).await?;
+    let owners = call.owners(ids).await?;
+    let time = call.time().await?;
     let leases = names.into_iter().zip(nodes).filter_map(|(name, [lease, held])| {
         let held = held.and_then(|held| Some((token_of_held(&held)?, term(&held, &owners, time?)?)));
         let last = lease.as_ref().and_then(token_of_lease).filter(|_| name.key().is_none());
@@ -171,19 +149,16 @@ fn term(held: &Stat, owners: &Owners, time: ServerTime) -> Option<HeldRecord> {
 }
 
 pub(crate) async fn force_release(
-    shared: &SharedConnection,
+    call: Call<'_>,
     name: &LeaseName,
     term: FencingToken,
-    deadline: Deadline,
-) -> Result<Forced, Failure> {
-    let layout = &shared.layout;
-    let connection = shared.tested(deadline).await?;
+) -> Result<Forced, Fault> {
+    let Call { shared: SharedConnection { layout, .. }, ref connection, deadline } = call;
     for _ in 0..ROUNDS {
-        let nodes = shared.leases(&connection, std::slice::from_ref(name), deadline).await?;
+        let nodes = call.leases(std::slice::from_ref(name)).await?;
         let Some([lease, Some(held)]) = nodes.first() else { return Ok(Forced::Free) };
         let owner = held.ephemeral_owner;
-        let session = std::iter::once(layout.session(owner));
-        if shared.stats(&connection, session, deadline).await? == [None] {
+        if !call.is_alive(owner).await? {
             return Ok(Forced::Free);
         }
         match token_of_held(held) {
@@ -192,11 +167,10 @@ pub(crate) async fn force_release(
         }
         if name.is_keyed() {
             let tell = Op::Set(layout.set(owner), Vec::new(), ANY);
-            match delete_terms(&connection, layout, &[(name, *held)], Some(tell), deadline).await {
-                Ok(()) => return Ok(Forced::Freed { token: term.next().unwrap_or(term) }),
-                Err(Fault::Node { .. }) => continue,
-                Err(fault) => return Err(shared.failed(&connection, fault)),
+            if delete_terms(&call, &[(name, *held)], Some(tell)).await? {
+                return Ok(Forced::Freed { token: term.next().unwrap_or(term) });
             }
+            continue;
         }
         let Some(lease) = lease else { return Ok(Forced::Free) };
         let ops = [
@@ -208,33 +182,31 @@ pub(crate) async fn force_release(
         match connection.commit(&ops, deadline).await {
             Ok(set) => {
                 let raised = set.first().and_then(token_of_lease);
-                let token = raised.ok_or_else(|| unreadable(&shared.config, "a transaction has no zxid"))?;
+                let token = raised.ok_or(Fault::Unreadable("a transaction has no zxid"))?;
                 return Ok(Forced::Freed { token });
             }
             // The lease has another owner by now, or its session is over.
             Err(Fault::Node { .. }) => {}
-            Err(fault) => return Err(shared.failed(&connection, fault)),
+            Err(fault) => return Err(fault),
         }
     }
-    Err(Fault::contended().failed(&shared.config))
+    Err(Fault::contended())
 }
 
 /// Raises the token of a name above `above`: its next term begins a later era. If a session has the name, its node gets
 /// the new era too.
 pub(crate) async fn raise_token(
-    shared: &SharedConnection,
+    call: Call<'_>,
     name: &LeaseName,
     above: FencingToken,
-    deadline: Deadline,
-) -> Result<FencingToken, Failure> {
-    let layout = &shared.layout;
-    let era = Era::above(above)?;
-    let connection = shared.tested(deadline).await?;
+    era: Era,
+) -> Result<FencingToken, Fault> {
+    let Call { shared: SharedConnection { layout, .. }, ref connection, deadline } = call;
     if name.is_keyed() {
-        connection.keyed_directories(deadline).await.map_err(|fault| shared.failed(&connection, fault))?;
+        connection.keyed_directories(deadline).await?;
     }
     for _ in 0..ROUNDS {
-        let nodes = shared.leases(&connection, std::slice::from_ref(name), deadline).await?;
+        let nodes = call.leases(std::slice::from_ref(name)).await?;
         let [lease, held] = nodes.first().cloned().unwrap_or_default();
         let present = held.as_ref().and_then(token_of_held).or(lease.as_ref().and_then(token_of_lease));
         if let Some(present) = present.filter(|present| *present >= above) {
@@ -244,14 +216,13 @@ pub(crate) async fn raise_token(
             Some(lease) => Op::Set(layout.lease(name), write_era(era), lease.version),
             None => Op::Create(layout.lease(name), write_era(era)),
         }];
-        if let Some(held) = &held {
-            let session = std::iter::once(layout.session(held.ephemeral_owner));
-            // An eviction has ended its session. Then the lease is free.
-            if shared.stats(&connection, session, deadline).await? != [None] {
-                // The owner's version tells it to read its list.
-                ops.push(Op::Set(layout.held(name), write_era(era), held.version));
-                ops.push(Op::Set(layout.set(held.ephemeral_owner), Vec::new(), ANY));
-            }
+        // If an eviction has ended its session, the lease is free.
+        if let Some(held) = &held
+            && call.is_alive(held.ephemeral_owner).await?
+        {
+            // The owner's version tells it to read its list.
+            ops.push(Op::Set(layout.held(name), write_era(era), held.version));
+            ops.push(Op::Set(layout.set(held.ephemeral_owner), Vec::new(), ANY));
         }
         match connection.commit(&ops, deadline).await {
             Ok(set) => {
@@ -259,95 +230,68 @@ pub(crate) async fn raise_token(
                     Some(held) => era.token(held.czxid),
                     None => set.first().map_or(era.token(1), token_of_lease),
                 };
-                return raised.ok_or_else(|| unreadable(&shared.config, "a transaction has no zxid"));
+                return raised.ok_or(Fault::Unreadable("a transaction has no zxid"));
             }
             // The lease has another owner by now, or its session is over.
             Err(Fault::Node { .. }) => {}
-            Err(fault) => return Err(shared.failed(&connection, fault)),
+            Err(fault) => return Err(fault),
         }
     }
-    Err(Fault::contended().failed(&shared.config))
+    Err(Fault::contended())
 }
 
 /// Ends a session, and returns whether there was one.
-pub(crate) async fn evict(
-    shared: &SharedConnection,
-    session: SessionId,
-    deadline: Deadline,
-) -> Result<bool, Failure> {
-    let Some(id) = server_id(session) else { return Ok(false) };
-    let connection = shared.tested(deadline).await?;
-    let nodes = [shared.layout.session(id), shared.layout.set(id), shared.layout.beat(id)];
-    let end = nodes.map(|path| Op::Delete(path, ANY));
-    let mut ended = connection.commit(&end, deadline).await;
-    if matches!(ended, Err(Fault::Node { at: 1.., .. })) {
-        // A person has deleted a part of it. The session's own node counts.
-        ended = connection.commit(&end[..1], deadline).await;
+pub(crate) async fn evict(call: Call<'_>, id: i64) -> Result<bool, Fault> {
+    let Call { shared: SharedConnection { layout, .. }, ref connection, deadline } = call;
+    let end = [layout.session(id), layout.set(id), layout.beat(id)].map(|path| Op::Delete(path, ANY));
+    // A person may have deleted a part of it. The session's own node counts.
+    let lived =
+        connection.try_commit(&end, deadline).await? || connection.try_commit(&end[..1], deadline).await?;
+    if lived {
+        free_all(&call, id).await?;
+        free_keys(&call, id).await?;
     }
-    match ended {
-        Ok(_) => {}
-        Err(Fault::Node { .. }) => return Ok(false),
-        Err(fault) => return Err(shared.failed(&connection, fault)),
-    }
-    free_all(shared, &connection, id, deadline).await?;
-    free_keys(shared, &connection, id, deadline).await?;
-    Ok(true)
+    Ok(lived)
+}
+
+/// The leases of a session in a directory of `held` nodes, each with its nodes `lease` and `held`.
+async fn owned(
+    call: &Call<'_>,
+    directory: &str,
+    id: i64,
+) -> Result<Vec<(LeaseName, Option<Stat>, Stat)>, Fault> {
+    let names = call.children(directory).await?;
+    let nodes = call.leases(&names).await?;
+    let all = names.into_iter().zip(nodes).filter_map(|(name, [lease, held])| Some((name, lease, held?)));
+    Ok(all.filter(|(.., held)| held.ephemeral_owner == id).collect())
 }
 
 /// Frees the keyed locks of a session that is over. Those that stay go when its node closes the connection, or times out.
-async fn free_keys(
-    shared: &SharedConnection,
-    connection: &Connection,
-    id: i64,
-    deadline: Deadline,
-) -> Result<(), Failure> {
-    let [_, keys] = shared.layout.keyed_directories();
-    let names = shared.children(connection, &keys, deadline).await?;
-    let nodes = names.iter().zip(shared.leases(connection, &names, deadline).await?);
-    let terms: Vec<_> = nodes
-        .filter_map(|(name, [_, held])| Some((name, held.filter(|held| held.ephemeral_owner == id)?)))
-        .collect();
-    for part in terms.chunks(PART) {
-        match delete_terms(connection, &shared.layout, part, None, deadline).await {
-            Ok(()) | Err(Fault::Node { .. }) => {}
-            Err(fault) => return Err(shared.failed(connection, fault)),
-        }
+async fn free_keys(call: &Call<'_>, id: i64) -> Result<(), Fault> {
+    let [_, keys] = call.shared.layout.keyed_directories();
+    for part in owned(call, &keys, id).await?.chunks(PART) {
+        let terms: Vec<_> = part.iter().map(|(name, _, held)| (name, *held)).collect();
+        delete_terms(call, &terms, None).await?;
     }
     Ok(())
 }
 
-/// Frees the leases of a session that is over.
-async fn free_all(
-    shared: &SharedConnection,
-    connection: &Connection,
-    id: i64,
-    deadline: Deadline,
-) -> Result<(), Failure> {
-    let layout = &shared.layout;
+/// Frees the leases of a session that is over. What is left after the last round counts as free too.
+async fn free_all(call: &Call<'_>, id: i64) -> Result<(), Fault> {
+    let layout = &call.shared.layout;
     for _ in 0..ROUNDS {
-        let names = shared.children(connection, &layout.all_held(), deadline).await?;
-        let nodes = shared.leases(connection, &names, deadline).await?;
-        let owned = names
-            .iter()
-            .zip(nodes)
-            .filter(|(_, [_, held])| held.as_ref().is_some_and(|held| held.ephemeral_owner == id));
-        let ops: Vec<Op> = owned
-            .flat_map(|(name, [lease, _])| {
-                let version = lease.map_or(ANY, |lease| lease.version);
-                [Op::Check(layout.lease(name), version), Op::Delete(layout.held(name), ANY)]
-            })
-            .collect();
+        let mut ops = Vec::new();
+        for (name, lease, _) in owned(call, &layout.all_held(), id).await? {
+            let version = lease.map_or(ANY, |lease| lease.version);
+            ops.extend([Op::Check(layout.lease(&name), version), Op::Delete(layout.held(&name), ANY)]);
+        }
         if ops.is_empty() {
-            return Ok(());
+            break;
         }
         for part in ops.chunks(PART) {
-            match connection.commit(part, deadline).await {
-                // After a fault other sessions have taken some over. The next round finds the rest.
-                Ok(_) | Err(Fault::Node { .. }) => {}
-                Err(fault) => return Err(shared.failed(connection, fault)),
-            }
+            // If other sessions have taken some over, the next round finds the rest.
+            call.connection.try_commit(part, call.deadline).await?;
         }
     }
-    // The rest counts as free too, because its session is over.
     Ok(())
 }

@@ -3,8 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    future::Future,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -14,11 +13,11 @@ use simba_backend::{
     LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
     Released, Repeat, Schema, SessionId, StoreId, Version,
 };
-use simba_store::{Deadline, again_if_cut, queue::Places};
+use simba_store::{Deadline, Era, again_if_cut, queue::Places};
 
 use crate::{
-    admin, config::ZooKeeperConfig, connection::SharedConnection, doctor, free_leases::FreeLeases, identity,
-    ledger, session::Session, tick::LastTick, versioned, watch,
+    admin, config::ZooKeeperConfig, doctor, free_leases::FreeLeases, identity, layout::server_id, ledger,
+    mutex::lock, session::Session, shared::SharedConnection, tick::LastTick, versioned, watch,
 };
 
 /// Leases on ZooKeeper. Clones share the connections, which belong to the runtime of the first call.
@@ -46,7 +45,7 @@ struct OwnSessions(Mutex<BTreeMap<SessionId, Arc<Session>>>);
 
 impl Drop for OwnSessions {
     fn drop(&mut self) {
-        for session in self.0.get_mut().unwrap_or_else(PoisonError::into_inner).values() {
+        for session in lock(&self.0).values() {
             session.end();
         }
     }
@@ -87,24 +86,11 @@ impl ZooKeeperBackend {
     }
 
     fn sessions(&self) -> MutexGuard<'_, BTreeMap<SessionId, Arc<Session>>> {
-        self.0.sessions.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.sessions.0)
     }
 
     fn session(&self, id: SessionId) -> Option<Arc<Session>> {
         self.sessions().get(&id).cloned()
-    }
-}
-
-/// Makes a call that may be done twice. If its connection has gone, the call is made once more within the same limit.
-async fn again_if_gone<T, F>(deadline: Deadline, mut call: impl FnMut() -> F) -> Result<T, Failure>
-where
-    F: Future<Output = Result<T, Failure>>,
-{
-    match call().await {
-        Err(failure) if failure.kind == FailureKind::Unreachable && !deadline.left().is_zero() => {
-            call().await
-        }
-        answered => answered,
     }
 }
 
@@ -212,8 +198,7 @@ impl Backend for ZooKeeperBackend {
     }
 
     async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
-        let deadline = Deadline::after(limit);
-        again_if_gone(deadline, || admin::inspect(&self.0.shared, query, deadline)).await
+        self.0.shared.call_with_retry(limit, |call| admin::inspect(call, query)).await
     }
 
     async fn force_release(
@@ -222,11 +207,12 @@ impl Backend for ZooKeeperBackend {
         token: FencingToken,
         limit: Duration,
     ) -> Result<Forced, Failure> {
-        admin::force_release(&self.0.shared, name, token, Deadline::after(limit)).await
+        self.0.shared.call_after_test(limit, |call| admin::force_release(call, name, token)).await
     }
 
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
-        admin::evict(&self.0.shared, session, Deadline::after(limit)).await
+        let Some(id) = server_id(session) else { return Ok(false) };
+        self.0.shared.call_after_test(limit, |call| admin::evict(call, id)).await
     }
 
     fn raises_tokens(&self) -> bool {
@@ -239,7 +225,8 @@ impl Backend for ZooKeeperBackend {
         above: FencingToken,
         limit: Duration,
     ) -> Result<FencingToken, Failure> {
-        admin::raise_token(&self.0.shared, name, above, Deadline::after(limit)).await
+        let era = Era::above(above)?;
+        self.0.shared.call_after_test(limit, |call| admin::raise_token(call, name, above, era)).await
     }
 
     async fn claim(
@@ -258,13 +245,11 @@ impl Backend for ZooKeeperBackend {
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
-        let deadline = Deadline::after(limit);
-        again_if_gone(deadline, || ledger::finish(&self.0.shared, grant, planned, deadline)).await
+        self.0.shared.call_with_retry(limit, |call| ledger::finish(call, grant, planned)).await
     }
 
     async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
-        let deadline = Deadline::after(limit);
-        again_if_gone(deadline, || ledger::last_claim(&self.0.shared, name, deadline)).await
+        self.0.shared.call_with_retry(limit, |call| ledger::last_claim(call, name)).await
     }
 
     async fn read_records(
@@ -272,8 +257,7 @@ impl Backend for ZooKeeperBackend {
         query: &RecordQuery,
         limit: Duration,
     ) -> Result<IfRecords<RecordPage>, Failure> {
-        let deadline = Deadline::after(limit);
-        again_if_gone(deadline, || versioned::read(&self.0.shared, query, deadline)).await.map(Ok)
+        self.0.shared.call_with_retry(limit, |call| versioned::read(call, query)).await.map(Ok)
     }
 
     async fn write_record(
@@ -281,7 +265,7 @@ impl Backend for ZooKeeperBackend {
         write: &RecordWrite,
         limit: Duration,
     ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
-        versioned::write(&self.0.shared, write, Deadline::after(limit)).await.map(Ok)
+        self.0.shared.call(limit, |call| versioned::write(call, write)).await.map(Ok)
     }
 
     async fn claim_unless(

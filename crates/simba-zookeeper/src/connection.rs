@@ -9,26 +9,25 @@ use std::{
     future::Future,
     pin::Pin,
     sync::{
-        Arc, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Waker},
     time::Duration,
 };
 
-use simba_backend::{Effect, Failure, FailureKind};
+use simba_backend::{Effect, FailureKind};
 use simba_store::Deadline;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::watch;
 use zookeeper_client::{
-    Acls, Client, CreateMode, CreateOptions, Error, MultiWriteError, MultiWriteResult, MultiWriter,
-    OneshotWatcher, SessionState, Stat,
+    Acls, Client, CreateMode, Error, MultiWriteError, MultiWriteResult, MultiWriter, OneshotWatcher,
+    SessionState, Stat,
 };
 
 use crate::{
     config::ZooKeeperConfig,
     failure::{Fault, disconnected, timed_out, tls_failed},
-    layout::Layout,
-    names::Names,
+    mutex::lock,
     permissions::{self, Permissions},
     relay::{LastRefusal, TlsRelay},
     responsive::responsive,
@@ -86,7 +85,7 @@ pub(crate) struct Connection {
     config: Arc<ZooKeeperConfig>,
     client: Client,
     refusal: LastRefusal,
-    permissions: std::sync::Mutex<Permissions>,
+    permissions: Mutex<Permissions>,
     over: watch::Sender<bool>,
     /// New calls need a new connection.
     retired: AtomicBool,
@@ -147,7 +146,7 @@ impl Connection {
                     config: Arc::clone(config),
                     client,
                     refusal,
-                    permissions: std::sync::Mutex::new(permissions::at_first(config)),
+                    permissions: Mutex::new(permissions::at_first(config)),
                     over: watch::Sender::new(false),
                     retired: AtomicBool::new(false),
                 };
@@ -381,12 +380,6 @@ impl Connection {
         Ok(changes)
     }
 
-    /// Creates a node that stays, and those above it.
-    async fn make(&self, path: &str, options: &CreateOptions<'_>, deadline: Deadline) -> Result<(), Fault> {
-        self.ready(deadline).await?;
-        self.answer(deadline, Effect::Unknown, self.client.mkdir(path, options)).await
-    }
-
     /// Reads the permissions of the node that holds all others, if new nodes have the same.
     async fn learn_permissions(&self, deadline: Deadline) -> Result<(), Fault> {
         if !permissions::are_inherited(&self.config) {
@@ -432,10 +425,12 @@ impl Connection {
         Ok(())
     }
 
+    /// Creates a node that stays, and those above it.
     async fn directory(&self, path: &str, deadline: Deadline) -> Result<(), Fault> {
         let permissions = self.permissions();
         let options = CreateMode::Persistent.with_acls(Acls::new(&permissions));
-        self.make(path, &options, deadline).await
+        self.ready(deadline).await?;
+        self.answer(deadline, Effect::Unknown, self.client.mkdir(path, &options)).await
     }
 
     /// The permissions of a node; `None` if it is missing, or this connection may not see them.
@@ -455,11 +450,11 @@ impl Connection {
 
     /// The permissions for new nodes.
     fn permissions(&self) -> Permissions {
-        Arc::clone(&self.permissions.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&lock(&self.permissions))
     }
 
     fn set_permissions(&self, permissions: Permissions) {
-        *self.permissions.lock().unwrap_or_else(PoisonError::into_inner) = permissions;
+        *lock(&self.permissions) = permissions;
     }
 
     /// Carries out all steps or none. Returns the state of each node that was set, in their order.
@@ -543,61 +538,4 @@ fn set(results: Vec<MultiWriteResult>) -> Vec<Stat> {
 /// The user and the password, in the form of the scheme `digest`.
 fn digest(config: &ZooKeeperConfig) -> Option<String> {
     config.user.as_ref().map(|(user, password)| format!("{user}:{}", password.0))
-}
-
-/// How long the session of a [`SharedConnection`] may be silent.
-const SHARED_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// A connection for calls that need no session of the contract. It is made when a call needs it.
-#[derive(Debug)]
-pub(crate) struct SharedConnection {
-    pub(crate) config: Arc<ZooKeeperConfig>,
-    pub(crate) layout: Layout,
-    pub(crate) names: Names,
-    pub(crate) keyed_names: Names,
-    connection: Mutex<Option<Arc<Connection>>>,
-}
-
-impl SharedConnection {
-    pub(crate) fn new(config: Arc<ZooKeeperConfig>) -> Self {
-        Self {
-            layout: config.layout(),
-            config,
-            names: Names::default(),
-            keyed_names: Names::default(),
-            connection: Mutex::default(),
-        }
-    }
-
-    pub(crate) async fn get(&self, deadline: Deadline) -> Result<Arc<Connection>, Failure> {
-        let late = |_| timed_out(&self.config, Effect::None);
-        let mut place = tokio::time::timeout_at(deadline.0, self.connection.lock()).await.map_err(late)?;
-        if let Some(connection) = place.as_ref().filter(|connection| !connection.is_over()) {
-            return Ok(Arc::clone(connection));
-        }
-        *place = None;
-        let connection = Connection::connect(&self.config, SHARED_TIMEOUT, deadline).await;
-        let connection = Arc::new(connection.map_err(|fault| fault.failed(&self.config))?);
-        *place = Some(Arc::clone(&connection));
-        Ok(connection)
-    }
-
-    /// The connection, after it has just answered: for a call that changes something, and so cannot be repeated.
-    pub(crate) async fn tested(&self, deadline: Deadline) -> Result<Arc<Connection>, Failure> {
-        let connection = self.get(deadline).await?;
-        match connection.sync(deadline).await {
-            Ok(()) => return Ok(connection),
-            Err(fault) => drop(self.failed(&connection, fault)),
-        }
-        self.get(deadline).await
-    }
-
-    /// The failure of a call. The next call connects again: this connection may belong to a runtime that has ended, and
-    /// then it would stay silent.
-    pub(crate) fn failed(&self, connection: &Connection, fault: Fault) -> Failure {
-        if !matches!(fault, Fault::Node { .. }) {
-            connection.retire();
-        }
-        fault.failed(&self.config)
-    }
 }

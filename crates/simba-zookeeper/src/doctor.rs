@@ -9,10 +9,11 @@ use simba_store::{Address, Deadline, Need};
 
 use crate::{
     config::ZooKeeperConfig,
-    connection::{Connection, SharedConnection},
+    connection::Connection,
     four_letter_words::{ask, settings, time},
     identity::split,
     permissions::are_open,
+    shared::SharedConnection,
     tick::Tick,
 };
 

@@ -8,6 +8,9 @@ use crate::config::ZooKeeperConfig;
 /// An error code of the servers for which the driver has no name.
 const EPHEMERAL_ON_LOCAL_SESSION: i32 = -120;
 
+/// How often one call reads again what others change.
+pub(crate) const ROUNDS: u32 = 50;
+
 /// Why a request failed.
 #[derive(Debug)]
 pub(crate) enum Fault {
@@ -15,6 +18,8 @@ pub(crate) enum Fault {
     Over,
     /// A node is missing, exists already, or has another version. `at` is the step of a transaction.
     Node { at: usize, error: Error },
+    /// A node holds what this library does not write, or a response does not fit its request.
+    Unreadable(&'static str),
     /// Anything else, which fails the call.
     Failed(Failure),
 }
@@ -34,6 +39,7 @@ impl Fault {
     pub(crate) fn failed(self, config: &ZooKeeperConfig) -> Failure {
         match self {
             Self::Failed(failure) => failure,
+            Self::Unreadable(what) => unreadable(config, what),
             Self::Over => {
                 let text = format!(
                     "{}: the connection's ZooKeeper session has ended; the next call reconnects",

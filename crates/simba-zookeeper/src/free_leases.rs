@@ -5,14 +5,11 @@
 //! version without a read. If the memory is old, the transaction fails as a whole, and the acquire reads after all. So
 //! the memory saves time, and decides nothing.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Mutex};
 
 use simba_backend::LeaseName;
 
-use crate::records::LeaseState;
+use crate::{mutex::lock, records::LeaseState};
 
 #[derive(Debug)]
 struct Remembered {
@@ -27,10 +24,6 @@ const MOST: usize = 100_000;
 pub(crate) struct FreeLeases(Mutex<BTreeMap<LeaseName, Remembered>>);
 
 impl FreeLeases {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<LeaseName, Remembered>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Somebody else has the lease.
     pub(crate) fn refused(&self, name: &LeaseName, node: LeaseState) {
         self.remember(name, Remembered { node, is_free: false });
@@ -45,7 +38,7 @@ impl FreeLeases {
         if name.is_keyed() {
             return;
         }
-        let mut all = self.all();
+        let mut all = lock(&self.0);
         if all.len() >= MOST && !all.contains_key(name) {
             all.clear();
         }
@@ -54,24 +47,24 @@ impl FreeLeases {
 
     /// This process has it, and does not wait for it.
     pub(crate) fn won(&self, name: &LeaseName) {
-        self.all().remove(name);
+        lock(&self.0).remove(name);
     }
 
     /// The watch reports that the lease is free, or that somebody has it.
     pub(crate) fn reported(&self, name: &LeaseName, is_free: bool) {
-        if let Some(lease) = self.all().get_mut(name) {
+        if let Some(lease) = lock(&self.0).get_mut(name) {
             lease.is_free = is_free;
         }
     }
 
     /// The watch has ended, and its reports get old.
     pub(crate) fn watch_ended(&self) {
-        self.all().values_mut().for_each(|lease| lease.is_free = false);
+        lock(&self.0).values_mut().for_each(|lease| lease.is_free = false);
     }
 
     /// The state of the node at which the lease can be acquired, if it is free. Returns it once.
     pub(crate) fn take(&self, name: &LeaseName) -> Option<LeaseState> {
-        let mut all = self.all();
+        let mut all = lock(&self.0);
         let lease = all.get_mut(name).filter(|lease| lease.is_free)?;
         lease.is_free = false;
         Some(lease.node)

@@ -7,9 +7,10 @@ use simba_store::{Deadline, Need, identity, other_store};
 
 use crate::{
     config::ZooKeeperConfig,
-    connection::{Connection, Op, Read, SharedConnection},
-    failure::{Fault, missing, unreadable},
+    connection::{Connection, Op, Read},
+    failure::{Fault, missing},
     responsive::responsive,
+    shared::SharedConnection,
 };
 
 /// How long the session of a connection may be silent that asks only for the identity.
@@ -53,10 +54,8 @@ async fn find(
         let directory = found[1].stat;
         let is_empty = directory.is_none_or(|stat| stat.num_children == 0);
         if found[0].stat.is_some() {
-            let id = parse(&found[0].data);
-            let id = id.ok_or_else(|| {
-                Fault::Failed(unreadable(config, "the store's identity has an unknown format"))
-            })?;
+            let id = parse(&found[0].data)
+                .ok_or(Fault::Unreadable("the store's identity has an unknown format"))?;
             return Ok(IdentityState::of(Some(id), new, is_empty));
         }
         let Some(id) = new else {

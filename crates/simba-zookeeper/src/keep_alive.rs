@@ -6,15 +6,12 @@ use simba_backend::{Effect, Failure, Grant, KeepAlive, LeaseName, Owned, Version
 use simba_store::Deadline;
 
 use crate::{
-    connection::{ANY, Connection, Op, Read},
-    failure::{Fault, timed_out},
+    connection::{ANY, Connection, Found, Op, Read},
+    failure::{Fault, ROUNDS, timed_out},
     layout::name_of,
     records::token_of_held,
     session::{OwnedLease, Session, version},
 };
-
-/// How often one call reads the list again that other calls of the session change.
-const ROUNDS: u32 = 50;
 
 impl Session {
     /// Renews the session, and lists its leases if the caller knows another version.
@@ -99,10 +96,7 @@ impl Session {
             let Some(remaining) = self.renewed(connection, promised, &set, deadline).await? else {
                 return Ok(KeepAlive::Expired);
             };
-            let [before, held, after] = found.as_slice() else {
-                return self.over(Fault::Over, KeepAlive::Expired);
-            };
-            let (Some(before), Some(after)) = (&before.stat, &after.stat) else {
+            let [Found { stat: Some(before), .. }, held, Found { stat: Some(after), .. }] = &found[..] else {
                 return self.over(Fault::Over, KeepAlive::Expired);
             };
             // Another call of the session has changed the list between the reads.
@@ -151,9 +145,7 @@ impl Session {
             }
         }
         if !unknown.is_empty() {
-            let Some((version, leases)) = self.look(connection, &unknown, deadline).await? else {
-                return Err(Fault::Over);
-            };
+            let (version, leases) = self.look(connection, &unknown, deadline).await?;
             if version != at {
                 return Ok(None);
             }

@@ -16,15 +16,12 @@ use zookeeper_client::Stat;
 
 use crate::{
     connection::{ANY, Connection, Op, Read},
-    failure::Fault,
-    layout::Layout,
+    failure::{Fault, ROUNDS},
     mutex::lock,
     records::{LeaseState, read_era, write_era},
     session::{Session, version},
+    shared::Call,
 };
-
-/// How often one call reads what others change.
-const ROUNDS: u32 = 50;
 
 impl Session {
     /// The steps that precede the creation of a key's `held` node, and the era of its token. `queue` is the state of its container.
@@ -65,10 +62,7 @@ impl Session {
                 return Ok(state);
             }
             connection.keyed_directories(deadline).await?;
-            match connection.commit(&[Op::Create(path.clone(), Vec::new())], deadline).await {
-                Ok(_) | Err(Fault::Node { .. }) => {}
-                Err(fault) => return Err(fault),
-            }
+            connection.try_commit(&[Op::Create(path.clone(), Vec::new())], deadline).await?;
         }
     }
 
@@ -102,14 +96,13 @@ impl Session {
         Err(Fault::contended())
     }
 
-    /// Returns whether the session lives.
     pub(crate) async fn release_keys(
         &self,
         connection: &Connection,
         grants: &[Grant],
         steps: &mut Steps,
         deadline: Deadline,
-    ) -> Result<bool, Fault> {
+    ) -> Result<(), Fault> {
         for Grant { name, token } in grants {
             let mut owned = self.owned();
             if owned.get(name).is_some_and(|lease| lease.token == *token) {
@@ -119,9 +112,7 @@ impl Session {
         let names: Vec<LeaseName> = grants.iter().map(|grant| grant.name.clone()).collect();
         let set = self.layout.set(self.id);
         for _ in 0..ROUNDS {
-            let Some((read_at, found)) = self.look(connection, &names, deadline).await? else {
-                return Ok(false);
-            };
+            let (read_at, found) = self.look(connection, &names, deadline).await?;
             let read_at = i32::try_from(read_at.0).unwrap_or(i32::MAX);
             let mut ops = vec![Op::Check(self.layout.session(self.id), ANY), Op::Check(set.clone(), read_at)];
             let mut freed = 0;
@@ -137,7 +128,7 @@ impl Session {
                 freed += 1;
             }
             if freed == 0 {
-                return Ok(true);
+                return Ok(());
             }
             match connection.commit(&ops, deadline).await {
                 Ok(written) => {
@@ -145,9 +136,9 @@ impl Session {
                         steps.add(freed, after);
                         self.count(after);
                     }
-                    return Ok(true);
+                    return Ok(());
                 }
-                Err(Fault::Node { at: 0, .. }) => return Ok(false),
+                Err(Fault::Node { at: 0, .. }) => return Err(Fault::Over),
                 Err(Fault::Node { .. }) => {}
                 Err(fault) => return Err(fault),
             }
@@ -156,22 +147,24 @@ impl Session {
     }
 }
 
-/// Deletes exactly these terms of keys, for an operator, in one transaction with `also`.
+/// Deletes exactly these terms of keys, for an operator, in one transaction with `also`. Returns `false` if one of them has changed.
 pub(crate) async fn delete_terms(
-    connection: &Connection,
-    layout: &Layout,
+    call: &Call<'_>,
     terms: &[(&LeaseName, Stat)],
     also: Option<Op>,
-    deadline: Deadline,
-) -> Result<(), Fault> {
+) -> Result<bool, Fault> {
+    let (Call { connection, deadline, .. }, layout) = (call, &call.shared.layout);
     let mark = |(name, held): &(&LeaseName, Stat)| {
         Op::Set(layout.held(name), write_era(read_era(held)), held.version)
     };
-    let marked = connection.commit(&terms.iter().map(mark).collect::<Vec<_>>(), deadline).await?;
+    let marked = match connection.commit(&terms.iter().map(mark).collect::<Vec<_>>(), *deadline).await {
+        Err(Fault::Node { .. }) => return Ok(false),
+        marked => marked?,
+    };
     if terms.iter().zip(&marked).any(|((_, held), marked)| held.czxid != marked.czxid) {
-        return Err(Fault::contended());
+        return Ok(false);
     }
     let deletes =
         terms.iter().zip(marked).map(|((name, _), marked)| Op::Delete(layout.held(name), marked.version));
-    connection.commit(&deletes.chain(also).collect::<Vec<_>>(), deadline).await.map(drop)
+    connection.try_commit(&deletes.chain(also).collect::<Vec<_>>(), *deadline).await
 }

@@ -13,7 +13,7 @@ use tokio::sync::MutexGuard;
 
 use crate::{
     connection::{ANY, Connection, Op, Read},
-    failure::{Fault, timed_out, unreadable},
+    failure::{Fault, ROUNDS, timed_out},
     mutex::lock,
     owners::{LeaseNodes, Owners},
     queue::{pass_first, remove_first},
@@ -26,8 +26,6 @@ const BATCH: usize = 400;
 /// How often a call tries a batch as a whole. Then it tries each name alone: so another node that wants some of them
 /// makes one name fail, and not all.
 const WHOLE: u32 = 2;
-/// How often one call reads a name that others change.
-const ROUNDS: u32 = 50;
 
 /// How many bytes the paths of a session's leases may take.
 ///
@@ -127,7 +125,7 @@ impl Session {
         let mut batches = wanted.chunks(BATCH);
         let mut batch = batches.next().unwrap_or_default();
         let seen = loop {
-            let seen = self.acquire_batch(connection, batch, progress, deadline).await?.ok_or(Fault::Over)?;
+            let seen = self.acquire_batch(connection, batch, progress, deadline).await?;
             let Some(next) = batches.next() else { break seen };
             batch = next;
         };
@@ -212,14 +210,14 @@ impl Session {
         Failure::new(FailureKind::Busy, Effect::None, text)
     }
 
-    /// Returns the version of the session; `None` if it is over.
+    /// Returns the version of the session.
     async fn acquire_batch(
         &self,
         connection: &Connection,
         batch: &[LeaseName],
         progress: &mut Progress,
         deadline: Deadline,
-    ) -> Result<Option<Version>, Fault> {
+    ) -> Result<Version, Fault> {
         let (mut known_free, mut open) = (Vec::new(), Vec::new());
         for name in batch.iter().cloned() {
             match self.free.take(&name) {
@@ -229,15 +227,10 @@ impl Session {
         }
         let known_free = self.fitting(known_free, progress);
         if !known_free.is_empty() {
-            match self.take(connection, &known_free, progress, deadline).await {
-                Ok(()) => {}
-                Err(Fault::Node { at: 0, .. }) => return Ok(None),
-                // The memory was old.
-                Err(Fault::Node { .. }) => open.extend(known_free.into_iter().map(|nodes| nodes.name)),
-                Err(fault) => return Err(fault),
-            }
+            // The memory may be old.
+            open.extend(self.try_take(connection, &known_free, progress, deadline).await?);
             if open.is_empty() {
-                return Ok(Some(Version::default()));
+                return Ok(Version::default());
             }
         }
         let mut owners = Owners::new();
@@ -256,7 +249,7 @@ impl Session {
                 Err(Fault::Node { .. }) => Vec::new(),
                 Err(fault) => return Err(fault),
             };
-            let Some((version, mut leases)) = looked? else { return Ok(None) };
+            let (version, mut leases) = looked?;
             leases.retain(|nodes| !taken.iter().any(|new| new.name == nodes.name));
             at = version;
             let free = self.refuse(connection, leases, &mut owners, &mut progress.outcomes, deadline).await?;
@@ -268,13 +261,7 @@ impl Session {
             open.clear();
             let size = if round < WHOLE { free.len() } else { 1 };
             for part in free.chunks(size) {
-                match self.take(connection, part, progress, deadline).await {
-                    Ok(()) => {}
-                    Err(Fault::Node { at: 0, .. }) => return Ok(None),
-                    // Another node was first with one of them.
-                    Err(Fault::Node { .. }) => open.extend(part.iter().map(|nodes| nodes.name.clone())),
-                    Err(fault) => return Err(fault),
-                }
+                open.extend(self.try_take(connection, part, progress, deadline).await?);
             }
             // The leases may have other owners by now.
             owners.clear();
@@ -283,7 +270,7 @@ impl Session {
             }
         }
         // Open names have changed hands in every round. So another session has them.
-        Ok(Some(at))
+        Ok(at)
     }
 
     /// Records the outcomes of leases that have an owner, and returns the free ones.
@@ -341,6 +328,21 @@ impl Session {
         Ok(free)
     }
 
+    /// As [`take`](Self::take). Returns all their names if another node was first with one of them.
+    async fn try_take(
+        &self,
+        connection: &Connection,
+        part: &[LeaseNodes],
+        progress: &mut Progress,
+        deadline: Deadline,
+    ) -> Result<Vec<LeaseName>, Fault> {
+        match self.take(connection, part, progress, deadline).await {
+            Err(Fault::Node { at: 0, .. }) => Err(Fault::Over),
+            Err(Fault::Node { .. }) => Ok(part.iter().map(|nodes| nodes.name.clone()).collect()),
+            taken => taken.map(|()| Vec::new()),
+        }
+    }
+
     /// Takes free leases, all of them or none.
     async fn take(
         &self,
@@ -396,9 +398,7 @@ impl Session {
         let mut owned = self.owned();
         for (LeaseNodes { name, lease, .. }, era) in part.iter().zip(eras) {
             let node = LeaseState { version: lease.map_or(0, |lease| lease.version + 1), era };
-            let Some(token) = node.era.token(last.mzxid) else {
-                return Err(Fault::Failed(unreadable(&self.config, "a transaction has no zxid")));
-            };
+            let token = node.era.token(last.mzxid).ok_or(Fault::Unreadable("a transaction has no zxid"))?;
             owned.insert(name.clone(), OwnedLease { token, node });
             self.free.won(name);
             self.places.leave(self.id, name);
@@ -420,38 +420,31 @@ impl Session {
             } else {
                 self.release_batch(&connection, batch, &mut steps, deadline).await
             };
-            match released {
-                Ok(true) => {}
-                Ok(false) => return self.over(Fault::Over, Released { step: None }),
-                Err(fault) => return self.over(fault, Released { step: None }),
+            if let Err(fault) = released {
+                return self.over(fault, Released { step: None });
             }
         }
         if let Some(step) = steps.step() {
             return Ok(Released { step: Some(step) });
         }
         match self.look(&connection, &[], deadline).await {
-            Ok(Some((version, _))) => Ok(Released { step: Some(unchanged(version)) }),
-            Ok(None) => self.over(Fault::Over, Released { step: None }),
+            Ok((version, _)) => Ok(Released { step: Some(unchanged(version)) }),
             Err(fault) => self.over(fault, Released { step: None }),
         }
     }
 
-    /// Returns whether the session lives.
     async fn release_batch(
         &self,
         connection: &Connection,
         batch: &[Grant],
         steps: &mut Steps,
         deadline: Deadline,
-    ) -> Result<bool, Fault> {
+    ) -> Result<(), Fault> {
         let mut open = batch.to_vec();
         for round in 0..ROUNDS {
-            let Some(owned) = self.forget_owned(connection, &open, deadline).await? else { return Ok(false) };
-            if owned.is_empty() {
-                return Ok(true);
-            }
+            let owned = self.forget_owned(connection, &open, deadline).await?;
             open.clear();
-            let size = if round < WHOLE { owned.len() } else { 1 };
+            let size = if round < WHOLE { BATCH } else { 1 };
             for part in owned.chunks(size) {
                 let mut ops = vec![Op::Check(self.layout.session(self.id), ANY)];
                 for (grant, node) in part {
@@ -474,26 +467,26 @@ impl Session {
                             }
                         }
                     }
-                    Err(Fault::Node { at: 0, .. }) => return Ok(false),
+                    Err(Fault::Node { at: 0, .. }) => return Err(Fault::Over),
                     Err(Fault::Node { .. }) => open.extend(part.iter().map(|(grant, _)| grant.clone())),
                     Err(fault) => return Err(fault),
                 }
             }
             if open.is_empty() {
-                return Ok(true);
+                break;
             }
         }
-        Ok(true)
+        Ok(())
     }
 
-    /// Those of the grants that the session owns, each with the state of its lease; `None` if the session is over.
+    /// Those of the grants that the session owns, each with the state of its lease.
     /// Forgets them, because nothing is certain about a lease that is being released.
     async fn forget_owned(
         &self,
         connection: &Connection,
         grants: &[Grant],
         deadline: Deadline,
-    ) -> Result<Option<Vec<(Grant, LeaseState)>>, Fault> {
+    ) -> Result<Vec<(Grant, LeaseState)>, Fault> {
         let (mut found, mut unknown) = (Vec::new(), Vec::new());
         for grant in grants {
             let mut owned = self.owned();
@@ -508,15 +501,15 @@ impl Session {
             }
         }
         if unknown.is_empty() {
-            return Ok(Some(found));
+            return Ok(found);
         }
         let names: Vec<_> = unknown.iter().map(|grant| grant.name.clone()).collect();
-        let Some((_, leases)) = self.look(connection, &names, deadline).await? else { return Ok(None) };
+        let (_, leases) = self.look(connection, &names, deadline).await?;
         let owned = unknown.into_iter().zip(leases).filter_map(|(grant, nodes)| {
             let node = nodes.owned_by(self.id, grant.token)?;
             Some((grant, node))
         });
         found.extend(owned);
-        Ok(Some(found))
+        Ok(found)
     }
 }

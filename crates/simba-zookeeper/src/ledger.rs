@@ -3,24 +3,19 @@
 use simba_backend::{
     Claim, Claimed, Effect, Failure, Grant, LeaseName, PlannedInstant, RecordKind, RecordVersion, Repeat,
 };
-use simba_store::Deadline;
+use simba_store::{Deadline, read_claim, write_claim};
 
 use crate::{
-    config::ZooKeeperConfig,
-    connection::{ANY, Connection, Op, Read, SharedConnection},
-    failure::{Fault, unreadable},
+    connection::{ANY, Connection, Op, Read},
+    failure::{Fault, ROUNDS},
     layout::Layout,
-    records::{read_claim, write_claim},
     session::Session,
+    shared::Call,
     versioned,
 };
 
-/// How often one call reads a claim that others change.
-const ROUNDS: u32 = 50;
-
 /// The last claim and the version of its node.
 async fn last(
-    config: &ZooKeeperConfig,
     layout: &Layout,
     connection: &Connection,
     name: &LeaseName,
@@ -30,10 +25,7 @@ async fn last(
     let Some((node, stat)) = found.first().and_then(|node| Some((node, node.stat.as_ref()?))) else {
         return Ok(None);
     };
-    match read_claim(&node.data) {
-        Some(claim) => Ok(Some((claim, stat.version))),
-        None => Err(Fault::Failed(unreadable(config, "a claim has an unknown format"))),
-    }
+    Ok(Some((read_claim(&node.data).map_err(Fault::Unreadable)?, stat.version)))
 }
 
 impl Session {
@@ -65,7 +57,7 @@ impl Session {
             let Some(version) = self.owned_version(connection, grant, deadline).await? else {
                 return Ok(Some(Claimed::NotOwner));
             };
-            let last = last(&self.config, &self.layout, connection, &grant.name, deadline).await?;
+            let last = last(&self.layout, connection, &grant.name, deadline).await?;
             let mut ops = vec![
                 Op::Check(self.layout.session(self.id), ANY),
                 Op::Check(self.layout.lease(&grant.name), version),
@@ -103,41 +95,23 @@ impl Session {
     }
 }
 
-pub(crate) async fn finish(
-    shared: &SharedConnection,
-    grant: &Grant,
-    planned: PlannedInstant,
-    deadline: Deadline,
-) -> Result<bool, Failure> {
-    let connection = shared.get(deadline).await?;
+pub(crate) async fn finish(call: Call<'_>, grant: &Grant, planned: PlannedInstant) -> Result<bool, Fault> {
+    let Call { shared, connection, deadline } = call;
     for _ in 0..ROUNDS {
-        let last = last(&shared.config, &shared.layout, &connection, &grant.name, deadline).await;
-        let Some((last, version)) = last.map_err(|fault| shared.failed(&connection, fault))? else {
-            return Ok(false);
-        };
+        let last = last(&shared.layout, &connection, &grant.name, deadline).await?;
+        let Some((last, version)) = last else { return Ok(false) };
         if last.planned != planned || last.token != grant.token {
             return Ok(false);
         }
-        if last.finished {
-            return Ok(true);
-        }
         let done = write_claim(&Claim { finished: true, ..last });
         let set = [Op::Set(shared.layout.fire(&grant.name), done, version)];
-        match connection.commit(&set, deadline).await {
-            Ok(_) => return Ok(true),
-            Err(Fault::Node { .. }) => {}
-            Err(fault) => return Err(shared.failed(&connection, fault)),
+        if last.finished || connection.try_commit(&set, deadline).await? {
+            return Ok(true);
         }
     }
-    Err(Fault::contended().failed(&shared.config))
+    Err(Fault::contended())
 }
 
-pub(crate) async fn last_claim(
-    shared: &SharedConnection,
-    name: &LeaseName,
-    deadline: Deadline,
-) -> Result<Option<Claim>, Failure> {
-    let connection = shared.get(deadline).await?;
-    let last = last(&shared.config, &shared.layout, &connection, name, deadline).await;
-    Ok(last.map_err(|fault| shared.failed(&connection, fault))?.map(|(claim, _)| claim))
+pub(crate) async fn last_claim(call: Call<'_>, name: &LeaseName) -> Result<Option<Claim>, Fault> {
+    Ok(last(&call.shared.layout, &call.connection, name, call.deadline).await?.map(|(claim, _)| claim))
 }

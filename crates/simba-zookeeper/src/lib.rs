@@ -68,6 +68,7 @@ mod records;
 mod relay;
 mod responsive;
 mod session;
+mod shared;
 mod tick;
 mod timeout_check;
 mod tls;

@@ -12,7 +12,7 @@ use zookeeper_client::Stat;
 
 use crate::{
     connection::{ANY, Connection, Found, Op, Read},
-    failure::{Fault, unreadable},
+    failure::Fault,
     records::{LeaseState, SessionRecord, read_era, token_of_held, waiting, write_era},
     session::{Session, version},
 };
@@ -40,13 +40,13 @@ impl LeaseNodes {
 pub(crate) type Owners = BTreeMap<i64, Option<(Arc<SessionRecord>, Duration)>>;
 
 impl Session {
-    /// Reads the session's version and these leases; `None` if the session is over.
+    /// Reads the session's version and these leases.
     pub(crate) async fn look(
         &self,
         connection: &Connection,
         names: &[LeaseName],
         deadline: Deadline,
-    ) -> Result<Option<(Version, Vec<LeaseNodes>)>, Fault> {
+    ) -> Result<(Version, Vec<LeaseNodes>), Fault> {
         self.look_with_owners(connection, names, &BTreeSet::new(), &mut Owners::new(), deadline).await
     }
 
@@ -58,7 +58,7 @@ impl Session {
         ids: &BTreeSet<i64>,
         owners: &mut Owners,
         deadline: Deadline,
-    ) -> Result<Option<(Version, Vec<LeaseNodes>)>, Fault> {
+    ) -> Result<(Version, Vec<LeaseNodes>), Fault> {
         let mut reads = vec![Read::Stat(self.layout.session(self.id)), Read::Stat(self.layout.set(self.id))];
         // The version of a lease comes first. A term that begins after that read raises it, and the transaction of this
         // call fails.
@@ -68,7 +68,7 @@ impl Session {
         reads.extend(self.owner_reads(ids));
         let mut found = connection.read(&reads, Effect::Unknown, deadline).await?.into_iter();
         let mut next = || found.next().and_then(|found| found.stat);
-        let (Some(_), Some(set)) = (next(), next()) else { return Ok(None) };
+        let (Some(_), Some(set)) = (next(), next()) else { return Err(Fault::Over) };
         let mut leases = Vec::with_capacity(names.len());
         for name in names {
             let lease = next();
@@ -87,7 +87,7 @@ impl Session {
                 self.restore(connection, nodes, deadline).await?;
             }
         }
-        Ok(Some((version(&set), leases)))
+        Ok((version(&set), leases))
     }
 
     /// Creates the node of an owned lease again after a person has deleted it. Without the node nothing could be done
@@ -101,11 +101,9 @@ impl Session {
         let session = Op::Check(self.layout.session(self.id), ANY);
         let era = nodes.held.as_ref().map(read_era).unwrap_or_default();
         let create = Op::Create(self.layout.lease(&nodes.name), write_era(era));
-        match connection.commit(&[session, create], deadline).await {
-            Ok(_) => nodes.lease = Some(LeaseState { version: 0, era }),
-            // It exists again, or the session is over. The next read tells.
-            Err(Fault::Node { .. }) => {}
-            Err(fault) => return Err(fault),
+        // Otherwise it exists again, or the session is over. The next read tells.
+        if connection.try_commit(&[session, create], deadline).await? {
+            nodes.lease = Some(LeaseState { version: 0, era });
         }
         Ok(())
     }
@@ -124,13 +122,12 @@ impl Session {
         let time = self.time();
         for id in ids {
             let (Some(session), Some(beat)) = (found.next(), found.next()) else {
-                return Err(Fault::Failed(unreadable(&self.config, "a response is missing")));
+                return Err(Fault::Unreadable("a response is missing"));
             };
             let owner = match session.stat {
                 Some(_) => {
-                    let record = SessionRecord::read(&session.data).ok_or_else(|| {
-                        Fault::Failed(unreadable(&self.config, "a session has an unknown format"))
-                    })?;
+                    let record = SessionRecord::read(&session.data)
+                        .ok_or(Fault::Unreadable("a session has an unknown format"))?;
                     let passed = beat.stat.map_or(Duration::ZERO, |beat| time.since(beat.mtime));
                     let left = left(&record, passed, self.tick);
                     Some((Arc::new(record), left))
@@ -152,8 +149,8 @@ impl Session {
         if let Some(lease) = self.owned().get(&grant.name).filter(|lease| lease.token == grant.token) {
             return Ok(Some(lease.node.version));
         }
-        let looked = self.look(connection, std::slice::from_ref(&grant.name), deadline).await?;
-        Ok(looked.and_then(|(_, leases)| Some(leases.first()?.owned_by(self.id, grant.token)?.version)))
+        let (_, leases) = self.look(connection, std::slice::from_ref(&grant.name), deadline).await?;
+        Ok(leases.first().and_then(|nodes| Some(nodes.owned_by(self.id, grant.token)?.version)))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simba_backend::{Claim, FencingToken, NodeLabel, Owner, PlannedInstant};
+use simba_backend::{FencingToken, NodeLabel, Owner};
 use simba_store::Era;
 use zookeeper_client::Stat;
 
@@ -85,29 +85,8 @@ impl SessionRecord {
     }
 }
 
-/// The data of `fire/<name>`.
-pub(crate) fn write_claim(claim: &Claim) -> Vec<u8> {
-    let Claim { planned, token, finished } = claim;
-    format!("{} {token} {}", planned.as_millis(), u8::from(*finished)).into_bytes()
-}
-
-pub(crate) fn read_claim(data: &[u8]) -> Option<Claim> {
-    let text = std::str::from_utf8(data).ok()?;
-    let mut parts = text.split(' ');
-    let planned = PlannedInstant::from_millis(parts.next()?.parse().ok()?)?;
-    let token = parts.next()?.parse().ok()?;
-    let finished = match parts.next()? {
-        "0" => false,
-        "1" => true,
-        _ => return None,
-    };
-    parts.next().is_none().then_some(Claim { planned, token, finished })
-}
-
 #[cfg(test)]
 mod tests {
-    use simba_backend::FencingToken;
-
     use super::*;
 
     #[test]
@@ -123,17 +102,5 @@ mod tests {
         assert_eq!(SessionRecord::read(record.write().as_bytes()), Some(record.clone()));
         assert_eq!(SessionRecord::read(b""), None);
         assert_eq!(SessionRecord::read(b"2\n1\n1\na\nb\n1\nx"), None);
-    }
-
-    #[test]
-    fn a_claim_comes_back_as_it_was_written() {
-        let token = FencingToken::new(1 << 40).unwrap();
-        for finished in [false, true] {
-            let claim = Claim { planned: PlannedInstant::MAX, token, finished };
-            assert_eq!(read_claim(&write_claim(&claim)), Some(claim));
-        }
-        for strange in ["", "1", "1 2", "1 2 3", "1 0 0", "x 2 1", "1 2 1 4"] {
-            assert_eq!(read_claim(strange.as_bytes()), None, "{strange}");
-        }
     }
 }

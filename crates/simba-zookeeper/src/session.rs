@@ -9,7 +9,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     future::Future,
-    ops::Bound,
     pin::pin,
     sync::{Arc, Mutex, MutexGuard, Weak},
     task::{Context, Waker},
@@ -20,7 +19,7 @@ use simba_backend::{
     Effect, Failure, FailureKind, FencingToken, LeaseName, Opened, Owner, Version,
     renewal::{Relay, Renewals},
 };
-use simba_store::{Deadline, queue::Places};
+use simba_store::{Deadline, Sampler, queue::Places};
 use tokio::time::Instant;
 use zookeeper_client::{Stat, StateWatcher};
 
@@ -79,8 +78,7 @@ struct State {
     time: ServerTime,
     /// Reports new connections since the last check that the connection belongs to this session.
     states: StateWatcher,
-    /// The last lease that a keep-alive has looked at.
-    looked_at: Option<LeaseName>,
+    sampler: Sampler,
 }
 
 impl fmt::Debug for Session {
@@ -92,9 +90,6 @@ impl fmt::Debug for Session {
 pub(crate) fn version(stat: &Stat) -> Version {
     Version(u64::from(stat.version.unsigned_abs()))
 }
-
-/// How many leases a keep-alive looks at.
-const SAMPLE: usize = 8;
 
 impl Session {
     pub(crate) async fn open(
@@ -151,7 +146,7 @@ impl Session {
             ask_again: AskAgain::default(),
             time: ServerTime::of(beat),
             states,
-            looked_at: None,
+            sampler: Sampler::default(),
             connection: Some(Arc::new(connection)),
         };
         let session = Arc::new(Self {
@@ -203,19 +198,7 @@ impl Session {
 
     /// A few of the owned leases. Each call returns the next few.
     pub(crate) fn sample(&self) -> Vec<(LeaseName, OwnedLease)> {
-        let mut state = lock(&self.state);
-        let owned = self.owned();
-        let after = |from: Bound<LeaseName>| -> Vec<_> {
-            let after = owned.range((from, Bound::Unbounded)).take(SAMPLE);
-            after.map(|(name, lease)| (name.clone(), *lease)).collect()
-        };
-        let from = state.looked_at.take().filter(|_| owned.len() > SAMPLE);
-        let mut sample = after(from.map_or(Bound::Unbounded, Bound::Excluded));
-        if sample.is_empty() {
-            sample = after(Bound::Unbounded);
-        }
-        state.looked_at = sample.last().map(|(name, _)| name.clone());
-        sample
+        lock(&self.state).sampler.sample(&self.owned())
     }
 
     /// Ends every call of the session. Its connection tells the servers.
@@ -340,7 +323,7 @@ impl Session {
             Ok(_) => lock(&self.state).renewals.beat(sent, since_boot()),
             Err(Fault::Over | Fault::Node { .. }) => self.end(),
             // The next beat follows.
-            Err(Fault::Failed(_)) => {}
+            Err(Fault::Failed(_) | Fault::Unreadable(_)) => {}
         }
     }
 

@@ -1,14 +1,12 @@
 //! The contract's records (C19). The version of a record is that of its node plus one.
 
-use simba_backend::{
-    Effect, Failure, LeaseName, Record, RecordPage, RecordQuery, RecordVersion, RecordWrite,
-};
-use simba_store::Deadline;
+use simba_backend::{Effect, LeaseName, Record, RecordPage, RecordQuery, RecordVersion, RecordWrite};
 use zookeeper_client::Error;
 
 use crate::{
-    connection::{ANY, Connection, Op, Read, SharedConnection},
-    failure::{Fault, unreadable},
+    connection::{ANY, Op, Read},
+    failure::Fault,
+    shared::Call,
 };
 
 /// The version of a record's node; `None` if it is missing.
@@ -24,21 +22,8 @@ pub(crate) fn check(node: String, version: RecordVersion) -> Vec<Op> {
     }
 }
 
-pub(crate) async fn read(
-    shared: &SharedConnection,
-    query: &RecordQuery,
-    deadline: Deadline,
-) -> Result<RecordPage, Failure> {
-    let connection = shared.get(deadline).await?;
-    page(shared, &connection, query, deadline).await.map_err(|fault| shared.failed(&connection, fault))
-}
-
-async fn page(
-    shared: &SharedConnection,
-    connection: &Connection,
-    query: &RecordQuery,
-    deadline: Deadline,
-) -> Result<RecordPage, Fault> {
+pub(crate) async fn read(call: Call<'_>, query: &RecordQuery) -> Result<RecordPage, Fault> {
+    let Call { shared, connection, deadline } = call;
     let RecordQuery { kind, names: wanted, .. } = query;
     let mut names: Vec<LeaseName> = query.only().cloned().into_iter().collect();
     if names.is_empty() {
@@ -55,20 +40,13 @@ async fn page(
         let Some(stat) = node.stat else { continue };
         let version = RecordVersion(u64::from(stat.version.cast_unsigned()) + 1);
         let record = Record::unpack(name, version, &String::from_utf8_lossy(&node.data));
-        records
-            .push(record.ok_or_else(|| {
-                Fault::Failed(unreadable(&shared.config, "a record has an unknown format"))
-            })?);
+        records.push(record.ok_or(Fault::Unreadable("a record has an unknown format"))?);
     }
     Ok(records)
 }
 
-pub(crate) async fn write(
-    shared: &SharedConnection,
-    write: &RecordWrite,
-    deadline: Deadline,
-) -> Result<Option<RecordVersion>, Failure> {
-    let connection = shared.get(deadline).await?;
+pub(crate) async fn write(call: Call<'_>, write: &RecordWrite) -> Result<Option<RecordVersion>, Fault> {
+    let Call { shared, connection, deadline } = call;
     let (node, data) = (shared.layout.versioned(write.kind, &write.name), write.packed().into_bytes());
     let op = match node_version(write.replaces) {
         Some(version) => Op::Set(node, data, version),
@@ -80,6 +58,6 @@ pub(crate) async fn write(
         Err(Fault::Node { error, .. }) if write.replaces != RecordVersion::NONE || error != Error::NoNode => {
             Ok(None)
         }
-        Err(fault) => Err(shared.failed(&connection, fault)),
+        Err(fault) => Err(fault),
     }
 }

@@ -138,6 +138,11 @@ impl Client {
         self.call(TxnRequest { success, ..TxnRequest::default() }).await
     }
 
+    /// Reads one key.
+    pub(crate) async fn get(&mut self, key: &str) -> Result<Option<KeyValue>, Status> {
+        Ok(read_at(&self.txn(vec![get(key)]).await?.responses, 0).first().cloned())
+    }
+
     /// Makes a call on a stream of its own, for one request and one response.
     pub(crate) async fn ask_stream<Q: Call>(&mut self, request: Q) -> Result<Q::Response, Status> {
         self.ready().await?;
@@ -223,6 +228,11 @@ pub(crate) fn behind(prefix: &str) -> Vec<u8> {
     }
     // No key comes after it. To etcd this means the end of all keys.
     vec![0]
+}
+
+/// A transaction that does nothing if a comparison fails.
+pub(crate) const fn when(compare: Vec<Compare>, success: Vec<RequestOp>) -> TxnRequest {
+    TxnRequest { compare, success, failure: Vec::new() }
 }
 
 impl KeyValue {

@@ -1,6 +1,7 @@
 //! Code for stores on servers: URLs, TLS, timeouts, connection health and client-side queues.
 
 mod call;
+mod claim;
 mod clock;
 mod deprecated;
 mod endpoint;
@@ -14,11 +15,13 @@ mod line;
 mod pool;
 mod primary;
 pub mod queue;
+mod sampler;
 mod steps;
 mod store_url;
 mod tls;
 
 pub use call::{Deadline, again_if_cut, lease_micros, round_trip};
+pub use claim::{read_claim, write_claim};
 pub use clock::clock_findings;
 #[expect(deprecated, reason = "earlier versions export them")]
 pub use deprecated::{PAUSES, Sighting, Slot, Turn, end_stalls};
@@ -34,6 +37,7 @@ pub use primary::Primary;
 pub use queue::places::MOST_PLACES;
 pub use queue::stalls::{Retries, Retry, STALLED, pass_silent_sessions};
 pub use queue::tasks::Followers;
+pub use sampler::Sampler;
 pub use steps::Steps;
 pub use store_url::{
     Address, CertificateCheck, Password, StoreKind, StoreKind as Kind, StoreUrl, TlsFiles, UrlError,
