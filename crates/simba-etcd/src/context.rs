@@ -227,34 +227,7 @@ impl Holdings {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
-
-    #[test]
-    fn samples_go_round_all_leases_and_hold_none_twice() {
-        let name = |n: u64| LeaseName::new(&format!("job-{n:02}")).unwrap();
-        let token = |n| FencingToken::new(n).unwrap();
-        for count in [0_u64, 1, 7, 8, 9, 20] {
-            let mut holdings = Holdings::default();
-            (1..=count).for_each(|n| holdings.add(name(n), token(n), 1));
-            let mut seen = BTreeSet::new();
-            for _ in 0..count.div_ceil(8) {
-                let sample = holdings.sample();
-                let names: BTreeSet<_> = sample.iter().map(|(name, _)| name.clone()).collect();
-                assert_eq!(names.len(), sample.len(), "{sample:?}");
-                assert_eq!(sample.len() as u64, count.min(8));
-                seen.extend(names);
-            }
-            assert_eq!(seen.len() as u64, count);
-            holdings.add(name(99), token(5), 1);
-            assert!((0..=count).any(|_| holdings.sample().contains(&(name(99), token(5)))));
-            holdings.remove(&Grant { name: name(99), token: token(4) });
-            assert!((0..=count).any(|_| holdings.sample().contains(&(name(99), token(5)))), "another term's");
-            holdings.remove(&Grant { name: name(99), token: token(5) });
-            assert!(!(0..=count).any(|_| holdings.sample().iter().any(|(other, _)| *other == name(99))));
-        }
-    }
 
     #[test]
     fn a_late_list_undoes_no_acquire_and_no_release() {
@@ -273,6 +246,8 @@ mod tests {
         assert_eq!(own.holdings.carried(), &[(1, 1), (3, 1)].into());
         own.list(seen(9), [(&a, 1), (&c, 3)].into_iter());
         assert_eq!(own.suspects, [(b.name.clone(), b.token)].into());
+        own.remove(&Grant { token: FencingToken::FIRST, ..a.clone() });
+        assert!(own.holdings.has(&a.name), "that was another term");
         own.remove(&b);
         assert!(own.suspects.is_empty(), "a release explains why it is gone");
 

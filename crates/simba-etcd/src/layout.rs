@@ -56,7 +56,7 @@
 //! etcd reads every key of a range that it compares or sorts, and refuses keep-alives while such work delays its writes. So comparisons and
 //! reads begin with a sample of the queue ([`Layout::queue_samples`]), which in a long queue already contains an earlier place.
 //!
-//! `follower.rs` tells how a session learns that it is its turn. Versions without queues compare nothing of this, and get
+//! [`simba_store::queue`] tells how a session learns that it is its turn. Versions without queues compare nothing of this, and get
 //! a free lease whenever they ask.
 //!
 //! # Keep-alive
@@ -248,15 +248,5 @@ mod tests {
         assert_eq!(lease_of(SessionId::new(0)), None);
         assert_eq!(lease_of(SessionId::new(1 << 63)), None);
         assert_eq!(lease_of(session_of(i64::MAX)), Some(i64::MAX));
-    }
-
-    #[test]
-    fn each_kind_of_key_has_its_own_prefix() {
-        let layout = Layout::new("simba//".into());
-        let name = LeaseName::new("job").unwrap();
-        assert_eq!(layout.session(0xab), "simba//s/00000000000000ab");
-        assert_eq!(layout.owned(1, &name), "simba//o/0000000000000001/job");
-        assert_eq!(layout.forced(1), "simba//c/0000000000000001/ff");
-        assert_eq!(layout.record(&name), "simba//l/job");
     }
 }

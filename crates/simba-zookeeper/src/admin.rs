@@ -13,7 +13,7 @@ use zookeeper_client::Stat;
 
 use crate::{
     clock::ServerTime,
-    connection::{ANY, Connection, Op, Read},
+    connection::{ANY, Op, Read},
     failure::{Fault, ROUNDS},
     keyed::delete_terms,
     layout::session_id,

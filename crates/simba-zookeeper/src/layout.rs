@@ -29,7 +29,7 @@
 //! neither its `version` nor its `mzxid`, from which versions without queues read the terms.
 //!
 //! If a lease is free and others wait for it, a session takes it only in these cases:
-//! * The session was called. `follower.rs` tells how that happens.
+//! * The session was notified. [`simba_store::queue`] tells how that happens.
 //! * It has seen the lease free for `Turn::LASTS`, by its own clock, and no term has begun since: each term raises the
 //!   version. Then it removes the first place of the queue, whose session has let its turn pass.
 //!

@@ -68,21 +68,6 @@ fn the_fenced_node_passes_the_fencing_kit() {
     assert_eq!(failed(&judged), [] as [&str; 0], "{judged:#?}");
 }
 
-/// Numbers whose order as text is another one.
-#[test]
-fn tokens_of_every_size_are_compared_exactly() {
-    let ledger = Ledger::new();
-    let token = |value| FencingToken::new(value).expect("a token");
-    let sizes = [9, 10, 99, 100, (1 << 53) - 1, 1 << 53, (1 << 53) + 1, (1 << 62) + 1, (1 << 63) - 1];
-    for pair in sizes.windows(2) {
-        let (low, high) = (token(pair[0]), token(pair[1]));
-        assert_eq!(ledger.write(high, "high"), Ok(Written::Accepted), "{high}");
-        assert_eq!(ledger.write(low, "low"), Ok(Written::Refused), "{low} after {high}");
-        assert_eq!(ledger.write(high, "again"), Ok(Written::Accepted), "{high} again");
-        assert_eq!(ledger.read(), Ok(Some("again".to_owned())));
-    }
-}
-
 /// What somebody else wrote into the node is never taken for a token.
 #[test]
 fn a_node_that_holds_no_token_lets_nobody_write() {

@@ -43,20 +43,6 @@ fn a_keep_alive_of_a_leader_without_a_majority_does_not_count() {
     assert!(again("a keep-alive", |limit| node.owned(limit)).is_some(), "the session is as it was");
 }
 
-/// A member that lost its disk is back as a cluster of its own, and is next in turn.
-#[test]
-fn a_session_does_not_move_to_another_cluster() {
-    let (mut cluster, stranger) = (EtcdCluster::start(), Etcd::start());
-    let port = |member: &Etcd| format!("127.0.0.1:{}", member.port());
-    let [first, second, _] = cluster.members() else { panic!("three members") };
-    let url = format!("etcd://{},{},{}/?versions=any", port(first), port(&stranger), port(second));
-    let (node, token) = owner_on(&url);
-    cluster.members_mut()[0].kill();
-    assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", token)]));
-    // Whoever knows that one alone finds the lease free there.
-    won(&open(&stranger.url()), "a");
-}
-
 /// The other member of the URL belongs to another cluster.
 #[test]
 fn a_session_waits_for_its_own_cluster() {

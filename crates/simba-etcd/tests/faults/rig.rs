@@ -11,7 +11,7 @@ use simba_etcd::{EtcdBackend, EtcdConfig};
 use simba_proxy::Proxy;
 use simba_services::Etcd;
 pub(crate) use simba_tck::rig::{
-    LEASE, Node, PLENTY, SHORT, Watcher, again, fails, give_up_acquires, grant, name, now, owner, rush, wait,
+    LEASE, Node, PLENTY, SHORT, Watcher, again, fails, grant, name, now, owner, rush, wait,
 };
 
 pub(crate) fn store(url: &str) -> Arc<dyn DynBackend> {

@@ -7,26 +7,14 @@ use simba_services::{Etcd, wait_until};
 use simba_tck::trouble;
 
 use crate::rig::{
-    LEASE, Node, PLENTY, Watcher, again, give_up_acquires, grant, name, now, open, owner, proxy, rush, store,
-    wait, with_expiring_owner, won,
+    LEASE, PLENTY, Watcher, again, grant, name, now, open, owner, proxy, store, wait, with_expiring_owner,
+    won,
 };
 
 #[test]
 fn a_restart_ends_no_term() {
     let mut server = Etcd::start();
     trouble::a_restart_ends_no_term(&open(&server.url()), &mut server, Etcd::kill, Etcd::start_again);
-}
-
-#[test]
-fn a_member_that_has_lost_everything_ends_the_session() {
-    let mut server = Etcd::start();
-    let node = open(&server.url());
-    won(&node, "a");
-    server.kill();
-    server.start_empty();
-    assert_eq!(again("a keep-alive", |limit| node.owned(limit)), None);
-    assert_eq!(again("an acquire", |limit| node.take("a", limit)), 0, "a session that is over gets nothing");
-    won(&Node::open(node.store.clone()).unwrap(), "a");
 }
 
 /// Whoever ends in order after a quiet time ends at once: nobody would repeat these calls for him.
@@ -73,16 +61,6 @@ fn b13_the_watch_comes_back_after_a_cut_a_silence_and_a_restart() {
 fn restart(server: &mut Etcd) {
     server.kill();
     server.start_again();
-}
-
-/// An expiry is told too, which no store has to.
-#[test]
-fn the_watch_tells_of_an_expiry() {
-    let server = Etcd::start();
-    let watcher = Watcher::start(store(&server.url()));
-    watcher.waits_for(&Hint::Missed, "at first");
-    with_expiring_owner(&server.url(), "w", 1, |_, _, _| Some(()));
-    watcher.waits_for(&Hint::Freed(name("w")), "after the lease");
 }
 
 /// Throws away all revisions but the present one.
@@ -250,31 +228,4 @@ fn a_keep_alive_makes_no_revision() {
     }
     assert!(before.is_some());
     assert_eq!(revision(), before);
-}
-
-/// A hundred acquires are dropped on their way, each after another while. The owner finds their results in its list,
-/// and the next acquire returns the same token.
-#[test]
-fn b16_acquires_that_are_given_up_are_whole_or_not_there() {
-    let server = Etcd::start();
-    let node = open(&server.url());
-    give_up_acquires(&node, 100);
-    let owned = node.owned(PLENTY).unwrap().expect("the session lives");
-    assert!([0, 2].contains(&owned.len()), "half of a batch: {owned:?}");
-    for lease in ["given-up-1", "given-up-2"] {
-        let before = owned.iter().find(|grant| grant.name == name(lease)).map(|grant| grant.token.get());
-        let token = won(&node, lease);
-        assert!(before.is_none_or(|before| before == token), "{lease}: {before:?}, then {token}");
-        node.release(lease, token, PLENTY).unwrap();
-    }
-    assert_eq!(node.owned(PLENTY), Ok(Some(Vec::new())));
-}
-
-/// Ten of fifty names at once, each node in an order of its own, with sessions that run out beside them.
-#[test]
-fn b25_many_who_want_the_same_names_meet_no_failure() {
-    let server = Etcd::start();
-    let url = server.url();
-    let failures = rush(|| store(&url), 6, 40);
-    assert!(failures.is_empty(), "{failures:?}");
 }

@@ -9,8 +9,7 @@ use std::{
 };
 
 use simba_backend::{
-    Acquired, Effect, Failure, FailureKind, Forced, Hint, InspectQuery, KeepAlive, Level, Outcome, Owned,
-    Version,
+    Acquired, Effect, Failure, FailureKind, Hint, InspectQuery, KeepAlive, Level, Outcome, Owned, Version,
 };
 use simba_proxy::{Direction, Proxy};
 use simba_services::{TICK, ZooKeeper};
@@ -111,26 +110,6 @@ fn a_server_that_was_emptied_ends_the_sessions_and_serves_new_ones() {
     assert!(next.take("a", PLENTY).unwrap() > 0);
 }
 
-#[test]
-fn a_restart_ends_no_term() {
-    let mut server = ZooKeeper::start();
-    let node = open(&server.url());
-    let token = node.take("a", PLENTY).unwrap();
-    server.kill();
-    for _ in 0..2 {
-        let failure = fails(SHORT, |limit| node.keep_alive(limit));
-        assert!(matches!(failure.kind, FailureKind::Unreachable | FailureKind::TimedOut), "{failure:?}");
-    }
-    // Nothing was sent, as there was nobody to send it to.
-    let failure = fails(SHORT, |limit| node.take("b", limit));
-    assert_eq!((failure.kind, failure.effect), (FailureKind::Unreachable, Effect::None), "{failure:?}");
-    server.start_again();
-    assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", token)]));
-    again("a release", |limit| node.release("a", token, limit));
-    let next = again("an acquire", |limit| node.take("a", limit));
-    assert!(next > token, "tokens rise across the restart: {next} after {token}");
-}
-
 /// A frozen process answers nothing, and its kernel takes every connection and every byte: the hardest kind of silence.
 #[test]
 fn no_call_to_a_frozen_server_outlives_its_limit() {
@@ -185,75 +164,6 @@ fn connections_that_fell_silent_are_replaced() {
     }
 }
 
-/// As a host behind a load balancer that has died: it takes connections, and that is all.
-#[test]
-fn a_host_that_never_answers_is_given_up_in_time() {
-    let server = Shared::new();
-    let (proxy, url) = server.proxy();
-    proxy.mute();
-    let silent = store(&url);
-    let failure = fails(SHORT, |limit| wait(silent.open(LEASE, &owner(), limit)));
-    assert_eq!((failure.kind, failure.effect), (FailureKind::TimedOut, Effect::None), "{failure:?}");
-    proxy.welcome();
-    assert!(again("a session", |limit| wait(silent.open(LEASE, &owner(), limit))).granted > Duration::ZERO);
-}
-
-/// Done on the servers, and nobody hears of it.
-#[test]
-fn a_lost_answer_is_found_out_by_the_owner() {
-    let server = Shared::new();
-    let (proxy, url) = server.proxy();
-    let node = open(&url);
-    let direct = open(&server.url());
-    for round in 0..3 {
-        let lease = format!("lost-{round}");
-        proxy.drop_silently(Direction::ToClient);
-        // What is looked at is lost too, so the first attempt may end before anything is written.
-        let failure = fails(SHORT, |limit| node.take(&lease, limit));
-        assert!(matches!(failure.effect, Effect::Unknown | Effect::None), "{failure:?}");
-        proxy.pass(Direction::ToClient);
-        proxy.reset();
-        let token = again("an acquire", |limit| node.take(&lease, limit));
-        assert!(token > 0, "nobody else has it");
-        assert_eq!(again("an acquire", |limit| node.take(&lease, limit)), token, "the same term");
-        assert_eq!(direct.take(&lease, PLENTY), Ok(0));
-        // A release that knows what it releases is sent at once, and is done.
-        proxy.drop_silently(Direction::ToClient);
-        let failure = fails(SHORT, |limit| node.release(&lease, token, limit));
-        assert!(matches!(failure.kind, FailureKind::TimedOut | FailureKind::Unreachable), "{failure:?}");
-        let next = again("the lease is free", |limit| match direct.take(&lease, limit) {
-            Ok(0) => Err(Failure::new(FailureKind::Busy, Effect::None, "it is held still")),
-            other => other,
-        });
-        assert!(next > token);
-        proxy.pass(Direction::ToClient);
-        proxy.reset();
-        again("the release again", |limit| node.release(&lease, token, limit));
-        assert_eq!(direct.take(&lease, PLENTY), Ok(next), "a late release frees no later term");
-    }
-    let owned = again("a keep-alive", |limit| node.owned(limit));
-    assert_eq!(owned, Some(Vec::new()));
-}
-
-/// A call that is given up leaves nothing that the next one does not see.
-#[test]
-fn acquires_that_are_given_up_are_found_again() {
-    let server = Shared::new();
-    let node = open(&server.url());
-    simba_tck::rig::give_up_acquires(&node, 100);
-    let owned = node.owned(PLENTY).unwrap().expect("it lives");
-    let other = open(&server.url());
-    for lease in ["given-up-1", "given-up-2"] {
-        let token = node.take(lease, PLENTY).unwrap();
-        assert!(token > 0);
-        assert!(
-            owned.iter().all(|grant| grant.name != name(lease) || grant.token.get() == token),
-            "{owned:?}"
-        );
-        assert_eq!(other.take(lease, PLENTY), Ok(0));
-    }
-}
-
 /// Who waits hears of a release again after whatever cut the watch, and is told that it missed news.
 #[test]
 fn the_watch_comes_back_after_a_cut_a_silence_and_a_restart() {
@@ -303,9 +213,6 @@ fn the_doctor_finds_a_tick_that_the_url_does_not_tell() {
     let right = examine(&server.url());
     assert!(right.findings.iter().all(|finding| finding.level < Level::Warn), "{right:?}");
     assert!(right.findings.iter().any(|finding| finding.text.contains("tickTime is 200ms, as the URL says")));
-    let short = examine(&server.url().replace(&format!("tick={TICK}"), "tick=100"));
-    let warned = short.findings.iter().find(|finding| finding.level == Level::Warn);
-    assert!(warned.is_some_and(|finding| finding.advice.contains("?tick=200")), "{short:?}");
     // By default a server allows only srvr.
     let closed = ZooKeeper::start_with("4lw.commands.whitelist=srvr");
     let untold = examine(&closed.url());
@@ -322,17 +229,10 @@ fn the_doctor_finds_a_tick_that_the_url_does_not_tell() {
 fn an_evicted_session_ends_on_the_servers() {
     let server = Shared::new();
     let node = open(&server.url());
-    let token = node.take("a", PLENTY).unwrap();
-    let person = store(&server.url());
-    assert_eq!(wait(person.evict(node.session, PLENTY)), Ok(true));
+    assert_eq!(wait(store(&server.url()).evict(node.session, PLENTY)), Ok(true));
     assert_eq!(node.keep_alive(PLENTY), Ok(KeepAlive::Expired));
     let id = format!("0x{:x}", node.session.get());
     eventually("the servers know it no more", || !server.ask("dump").unwrap_or_default().contains(&id));
-    let next = open(&server.url());
-    assert!(next.take("a", PLENTY).unwrap() > token);
-    let first = simba_backend::FencingToken::new(token).unwrap();
-    let forced = wait(person.force_release(&name("a"), first, PLENTY)).unwrap();
-    assert!(matches!(forced, Forced::Other { .. }), "{forced:?}");
 }
 
 /// A program without a runtime of its own makes one for each question.

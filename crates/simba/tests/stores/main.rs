@@ -58,6 +58,7 @@ mod machine;
 #[cfg(feature = "mysql")]
 mod mariadb;
 mod observed;
+mod prompt;
 #[cfg(feature = "redis")]
 mod redis;
 mod schedule;
