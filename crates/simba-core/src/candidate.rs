@@ -146,6 +146,7 @@ impl Engine {
                         }
                     }
                 }
+                Outcome::Held(_) if current.is_none() => self.leave_after_refusal(session, name),
                 Outcome::Held(held) => {
                     if let Some(notification) = current
                         && !self.waits_out_reservation(index, &held)
@@ -154,7 +155,6 @@ impl Engine {
                         if let Some(token) = held.token {
                             self.see(index, name, token);
                         }
-                        // The refusal of an earlier attempt is out of date.
                         self.push(Output::Notice(Notice::Refused { name: name.clone(), held }));
                     }
                 }

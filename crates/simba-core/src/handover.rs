@@ -274,6 +274,8 @@ impl Engine {
                     let next = self.calls.next_id();
                     for grant in grants {
                         self.floors.confirm(&grant.name, grant.token, next);
+                        // A candidate may have won this token again, and cannot adopt it. Not every store announces the release.
+                        self.on_freed(&grant.name);
                     }
                 }
             }

@@ -6,8 +6,8 @@
 //! | the store is slow, or has given the lease to others since the last refusal | near the end of that range |
 //! | the store returned how long the owner's session lives | at its end, if that is sooner |
 //! | the store sends no notifications | after a quarter of the time for which it has known the term, if that is sooner |
-//! | the lease is free, but reserved for another waiter | after the reservation, if that is sooner and no queue is moving |
-//! | a release is announced to all | within the spread, and a spread after the node's last attempt |
+//! | the lease is free, but reserved for another waiter | after the reservation, if that is sooner and the queue is not moving |
+//! | a release is announced to all, or was this client's own | within the spread, and a spread after the node's last attempt |
 //! | it is notified in a queue, or admitted by a [turnstile](crate::turnstile) | at once |
 //!
 //! Only the last two are faster than the store's [`min_poll_interval`](simba_backend::Profile::min_poll_interval). A lost notification
@@ -25,11 +25,11 @@
 //!
 //! **Reservations.** The waiter for which a lease is reserved may be dead. The store tells the next one to try after it, but only at the
 //! release: a candidate that joins or starts its watch later hears nothing. So a candidate that finds a reservation retries after it. That
-//! would add load to a busy queue, which needs no such retry. So a client that has recently seen a lease change owners leaves it out.
+//! would add load to a busy queue. So a candidate leaves it out if the lease has changed owners while it had its place and listened.
 
 use alloc::vec::Vec;
 use core::time::Duration;
-use simba_backend::{Held, Hint, LeaseName, Turn};
+use simba_backend::{Held, Hint, LeaseName, SessionId, Turn};
 
 use crate::{
     call::{CallId, Request},
@@ -175,8 +175,7 @@ impl Engine {
         notification: Notification,
         round: &mut Round,
     ) {
-        let may_stall = self.is_reserved(held) && self.now >= self.waiting.moves_until;
-        let (now, waiting) = (self.now, &mut self.waiting);
+        let (now, is_reserved, waiting) = (self.now, self.is_reserved(held), &mut self.waiting);
         let notifies = self.profile.capabilities.broadcast;
         if notifies && !core::mem::replace(&mut waiting.has_watch, true) {
             waiting.actions.push_back(WaitAction::Watch);
@@ -184,13 +183,11 @@ impl Engine {
         let polls = waiting.knows_store && !notifies;
         let waiter = waiting.waiters.entry(index).or_default();
         let has_moved = waiter.term.take_if(|term| term.token != held.token).is_some();
+        let had_place = core::mem::replace(&mut waiter.has_place, notification == Notification::Nothing);
+        let may_stall = is_reserved && !(had_place && has_moved);
         let term = waiter.term.get_or_insert(ForeignTerm { token: held.token, since: now, stalled: None });
         let (since, stalled) = (term.since, may_stall.then(|| *term.stalled.get_or_insert(now)));
         let is_admitted = waiter.visits.is_admitted(now);
-        if has_moved {
-            // Longer than the normal retry, so that the next refusal extends it.
-            waiting.moves_until = now.saturating_add(self.timing.renew().saturating_mul(2));
-        }
 
         let visit_ends = if has_moved { self.on_overtaken(index) } else { None };
         let own = visit_ends.unwrap_or_else(|| {
@@ -268,6 +265,19 @@ impl Engine {
         }
     }
 
+    /// The store has refused an attempt whose candidate has stopped, and may have given it a place. Another candidate inherits that.
+    pub(crate) fn leave_after_refusal(&mut self, session: SessionId, name: &LeaseName) {
+        let inherits = |index: u32| match self.waiting.waiters.get(&index) {
+            Some(waiter) if waiter.wait == Wait::Once => false,
+            Some(waiter) if waiter.term.is_some() => true,
+            _ => matches!(self.elections.get(index).map(|e| e.phase()), Some(Phase::Attempting(_))),
+        };
+        let may_be_queued = self.profile.keeps_queues && self.is_current(session) && self.closing.is_none();
+        if may_be_queued && !self.elections.by_name(name).is_some_and(inherits) {
+            self.waiting.actions.push_back(WaitAction::LeaveQueue { session, name: name.clone() });
+        }
+    }
+
     /// The election stops waiting, and leaves the queue and the turnstile. Returns how it waited.
     pub(crate) fn stop_waiting(&mut self, index: u32) -> Wait {
         let Some(waiter) = self.waiting.waiters.remove(&index) else { return Wait::Standby };
@@ -289,11 +299,7 @@ impl Engine {
 impl Engine {
     pub(crate) fn on_hint(&mut self, hint: &Hint) {
         match hint {
-            Hint::Freed(name) => {
-                if let Some(index) = self.elections.by_name(name) {
-                    self.hint_election(index);
-                }
-            }
+            Hint::Freed(name) => self.on_freed(name),
             Hint::Missed => {
                 for index in self.elections.in_any_order() {
                     self.hint_election(index);
@@ -302,7 +308,21 @@ impl Engine {
         }
     }
 
+    pub(crate) fn on_freed(&mut self, name: &LeaseName) {
+        if let Some(index) = self.elections.by_name(name) {
+            self.hint_election(index);
+        }
+    }
+
+    /// A notified candidate cannot rely on its place: its watch has just begun, or the store has taken it out of the queue.
+    fn doubt_place(&mut self, index: u32) {
+        if let Some(waiter) = self.waiting.waiters.get_mut(&index) {
+            waiter.has_place = false;
+        }
+    }
+
     fn hint_election(&mut self, index: u32) {
+        self.doubt_place(index);
         if self.elections.get(index).is_some_and(|e| e.regressed) {
             return;
         }
@@ -337,6 +357,7 @@ impl Engine {
             return true;
         }
         let Some(index) = self.elections.by_name(&turn.name) else { return false };
+        self.doubt_place(index);
         let Some(election) = self.elections.get(index).filter(|e| !e.regressed) else { return false };
         let turn_at = self.now.saturating_add(turn.after);
         match *election.phase() {

@@ -69,14 +69,14 @@ pub(crate) struct Waiting {
     /// When the last acquire call went out, and when candidates try that have heard of a release.
     pub(crate) last_attempt: Option<Instant>,
     pub(crate) hinted_at: Option<Instant>,
-    /// Until when the queues count as moving, because a candidate has seen a lease change owners.
-    pub(crate) moves_until: Instant,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Waiter {
     pub(crate) wait: Wait,
     pub(crate) term: Option<ForeignTerm>,
+    /// Whether it was refused, and has had no notification since.
+    pub(crate) has_place: bool,
     /// How often a single attempt has been repeated for a reserved lease.
     pub(crate) rechecks: u8,
     pub(crate) visits: Visits,

@@ -281,28 +281,54 @@ fn a_waiter_retries_after_a_reservation_and_ever_less_often_if_it_lasts() {
     }
 }
 
-/// A keyed lock has no token while it is free.
+/// The store has told the second in the queue, unless this candidate is new there or has not listened.
 #[test]
 fn reservations_cause_no_retries_while_the_queue_moves() {
     let mut rig = queueing();
-    rig.start("job");
+    let election = rig.start("job");
     refuse_with(&mut rig, &owned(1));
-    retry(&mut rig);
-    refuse_with(&mut rig, &Held::default());
-    assert_retries_after(&rig, 110);
     for term in 2..6 {
         retry(&mut rig);
         refuse(&mut rig, term);
         assert!(pause(&rig) >= 2_500, "{}", pause(&rig));
     }
-    for _ in 0..5 {
-        retry(&mut rig);
-        refuse_with(&mut rig, &owned(6));
-    }
-    // The queue has stood still since.
+    rig.engine.handle_hint(rig.now(), &Hint::Missed);
     retry(&mut rig);
     refuse(&mut rig, 6);
     assert_retries_after(&rig, 110);
+    rig.stop(election);
+    rig.start("job");
+    refuse(&mut rig, 7);
+    assert_retries_after(&rig, 110);
+}
+
+#[test]
+fn a_candidate_that_stops_during_its_first_attempt_leaves_the_queue_unless_another_inherits_its_place() {
+    for inherits in [false, true] {
+        let mut rig = queueing();
+        let election = rig.start("job");
+        rig.stop(election);
+        if inherits {
+            rig.start("job");
+        }
+        refuse_with(&mut rig, &owned(1));
+        let leaves = rig.actions.iter().any(|action| matches!(action, WaitAction::LeaveQueue { .. }));
+        assert_eq!(leaves, !inherits);
+    }
+}
+
+/// Both attempts get the same token, which the engine releases for the first.
+#[test]
+fn a_candidate_tries_again_after_the_release_of_a_cancelled_attempt() {
+    let mut rig = polling();
+    let cancelled = rig.start("job");
+    rig.stop(cancelled);
+    rig.start("job");
+    for _ in 0..2 {
+        rig.win_call(rig.calls[0].0, 1);
+    }
+    rig.released(rig.release());
+    assert!(pause(&rig) <= 4, "{}", pause(&rig));
 }
 
 #[test]
