@@ -163,9 +163,8 @@ impl Store {
             None => Some(FencingToken::FIRST),
         };
         let kept_for = self.queues.kept_for(now, name).filter(|notified| *notified != session);
-        if let Some(notified) = kept_for.filter(|notified| self.live(now, *notified)) {
-            let holder = self.sessions.get(&notified).map(|record| Arc::clone(&record.owner));
-            return Outcome::Held(Held { holder, token: found.map(|(_, token)| token), remaining: None });
+        if kept_for.is_some_and(|notified| self.live(now, notified)) {
+            return Outcome::Held(Held { token: found.map(|(_, token)| token), ..Held::default() });
         }
         // After 2^63 terms a name has no tokens left, and nobody gets the lease any more.
         let token = if name.is_keyed() { self.draw(name) } else { token };
