@@ -9,7 +9,7 @@ use std::{
     future::Future,
     sync::{
         Arc, Mutex, Weak,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -63,6 +63,8 @@ pub(crate) struct Shared {
     pub(crate) semaphores: Mutex<HashMap<SemaphoreKey, Weak<dyn Any + Send + Sync>>>,
     /// The preemptible semaphores in use.
     pub(super) standbys: Mutex<Vec<Weak<LeaseName>>>,
+    /// The seed of the next search for a permit.
+    pub(crate) seeds: AtomicU64,
     pub(crate) counters: Counters,
     pub(crate) renewals: Renewals,
     pub(crate) ended: EndedTerms,

@@ -121,6 +121,7 @@ impl Driver {
             locks: Locks::default(),
             semaphores: Mutex::default(),
             standbys: Mutex::default(),
+            seeds: seed.into(),
             counters: Counters::default(),
             renewals: Renewals::default(),
             ended: EndedTerms::default(),

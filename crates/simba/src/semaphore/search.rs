@@ -8,7 +8,6 @@ use simba_core::{
 };
 use std::{
     future::pending,
-    hash::{BuildHasher, RandomState},
     sync::{Arc, Mutex, atomic::Ordering::Relaxed},
     time::Duration,
 };
@@ -114,7 +113,7 @@ impl Slots {
     }
 
     fn search(&self, waits: bool) -> Search {
-        Search::new(self.count, waits, *lock(&self.drained), RandomState::new().hash_one(&self.name))
+        Search::new(self.count, waits, *lock(&self.drained), self.client.shared().seeds.fetch_add(1, Relaxed))
     }
 
     async fn within<T>(&self, limit: Option<Duration>, future: impl Future<Output = T>) -> Option<T> {
