@@ -36,6 +36,7 @@ impl World {
                     | Event::Limit { .. }
                     | Event::Hint { .. }
                     | Event::Called { .. }
+                    | Event::Admission { .. }
                     | Event::Leave { .. }
                     | Event::WorkExit { .. }
                     | Event::Refuse { .. }

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use simba_backend::{Failure, LeaseName, Turn};
+use simba_backend::{Failure, LeaseName};
 use simba_core::{CallId, ElectionId, Engine, Output, Reply, RevokeReason, Term, TermId, Ticket, Timing};
 
 use crate::{
@@ -234,9 +234,9 @@ impl Oracle {
     }
 
     /// The engine has taken a call from a queue.
-    pub(crate) fn called(&mut self, node: usize, turn: &Turn) {
+    pub(crate) fn follow(&mut self, node: usize, event: impl FnOnce(&mut Ledger)) {
         if let Some(watch) = &mut self.nodes[node] {
-            watch.ledger.called(turn);
+            event(&mut watch.ledger);
         }
     }
 

@@ -47,6 +47,8 @@ reach! {
     TookItsTurn,
     /// A client was called that did not want the lease any more.
     TurnDeclined,
+    /// The candidate of a contended lock waited at the turnstile.
+    TurnstileEntered,
     /// Several calls of an engine went out as one, and each got its answer.
     JointCall,
     /// A late answer came after the driver had reported a failure.

@@ -64,7 +64,7 @@ impl SimStore {
             cap: (options.cap_ms > 0 && options.kind() == Kind::Alone)
                 .then(|| Duration::from_millis(options.cap_ms)),
             humble: options.humble,
-            queues: options.queues > 0 && options.kind() == Kind::Alone,
+            queues: options.profile().keeps_queues,
             ids,
             owner: Arc::new(owner),
         }

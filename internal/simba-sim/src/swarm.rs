@@ -409,6 +409,14 @@ impl Options {
         Regime::ALL.get(number).copied().unwrap_or(Regime::Sound)
     }
 
+    /// What the engines know of the store. One that loses all notifications is polled, and has a turnstile.
+    pub(crate) fn profile(&self) -> simba_backend::Profile {
+        let mut profile = simba_backend::Profile::default();
+        profile.keeps_queues = self.queues > 0 && self.kind() == Kind::Alone;
+        profile.capabilities.broadcast = profile.keeps_queues || self.hints_lost < 1_000;
+        profile
+    }
+
     pub(crate) const fn kind(&self) -> Kind {
         match self.store {
             1 => Kind::ZooKeeper,

@@ -141,7 +141,14 @@ pub(crate) enum Event {
         boot: u32,
         turn: Turn,
     },
-    /// A node that was called in vain leaves the queue.
+    /// The outcome of a visit to the turnstile.
+    Admission {
+        node: usize,
+        boot: u32,
+        election: simba_core::ElectionId,
+        visit: simba_core::Visit,
+    },
+    /// A node that no longer waits leaves the queue.
     Leave {
         session: SessionId,
         name: LeaseName,
@@ -429,6 +436,11 @@ impl World {
                     self.turn(node, Input::Turn(turn));
                 }
             }
+            Event::Admission { node, boot, election, visit } => {
+                if self.nodes[node].boot == boot {
+                    self.turn(node, Input::Admission(election, visit));
+                }
+            }
             Event::Leave { session, name } => {
                 let (_, now) = self.store.now(self.at);
                 self.store.store.leave_queues(now, session, &[name]);
@@ -475,6 +487,7 @@ impl World {
             | Event::Limit { node, .. }
             | Event::Hint { node, .. }
             | Event::Called { node, .. }
+            | Event::Admission { node, .. }
             | Event::WorkExit { node, .. }
             | Event::Refuse { node, .. }
             | Event::Write { node, .. }

@@ -72,6 +72,12 @@ fn main() -> ExitCode {
         "all" => everything(&mut report, &root),
         "tidy" => report.check("tidy", tidy::run),
         "size" => return size::run(rest.first().map(String::as_str)),
+        "sim" if rest.first().is_some_and(|word| word == "client") => {
+            let test = ["test", "-q", "--profile=sim", "-p", "simba-sim", "--test=client", "clients_are"];
+            let mut command = cargo(&[&test[..], &["--", "--nocapture"]].concat());
+            command.env("SIMBA_SEEDS", rest.get(1).map_or("0..10000", String::as_str));
+            report.run("simulation", command);
+        }
         "sim" => report.run("simulation", simulator(if rest.is_empty() { vec!["run".into()] } else { rest })),
         "contention" => {
             let mut command =

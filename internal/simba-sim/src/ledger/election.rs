@@ -24,6 +24,9 @@ pub(crate) struct Election {
     early: [Option<u64>; 2],
     /// When it tries again, if the attempt under way is refused: it was called since.
     called: Option<u64>,
+    /// The pauses that are left to a single attempt that finds the lease reserved, in milliseconds.
+    rechecks: &'static [u64],
+    all_rechecks: &'static [u64],
     pub(crate) progress_timeout: Option<u64>,
     /// The start of the present term, or its last progress.
     progressed: u64,
@@ -107,6 +110,8 @@ impl Ledger {
             cool_until: 0,
             early: [None; 2],
             called: None,
+            rechecks: &[],
+            all_rechecks: &[],
             progress_timeout: None,
             progressed: 0,
         });
@@ -149,7 +154,10 @@ impl Ledger {
             State::Drain { until: present, .. } | State::Cool { until: present } => {
                 *present = (*present).max(until);
             }
-            State::Idle { .. } | State::Attempt(_) | State::Won(_) => election.state = State::Cool { until },
+            State::Idle { .. } | State::Attempt(_) | State::Won(_) => {
+                election.state = State::Cool { until };
+                election.rechecks = election.all_rechecks;
+            }
         }
         self.due.finished.extend(ticket);
     }
@@ -310,6 +318,35 @@ impl Ledger {
         }
     }
 
+    pub(crate) fn outlasts_reservations(&mut self, name: usize, repeats: bool) {
+        if let Some(election) = self.elections[name].as_mut().filter(|_| repeats) {
+            (election.rechecks, election.all_rechecks) = (&[10, 140], &[10, 140]);
+        }
+    }
+
+    /// A candidate at the turnstile makes no normal retry.
+    pub(crate) fn visits(&mut self, id: ElectionId, wait: u64) {
+        for election in self.elections.iter_mut().flatten().filter(|election| election.id == id) {
+            if let State::Idle { try_by: Some(by) } = &mut election.state {
+                *by = self.now + wait + wait / 4;
+            }
+        }
+    }
+
+    /// An admission is no hint, so no spread limits the attempt after it.
+    pub(crate) fn admitted(&mut self, id: ElectionId) {
+        self.elections.iter_mut().flatten().filter(|e| e.id == id).for_each(|e| e.early = [None; 2]);
+    }
+
+    /// Returns whether a single attempt is repeated for a reserved lease. No spread limits any retry after a reservation.
+    fn reserved(&mut self, name: usize) -> bool {
+        let Some(election) = &mut self.elections[name] else { return false };
+        election.early = [None; 2];
+        let Some(pause) = election.rechecks.split_off_first() else { return false };
+        election.state = State::Idle { try_by: Some(self.now + pause * 1_000_000) };
+        true
+    }
+
     /// A refusal is older than the call that came after its attempt.
     fn refused_before_call(&mut self, name: usize) {
         let Some(election) = &mut self.elections[name] else { return };
@@ -356,7 +393,7 @@ impl Ledger {
             let token = match outcome {
                 Outcome::Won { token } => *token,
                 Outcome::Held(held) => {
-                    if current {
+                    if current && !(held.remaining.is_none() && self.reserved(name)) {
                         self.refused_before_call(name);
                         let below = held.token.is_some() && held.token < self.highest[name];
                         self.due.regressed += u32::from(below);

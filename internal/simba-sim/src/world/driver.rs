@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use simba_core::{Engine, Instant, Notice, Output, StartOptions, TermId, batch::Call};
+use simba_backend::{Hint, LeaseName, SessionId};
+use simba_core::{
+    Engine, Instant, Notice, Output, StartOptions, TermId, Visit, Wait, WaitAction, batch::Call,
+};
 
 use super::{Event, World};
 use crate::{
@@ -47,12 +50,15 @@ impl World {
             Input::Hint(hint) => engine.handle_hint(now, &hint),
             Input::Turn(turn) => {
                 if engine.handle_turn(now, &turn) {
-                    self.oracle.called(node, &turn);
-                } else if !self.is_lost(self.options.lost_out) && self.nodes[node].cannot_send == 0 {
+                    self.oracle.follow(node, |ledger| ledger.called(&turn));
+                } else {
                     self.oracle.reach.hit(Point::TurnDeclined);
-                    let after = self.delay();
-                    self.plan(after, Event::Leave { session: turn.session, name: turn.name });
+                    self.leave_queue(node, turn.session, turn.name);
                 }
+            }
+            Input::Admission(election, visit) => {
+                self.oracle.follow(node, |ledger| ledger.admitted(election));
+                engine.handle_admission(now, election, visit);
             }
             Input::WorkExited(term) => {
                 self.oracle.work_exited(node, term);
@@ -78,6 +84,10 @@ impl World {
             self.oracle.output(node, self.at, &self.clocks, &output);
             self.carry_out(node, now, output);
         }
+        while let Some(action) = engine.poll_wait() {
+            self.trace(|| format!("n{node}   {action:?}"));
+            self.wait(node, action);
+        }
         while let Some(Call { id, request, patience }) = self.nodes[node].batches.next_call(now) {
             self.send(node, id, request, crate::nanos(patience));
         }
@@ -86,6 +96,35 @@ impl World {
         self.nodes[node].closed = engine.is_closed();
         self.nodes[node].engine = Some(engine);
         self.plan_wake(node);
+    }
+
+    fn leave_queue(&mut self, node: usize, session: SessionId, name: LeaseName) {
+        if !self.is_lost(self.options.lost_out) && self.nodes[node].cannot_send == 0 {
+            let after = self.delay();
+            self.plan(after, Event::Leave { session, name });
+        }
+    }
+
+    fn wait(&mut self, node: usize, action: WaitAction) {
+        match action {
+            WaitAction::Watch => {
+                let after = self.delay();
+                self.plan(after, Event::Hint { node, hint: Hint::Missed });
+            }
+            WaitAction::LeaveQueue { session, name } if self.options.profile().keeps_queues => {
+                self.leave_queue(node, session, name);
+            }
+            // Safety may not depend on the turnstile, so its outcomes are random.
+            WaitAction::EnterTurnstile { election, wait, .. } => {
+                self.oracle.reach.hit(Point::TurnstileEntered);
+                self.oracle.follow(node, |ledger| ledger.visits(election, crate::nanos(wait)));
+                let admitted = Visit::Admitted { has_waited: self.rng.chance(800) };
+                let visit = self.rng.pick(&[admitted, admitted, Visit::Missed, Visit::Failed]);
+                let (after, boot) = (self.rng.below(self.options.renew() / 2), self.nodes[node].boot);
+                self.plan(after, Event::Admission { node, boot, election, visit });
+            }
+            _ => {}
+        }
     }
 
     fn plan_wake(&mut self, node: usize) {
@@ -123,6 +162,13 @@ impl World {
             Command::Start { name, work } => {
                 let started = engine.start(now, self.names[name].clone(), StartOptions { work }).ok();
                 self.oracle.start(node, name, work, started);
+                if let Some(election) = started.filter(|_| self.options.lock_us > 0) {
+                    let wait =
+                        self.rng.pick(&[Wait::Standby, Wait::Once, Wait::Lock { until: Instant::MAX }]);
+                    let repeats = wait == Wait::Once && self.options.profile().keeps_queues;
+                    self.oracle.follow(node, |ledger| ledger.outlasts_reservations(name, repeats));
+                    engine.set_wait(election, wait);
+                }
                 if let Some(election) = started.filter(|_| self.options.progress_ms > 0) {
                     engine.set_progress_timeout(election, Duration::from_millis(self.options.progress_ms));
                     self.oracle.progress_timeout(node, name, self.options.progress_ms * 1_000_000);
@@ -181,7 +227,9 @@ impl World {
     pub(crate) fn boot(&mut self, node: usize) {
         let Some(timing) = self.options.timing() else { return };
         let shown = self.clocks[node].read(self.at);
-        let engine = Engine::new(timing, self.rng.next(), Instant::from_nanos(shown));
+        let profile = self.options.profile();
+        let engine = Engine::new(timing, self.rng.next(), Instant::from_nanos(shown))
+            .with_store(&profile, !profile.capabilities.broadcast);
         let state = &mut self.nodes[node];
         state.die();
         if self.options.lock_us > 0 && node % 2 == 1 {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use simba_backend::{Failure, Hint, Turn};
-use simba_core::{CallId, ElectionId, Engine, Reply, Term, TermId, batch::Batches};
+use simba_core::{CallId, ElectionId, Engine, Reply, Term, TermId, Visit, batch::Batches};
 use simba_store::Pace;
 
 use super::{Event, Member, Runner};
@@ -15,6 +15,7 @@ pub(crate) enum Input {
     Reply(CallId, Result<Reply, Failure>),
     Hint(Hint),
     Turn(Turn),
+    Admission(ElectionId, Visit),
     WorkExited(TermId),
     Refused(TermId),
     /// Several commands that are due together.

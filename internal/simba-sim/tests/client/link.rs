@@ -1,0 +1,426 @@
+//! The memory store behind a network that delays, loses and reorders calls, replies and notifications.
+
+use std::{fmt, future::pending, sync::Arc, time::Duration};
+
+use simba::{Builder, Simba};
+use simba_backend::{
+    Acquired, Admission, Backend, BoxFuture, Capabilities, Claim, Claimed, Effect, Examination, Expiry,
+    Failure, FailureKind, FencingToken, Forced, Grant, GuardedClaim, Hint, HintSink, IfRecords, InspectQuery,
+    Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner, PlannedInstant, Profile, RecordPage,
+    RecordQuery, RecordVersion, RecordWrite, Released, Repeat, SessionId, Turnstile, Version,
+};
+use tokio::{
+    sync::{Mutex, mpsc, oneshot},
+    time::{sleep, timeout},
+};
+
+use crate::site::{LEASE, Node, Notification, RENEW, Setup, Site, State, Wakes, ms};
+
+/// How long a failed call may have consequences: a session that its node has given up expires, and its waiters make a normal retry.
+pub(crate) const RECOVERY: u64 = LEASE + RENEW;
+
+/// How long the server lets a silent client stay in a turnstile.
+pub(crate) const QUIET: u64 = 1_000;
+
+/// The round trips before a watch begins.
+pub(crate) const LOGIN: u64 = 2;
+
+type Reply<T> = Result<T, Failure>;
+
+/// One node's access to the store.
+#[derive(Clone)]
+pub(crate) struct Link {
+    site: Site,
+    setup: Setup,
+    node: usize,
+    connection: Arc<Mutex<()>>,
+}
+
+impl Site {
+    /// Adds a node, and returns its number.
+    pub(crate) fn add_node(&self) -> (usize, Builder) {
+        let mut state = self.state();
+        let node = state.nodes.len();
+        state.nodes.push(Node::default());
+        let link = Link { site: self.clone(), setup: state.setup, node, connection: Arc::default() };
+        let builder = Simba::builder(link).node(format!("n{node}")).seed(state.rng.next()).drainable(false);
+        (node, builder.clock(Arc::new(self.time)).ambient_runtime())
+    }
+}
+
+impl State {
+    fn is_struck(&mut self, node: usize) -> bool {
+        self.now < self.nodes[node].cut_until || self.rng.chance(self.fault_rate)
+    }
+
+    fn notify(&mut self, node: usize, notification: Notification) {
+        if self.nodes[node].watch.is_none() {
+            return;
+        }
+        if !self.is_struck(node) {
+            let at = self.now + self.delay();
+            self.nodes[node].watch.take_if(|watch| watch.send((at, notification)).is_err());
+        } else if self.rng.chance(700) {
+            // The normal retry makes up for it.
+            self.fault(node, "lost notification", RENEW + 2 * self.setup.round_trip());
+        } else {
+            self.fault(node, "broken watch", RECOVERY);
+            self.nodes[node].watch = None;
+        }
+    }
+
+    fn execute<T: fmt::Debug>(
+        &mut self,
+        node: usize,
+        what: &'static str,
+        act: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let now = self.nanos();
+        self.store.tell_time(now);
+        let reply = act(self);
+        self.log(format_args!("n{node} {what} -> {reply:?}"));
+        self.count(what);
+        self.follow_store();
+        for turn in self.store.take_turns() {
+            self.notified(&turn);
+            self.notify(self.node_of(turn.session), Notification::Turn(turn));
+        }
+        for name in self.store.take_freed() {
+            for node in 0..if self.setup.wakes == Wakes::QueuesAlone { 0 } else { self.nodes.len() } {
+                self.notify(node, Notification::Hint(Hint::Freed(name.clone())));
+            }
+        }
+        reply
+    }
+}
+
+fn broken(effect: Effect) -> Failure {
+    Failure::new(FailureKind::Unreachable, effect, "the connection is broken")
+}
+
+impl Link {
+    /// A message travels. A dead node neither sends nor receives one.
+    async fn travel(&self) {
+        let delay = self.site.state().delay();
+        self.die_if_dead().await;
+        sleep(ms(delay)).await;
+    }
+
+    async fn die_if_dead(&self) {
+        if self.site.state().nodes[self.node].is_dead {
+            pending::<()>().await;
+        }
+    }
+
+    async fn call<T: fmt::Debug + Send + 'static>(
+        &self,
+        what: &'static str,
+        leases: usize,
+        act: impl FnOnce(&mut State) -> T + Send + 'static,
+    ) -> Reply<T> {
+        self.die_if_dead().await;
+        self.site.state().count("call");
+        let is_serial = self.setup.is_serial && leases > 0;
+        let _connection = if is_serial { Some(self.connection.lock().await) } else { None };
+        if self.site.state().is_struck(self.node) {
+            return self.fail(what, act).await;
+        }
+        if self.setup.reads_first && what == "acquire" {
+            sleep(ms(self.setup.round_trip())).await;
+        }
+        self.travel().await;
+        let (per_call, per_lease) = self.setup.service;
+        if !per_call.is_zero() {
+            let wait = {
+                let state = &mut *self.site.state();
+                let time = per_call + per_lease * u32::try_from(leases).unwrap();
+                state.busy_until = state.busy_until.max(ms(state.now)) + time;
+                state.busy_until - ms(state.now)
+            };
+            sleep(wait).await;
+        }
+        let reply = self.site.state().execute(self.node, what, act);
+        self.travel().await;
+        self.die_if_dead().await;
+        self.site.state().count("reply");
+        Ok(reply)
+    }
+
+    /// The store executes a late request even if its caller has given up.
+    async fn fail<T: fmt::Debug + Send + 'static>(
+        &self,
+        what: &'static str,
+        act: impl FnOnce(&mut State) -> T + Send + 'static,
+    ) -> Reply<T> {
+        let (fault, there, back) = {
+            let state = &mut *self.site.state();
+            let is_cut = state.now < state.nodes[self.node].cut_until;
+            let faults =
+                ["lost request", "refused request", "lost reply", "broken reply", "late call", "late call"];
+            let fault = state.rng.pick(&faults[..if is_cut { 3 } else { 6 }]);
+            let [there, back] = [(); 2].map(|()| {
+                let most = state.rng.pick(&[1, 8 * self.setup.round_trip(), 2 * RENEW]);
+                state.delay() + state.rng.below(most)
+            });
+            state.fault(self.node, fault, there + RECOVERY);
+            (fault, there, back)
+        };
+        match fault {
+            "lost request" => return pending().await,
+            "refused request" => return Err(broken(Effect::None)),
+            _ => {}
+        }
+        let (site, node) = (self.site.clone(), self.node);
+        let executed = tokio::spawn(async move {
+            sleep(ms(there)).await;
+            site.state().execute(node, what, act)
+        });
+        if fault == "lost reply" {
+            return pending().await;
+        }
+        sleep(ms(back)).await;
+        let reply =
+            if fault == "broken reply" { Err(broken(Effect::Unknown)) } else { Ok(executed.await.unwrap()) };
+        self.die_if_dead().await;
+        reply
+    }
+
+    /// A call that needs nothing but the store and its time.
+    async fn plain<T: fmt::Debug + Send + 'static>(
+        &self,
+        what: &'static str,
+        act: impl FnOnce(&mut simba_memory::Store, u64) -> T + Send + 'static,
+    ) -> Reply<T> {
+        self.call(what, 0, |state| act(&mut state.store, state.now * 1_000_000)).await
+    }
+}
+
+impl fmt::Debug for Link {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Link({})", self.node)
+    }
+}
+
+impl Backend for Link {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities { broadcast: !self.setup.polls(), ..Capabilities::default() }
+    }
+
+    fn profile(&self) -> Profile {
+        let mut profile = self.setup.profile;
+        (profile.capabilities, profile.keeps_queues) = (self.capabilities(), self.setup.keeps_queues());
+        (profile.keyed_locks, profile.raises_tokens) = (true, true);
+        profile
+    }
+
+    fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
+        (self.setup.wakes == Wakes::Turnstile).then(|| Arc::new(self.clone()) as _)
+    }
+
+    async fn open(&self, lease: Duration, owner: &Owner, _: Duration) -> Reply<Opened> {
+        let (node, owner) = (self.node, Arc::new(owner.clone()));
+        let open = move |state: &mut State| {
+            let session = SessionId::new(state.sessions.len() as u128);
+            state.sessions.push(node);
+            state.store.open(state.nanos(), session, lease, owner)
+        };
+        self.call("open", 0, open).await
+    }
+
+    async fn keep_alive(&self, session: SessionId, known: Option<Version>, _: Duration) -> Reply<KeepAlive> {
+        self.plain("keep-alive", move |store, now| store.keep_alive(now, session, known)).await
+    }
+
+    async fn acquire(&self, session: SessionId, names: &[LeaseName], limit: Duration) -> Reply<Acquired> {
+        self.acquire_or_queue(session, names, names, limit).await
+    }
+
+    async fn acquire_or_queue(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        once: &[LeaseName],
+        _: Duration,
+    ) -> Reply<Acquired> {
+        let (node, setup, leases, names, once) =
+            (self.node, self.setup, names.len(), names.to_vec(), once.to_vec());
+        let acquire = move |state: &mut State| {
+            state.log(format_args!("n{node} asks for {names:?}, once for {once:?}"));
+            let joins = |name: &LeaseName| setup.keeps_queues() && !once.contains(name);
+            let mut reply = state.store.acquire_or_queue(state.nanos(), session, &names, joins);
+            let Acquired::Judged { outcomes, .. } = &mut reply else { return reply };
+            for (name, outcome) in names.iter().zip(outcomes) {
+                state.attempted(node, name, !once.contains(name), outcome);
+                if let Outcome::Held(held) = outcome
+                    && setup.profile.expiry == Expiry::Observed
+                {
+                    // The owner looks alive until it has missed a renewal.
+                    held.remaining.take_if(|remaining| *remaining > ms(LEASE - RENEW * 3 / 2));
+                }
+            }
+            reply
+        };
+        self.call("acquire", leases, acquire).await
+    }
+
+    async fn leave_queues(&self, session: SessionId, names: &[LeaseName], _: Duration) -> Reply<()> {
+        let (node, leases, names) = (self.node, names.len(), names.to_vec());
+        let leave = move |state: &mut State| {
+            state.store.leave_queues(state.nanos(), session, &names);
+            names.iter().for_each(|name| state.set_place(node, name, None));
+            names
+        };
+        self.call("leave", leases, leave).await.map(drop)
+    }
+
+    async fn release(&self, session: SessionId, grants: &[Grant], _: Duration) -> Reply<Released> {
+        let (leases, grants) = (grants.len(), grants.to_vec());
+        let release = move |state: &mut State| (state.store.release(state.nanos(), session, &grants), grants);
+        Ok(self.call("release", leases, release).await?.0)
+    }
+
+    async fn close(&self, session: SessionId, _: Duration) -> Reply<()> {
+        self.plain("close", move |store, _| store.close(session)).await
+    }
+
+    async fn inspect(&self, query: &InspectQuery, _: Duration) -> Reply<Inspection> {
+        let query = query.clone();
+        self.plain("list", move |store, now| store.inspect(now, &query)).await
+    }
+
+    async fn force_release(&self, _: &LeaseName, _: FencingToken, _: Duration) -> Reply<Forced> {
+        unreachable!("a world has no operator")
+    }
+
+    async fn evict(&self, _: SessionId, _: Duration) -> Reply<bool> {
+        unreachable!("a world has no operator")
+    }
+
+    async fn raise_token(&self, name: &LeaseName, above: FencingToken, _: Duration) -> Reply<FencingToken> {
+        self.site.state().violate(format!("tokens: n{} reports a low token of {name}", self.node));
+        Ok(above)
+    }
+
+    async fn claim(
+        &self,
+        session: SessionId,
+        grant: &Grant,
+        planned: PlannedInstant,
+        repeat: Repeat,
+        _: Duration,
+    ) -> Reply<Claimed> {
+        let grant = grant.clone();
+        self.plain("claim", move |store, now| store.claim(now, session, &grant, planned, repeat)).await
+    }
+
+    async fn claim_unless(
+        &self,
+        session: SessionId,
+        claim: &GuardedClaim,
+        _: Duration,
+    ) -> Reply<IfRecords<Option<Claimed>>> {
+        let claim = claim.clone();
+        self.plain("claim", move |store, now| Ok(store.claim_unless(now, session, &claim))).await
+    }
+
+    async fn finish(&self, grant: &Grant, planned: PlannedInstant, _: Duration) -> Reply<bool> {
+        let grant = grant.clone();
+        self.plain("finish", move |store, _| store.finish(&grant, planned)).await
+    }
+
+    async fn last_claim(&self, name: &LeaseName, _: Duration) -> Reply<Option<Claim>> {
+        let name = name.clone();
+        self.plain("last claim", move |store, _| store.last_claim(&name)).await
+    }
+
+    async fn read_records(&self, query: &RecordQuery, _: Duration) -> Reply<IfRecords<RecordPage>> {
+        let query = query.clone();
+        self.plain("read", move |store, _| Ok(store.records().read(&query))).await
+    }
+
+    async fn write_record(
+        &self,
+        write: &RecordWrite,
+        _: Duration,
+    ) -> Reply<IfRecords<Option<RecordVersion>>> {
+        let write = write.clone();
+        self.plain("write", move |store, _| Ok(store.records().write(&write))).await
+    }
+
+    async fn examine(&self, _: Duration) -> Examination {
+        Examination::default()
+    }
+
+    async fn watch(&self, sink: HintSink) -> Failure {
+        sleep(ms(LOGIN * self.setup.round_trip())).await;
+        let (node, (sender, mut notifications)) = (self.node, mpsc::unbounded_channel());
+        {
+            let state = &mut *self.site.state();
+            state.nodes[node].watch = Some(sender);
+            state.notify(node, Notification::Hint(Hint::Missed));
+        }
+        while let Some((at, notification)) = notifications.recv().await {
+            self.site.time.sleep_until(at).await;
+            self.die_if_dead().await;
+            let state = &mut *self.site.state();
+            state.log(format_args!("n{node} hears {notification:?}"));
+            state.count(match &notification {
+                Notification::Hint(Hint::Missed) => "watch",
+                Notification::Hint(Hint::Freed(_)) => "broadcast",
+                Notification::Turn(turn) if turn.after.is_zero() => "turn",
+                Notification::Turn(_) => "next turn",
+            });
+            match notification {
+                Notification::Hint(hint) => sink.send(hint),
+                Notification::Turn(turn) => sink.call(turn),
+            }
+        }
+        broken(Effect::None)
+    }
+}
+
+/// As MySQL's, which waits whole seconds.
+impl Turnstile for Link {
+    fn enter<'a>(&'a self, name: &'a LeaseName, wait: Duration) -> BoxFuture<'a, Reply<Option<Admission>>> {
+        Box::pin(async move {
+            let (node, lease, wait) = (self.node, name.clone(), Duration::from_secs(wait.as_secs()));
+            if wait.is_zero() {
+                return Ok(None);
+            }
+            // The server may have no connection to spare. That must cost no time, so it is no fault.
+            if self.site.state().rng.chance(100) {
+                self.site.state().count("failed turnstile");
+                return Err(broken(Effect::None));
+            }
+            self.travel().await;
+            let line = {
+                let state = &mut *self.site.state();
+                state.log(format_args!("n{node} enters the turnstile of {name}"));
+                state.set_place(node, name, Some(state.now));
+                Arc::clone(state.turnstiles.entry(lease).or_default())
+            };
+            let (has_waited, link) = (line.try_lock().is_err(), self.clone());
+            let ((admit, admitted), (stay, left)) = (oneshot::channel(), oneshot::channel::<()>());
+            // The server does not see that a dead client has left.
+            tokio::spawn(async move {
+                let gone = async {
+                    drop(left.await);
+                    link.travel().await;
+                };
+                let visit = async {
+                    if let Ok(_inside) = timeout(wait, line.lock()).await {
+                        admit.send(()).ok();
+                        sleep(ms(QUIET)).await;
+                    }
+                };
+                tokio::select! { biased; () = gone => {}, () = visit => {} }
+            });
+            let is_admitted = admitted.await.is_ok();
+            self.travel().await;
+            let state = &mut *self.site.state();
+            state.log(format_args!("n{node} is admitted to {name}: {is_admitted}"));
+            state.count(if is_admitted && has_waited { "admission after a wait" } else { "visit" });
+            Ok(is_admitted.then(|| Admission { has_waited, leave: Box::pin(async { drop(stay) }) }))
+        })
+    }
+}

@@ -1,0 +1,58 @@
+//! Real clients in virtual time: handles, driver and engine, on the memory store behind a faulty network.
+//!
+//! `docs/contributing/simulator.md` is the manual.
+
+mod account;
+mod link;
+mod load;
+#[path = "../../src/rng.rs"]
+mod rng;
+mod site;
+mod world;
+
+use std::{collections::BTreeMap, ops::Range};
+
+use world::simulate;
+
+/// The seeds of an ordinary run.
+const SEEDS: Range<u64> = 0..300;
+
+/// Those seeds must reach each of these events.
+const EVENTS: &str = "watch, broadcast, turn, next turn, leave, visit, admission after a wait, same token twice, wait behind a dead waiter, \
+    single attempt behind a dead waiter, cancellation, timeout, error, lost term, crash, shutdown, resize, list, run, repeated run, partition, \
+    lost request, refused request, lost reply, broken reply, late call, lost notification, broken watch, failed turnstile";
+
+/// `SIMBA_SEEDS` selects a range such as `0..100000`, or one seed, whose trace is printed.
+#[test]
+fn clients_are_safe_and_prompt() {
+    let chosen = std::env::var("SIMBA_SEEDS").ok();
+    let number = |text: &str| text.parse::<u64>().expect("SIMBA_SEEDS is a seed, or a range such as 0..1000");
+    let seeds = chosen.as_deref().map_or(SEEDS, |text| match text.split_once("..") {
+        Some((from, to)) => number(from)..number(to),
+        None => number(text)..number(text) + 1,
+    });
+    let (mut counts, mut failed) = (BTreeMap::<&str, u64>::new(), 0);
+    for seed in seeds.clone() {
+        let report = simulate(seed, seeds.end - seeds.start == 1);
+        report.trace.iter().flatten().for_each(|line| eprintln!("{line}"));
+        report.counts.iter().for_each(|(event, count)| *counts.entry(event).or_default() += count);
+        if let Some(violation) = report.violation {
+            eprintln!("seed {seed} {violation}");
+            failed += 1;
+        }
+    }
+    eprintln!("seeds {seeds:?}: {failed} with a violation; {counts:?}");
+    assert_eq!(failed, 0, "replay a seed with: cargo xtask sim client SEED");
+    let unreached: Vec<_> = EVENTS.split(", ").filter(|event| !counts.contains_key(event)).collect();
+    assert!(chosen.is_some() || unreached.is_empty(), "no seed reaches {unreached:?}");
+}
+
+#[test]
+fn a_seed_replays_exactly() {
+    for seed in 0..30 {
+        let (one, other) = (simulate(seed, true), simulate(seed, true));
+        let mut lines = one.trace.iter().flatten().zip(other.trace.iter().flatten());
+        assert_eq!(lines.find(|(one, other)| one != other), None, "seed {seed}");
+        assert_eq!(one.counts, simulate(seed, false).counts, "seed {seed} without its trace");
+    }
+}
