@@ -187,7 +187,7 @@ impl Engine {
         let may_stall = is_reserved && !(had_place && has_moved);
         let term = waiter.term.get_or_insert(ForeignTerm { token: held.token, since: now, stalled: None });
         let (since, stalled) = (term.since, may_stall.then(|| *term.stalled.get_or_insert(now)));
-        let is_admitted = waiter.visits.is_admitted(now);
+        let (is_admitted, turn) = (waiter.visits.is_admitted(now), waiter.turn_at.filter(|&at| at > now));
 
         let visit_ends = if has_moved { self.on_overtaken(index) } else { None };
         let own = visit_ends.unwrap_or_else(|| {
@@ -196,7 +196,7 @@ impl Engine {
                 if is_admitted { ADMITTED_POLL } else { FIRST_POLL.max(now.saturating_since(since) / 4) };
             let poll = if polls { self.poll_at(poll, round) } else { None };
             let recheck = stalled.map(|stalled| self.after_reservation(stalled, round));
-            [poll, recheck, self.aim(held, round)].into_iter().flatten().fold(normal, Instant::min)
+            [poll, recheck, turn, self.aim(held, round)].into_iter().flatten().fold(normal, Instant::min)
         });
         // A notification only brings a candidate forward, however wide the spread is.
         let at = match notification {
@@ -302,7 +302,10 @@ impl Engine {
             Hint::Freed(name) => self.on_freed(name),
             Hint::Missed => {
                 for index in self.elections.in_any_order() {
-                    self.hint_election(index);
+                    // A single attempt would spend its last repeat within the reservation.
+                    if self.waiting.waiters.get(&index).is_none_or(|w| w.rechecks == 0 || w.term.is_some()) {
+                        self.hint_election(index);
+                    }
                 }
             }
         }
@@ -360,6 +363,9 @@ impl Engine {
         self.doubt_place(index);
         let Some(election) = self.elections.get(index).filter(|e| !e.regressed) else { return false };
         let turn_at = self.now.saturating_add(turn.after);
+        if let Some(waiter) = self.waiting.waiters.get_mut(&index) {
+            waiter.turn_at = Some(turn_at);
+        }
         match *election.phase() {
             Phase::Waiting { at } => {
                 self.elections.set_phase(index, Phase::Waiting { at: at.min(turn_at) });

@@ -77,6 +77,8 @@ pub(crate) struct Waiter {
     pub(crate) term: Option<ForeignTerm>,
     /// Whether it was refused, and has had no notification since.
     pub(crate) has_place: bool,
+    /// When the store has told it to try. An earlier attempt does not replace that one.
+    pub(crate) turn_at: Option<Instant>,
     /// How often a single attempt has been repeated for a reserved lease.
     pub(crate) rechecks: u8,
     pub(crate) visits: Visits,

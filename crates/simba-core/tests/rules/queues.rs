@@ -39,6 +39,18 @@ fn the_next_one_tries_when_the_turn_has_passed() {
     assert_eq!(rig.take(), [Event::Acquire(vec!["job".into()])]);
 }
 
+#[test]
+fn an_earlier_attempt_does_not_replace_the_one_after_the_turn() {
+    let mut rig = refused();
+    assert!(called(&mut rig, Turn::NEXT_AFTER));
+    rig.engine.handle_hint(rig.now(), &Hint::Missed);
+    rig.advance(50);
+    rig.answer(rig.acquire(), Ok(held(None)));
+    rig.take();
+    rig.advance(60);
+    assert_eq!(rig.take(), [Event::Acquire(vec!["job".into()])]);
+}
+
 /// The refusal is on its way while the lease becomes free.
 #[test]
 fn a_call_during_an_attempt_is_not_lost() {

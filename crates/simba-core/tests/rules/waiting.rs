@@ -248,6 +248,7 @@ fn a_single_attempt_outlasts_a_reservation_before_it_reports_a_refusal() {
     for pause in [10, 140] {
         rig.take();
         assert_eq!(refuse(&mut rig, 1), 1);
+        rig.engine.handle_hint(rig.now(), &Hint::Missed);
         rig.advance(pause - 1);
         assert_eq!(rig.take(), []);
         rig.advance(1);

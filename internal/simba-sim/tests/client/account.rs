@@ -296,10 +296,12 @@ impl State {
         let reservations = match setup.wakes {
             Wakes::Polling | Wakes::Broadcast => 0,
             Wakes::Turnstile => dead * (QUIET + setup.round_trip()),
-            // A single attempt has no place, so nobody tells it that a reservation is over. It asks again after 10 and 140 ms.
+            // A single attempt has no place, so nobody tells it that a reservation is over. It asks again after 10 and 140 ms, and the
+            // other callers of its node wait behind it.
             Wakes::Queues | Wakes::QueuesAlone => {
                 dead * (110 + SPREAD)
-                    + if caller.tries_once || caller.wants == Wants::Any {
+                    + if self.account.callers(caller.node, at).any(|c| c.tries_once || c.wants == Wants::Any)
+                    {
                         150 * caller.leases.len() as u64
                     } else {
                         0
