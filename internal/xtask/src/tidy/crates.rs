@@ -218,7 +218,24 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "xtask",
         ours: &["simba-services"],
-        outside: &["idna_adapter", "serde", "serde_json", "tempfile", "toml"],
+        outside: &[
+            "getrandom",
+            "idna_adapter",
+            "libc",
+            "log",
+            "memchr",
+            "once_cell",
+            "ring",
+            "rustix",
+            "rustls",
+            "serde",
+            "serde_core",
+            "serde_json",
+            "subtle",
+            "syn",
+            "tempfile",
+            "toml",
+        ],
     },
 ];
 
