@@ -33,7 +33,7 @@ struct Args {
     /// How long to inject faults. A run continues until each kind has had an effect
     #[arg(long, value_name = "S", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
     seconds: u32,
-    /// How many of the nodes are Python programs. `cargo xtask python` installs the package for them
+    /// How many of the nodes are Python programs. `cargo xtask test python` installs the package for them
     #[arg(long, value_name = "N", default_value_t = 0)]
     python: usize,
     /// Keep the history of a run that passes, too

@@ -18,7 +18,7 @@ fn outcome(command: &mut Command) -> (Option<i32>, String, String) {
 }
 
 #[test]
-fn a_short_seed_on_postgres_has_no_violation() {
+fn thorough_a_short_seed_on_postgres_has_no_violation() {
     let (code, table, errors) = outcome(&mut chaos("postgres --seed 1 --seconds 5"));
     assert_eq!(code, Some(0), "{table}{errors}");
     let row = table.lines().last().unwrap();
@@ -26,13 +26,13 @@ fn a_short_seed_on_postgres_has_no_violation() {
 }
 
 #[test]
-fn python_nodes_beside_rust_nodes_on_redis_have_no_violation() {
+fn thorough_python_nodes_beside_rust_nodes_on_redis_have_no_violation() {
     let (code, table, errors) = outcome(&mut chaos("redis --seed 1 --seconds 5 --python 2"));
     assert_eq!(code, Some(0), "{table}{errors}");
 }
 
 #[test]
-fn nodes_that_are_split_over_two_stores_fail_and_keep_their_history() {
+fn thorough_nodes_that_are_split_over_two_stores_fail_and_keep_their_history() {
     let temporary = tempfile::tempdir().unwrap();
     let args = "split-brain --seed 7 --seconds 1";
     let (code, table, errors) = outcome(chaos(args).env("TMPDIR", temporary.path()));

@@ -39,7 +39,7 @@ fn mariadb() {
 }
 
 #[test]
-fn on_mysql() {
+fn thorough_on_mysql() {
     one_mysqld::<brand::MySql>();
 }
 
@@ -82,7 +82,7 @@ fn zookeeper_alone() {
 }
 
 #[test]
-fn zookeeper_as_an_ensemble() {
+fn thorough_zookeeper_as_an_ensemble() {
     let all = Ensemble::start();
     assert_eq!(all.servers()[0].mode().as_deref(), Some("follower"));
     let leader = all.leader().expect("a leader");

@@ -58,6 +58,7 @@ fn a_store_id_refuses_every_other_store() {
     assert_eq!((wrong.code, wrong.err.contains("32 hexadecimal digits")), (Some(64), true), "{wrong:?}");
 }
 
+#[cfg(feature = "server-tests")]
 mod on_redis {
     use super::*;
 

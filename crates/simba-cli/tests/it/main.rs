@@ -1,8 +1,15 @@
 //! The command as its users meet it: real processes on a real file, and on real servers.
 //!
-//! The path of a test names each server that it needs, so that the runner can skip it if that server is not installed.
+//! A plain `cargo test` needs no server and no privilege. Tests that need one, or Node.js, are behind the feature `server-tests`, and
+//! their path names what they need: `cargo xtask test STORE` selects them by it.
+
+#![cfg_attr(
+    not(feature = "server-tests"),
+    expect(dead_code, unused_imports, reason = "only the tests on servers use these")
+)]
 
 mod bad_input;
+#[cfg(feature = "server-tests")]
 mod certificates;
 mod children;
 mod contention;
@@ -10,6 +17,7 @@ mod demo;
 mod deploy;
 mod escapes;
 mod every;
+#[cfg(feature = "server-tests")]
 mod foreign_urls;
 mod guard;
 mod guard_lead;
@@ -19,16 +27,21 @@ mod identity;
 mod jobs;
 mod join;
 mod keyed;
+#[cfg(feature = "server-tests")]
 mod login;
 mod manual;
+#[cfg(feature = "server-tests")]
 mod native_clients;
+#[cfg(feature = "server-tests")]
 mod observed;
 mod page;
 mod progress;
 mod remedies;
 mod results;
+#[cfg(feature = "server-tests")]
 mod servers;
 mod stage;
+#[cfg(feature = "server-tests")]
 mod store_id;
 mod terminal;
 mod units;

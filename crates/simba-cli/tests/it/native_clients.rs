@@ -238,7 +238,7 @@ fn present(server: &Postgres, both: &Comparison, certificates: &Certificates) {
 }
 
 #[test]
-fn a_postgres_url_means_what_it_means_to_psql() {
+fn thorough_a_postgres_url_means_what_it_means_to_psql() {
     let server = Postgres::start_with(&["log_connections=on", "fsync=off"]);
     let log = server.sql("postgres", "show data_directory") + "/../log";
     let page = include_str!("../../../../docs/stores/postgresql.md");
@@ -355,7 +355,7 @@ const MARIADB: &[(&str, Row<'_>)] = &[
 ];
 
 #[test]
-fn a_mysql_url_means_what_its_options_mean_to_the_mariadb_client() {
+fn thorough_a_mysql_url_means_what_its_options_mean_to_the_mariadb_client() {
     let usual = Certificates::new();
     let files = [("ca", usual.ca()), ("cert", usual.cert()), ("key", usual.key())];
     let settings = files.map(|(name, path)| format!("--ssl-{name}={}", path.display()));

@@ -35,6 +35,7 @@ fn the_doctor_succeeds_on_a_missing_file_if_a_run_would_and_creates_nothing() {
     }
 }
 
+#[cfg(feature = "server-tests")]
 #[test]
 fn the_doctor_compares_the_clock_of_redis() {
     let server = Redis::start();
@@ -47,8 +48,9 @@ fn the_doctor_compares_the_clock_of_redis() {
     assert!(offset.is_some_and(|millis| millis.parse::<i64>().unwrap().abs() <= 60_000), "{doctor:?}");
 }
 
+#[cfg(feature = "server-tests")]
 #[test]
-fn local_sessions_of_zookeeper_are_named_with_the_setting_that_helps() {
+fn thorough_local_sessions_of_zookeeper_are_named_with_the_setting_that_helps() {
     let stage = Stage::new();
     let start = |settings| Ensemble::start_with(|_, _, peer| peer, settings);
     let local = start("localSessionsEnabled=true");
@@ -66,6 +68,7 @@ fn local_sessions_of_zookeeper_are_named_with_the_setting_that_helps() {
     assert_eq!(ran.code, Some(0), "{ran:?}");
 }
 
+#[cfg(feature = "server-tests")]
 #[test]
 fn files_beside_a_sqlite_store_that_were_made_as_root_are_the_users_or_are_named() {
     const NOBODY: u32 = 65_534;

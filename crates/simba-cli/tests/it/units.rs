@@ -60,6 +60,7 @@ fn each_template_of_a_service_starts_its_command_and_ends_cleanly() {
     side_by_side(services, |(verb, options)| starts_and_ends(verb, options));
 }
 
+#[cfg(feature = "server-tests")]
 #[test]
 fn as_root_a_hidden_home_directory_is_no_error_but_an_unreadable_file_is() {
     let stage = Stage::new();

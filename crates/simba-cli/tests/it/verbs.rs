@@ -69,6 +69,7 @@ fn a_confirmation_is_for_a_change() {
 }
 
 /// A store that cannot forget says what to do instead.
+#[cfg(feature = "server-tests")]
 #[test]
 fn names_that_are_used_once_are_forgotten_on_redis() {
     let (server, stage) = (Redis::start(), Stage::new());

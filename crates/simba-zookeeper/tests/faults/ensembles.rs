@@ -33,7 +33,7 @@ fn in_turn(path: &str, test: impl FnOnce(&mut Ensemble, &str)) {
 
 /// A session lives on with any server that its client finds, and tokens rise over every leader.
 #[test]
-fn a_rolling_restart_ends_no_term() {
+fn thorough_a_rolling_restart_ends_no_term() {
     in_turn("rolling", |all, url| {
         let node = open(url);
         let mut token = node.take("a", PLENTY).unwrap();
@@ -57,7 +57,7 @@ fn a_rolling_restart_ends_no_term() {
 }
 
 #[test]
-fn a_leader_that_is_killed_is_replaced_and_nothing_is_lost() {
+fn thorough_a_leader_that_is_killed_is_replaced_and_nothing_is_lost() {
     in_turn("killed", |all, url| {
         let node = open(url);
         let token = node.take("a", PLENTY).unwrap();
@@ -75,7 +75,7 @@ fn a_leader_that_is_killed_is_replaced_and_nothing_is_lost() {
 /// The server of a session stands still, while its kernel still accepts connections. The next keep-alive that succeeds
 /// promises something.
 #[test]
-fn a_server_that_stands_still_costs_its_clients_no_term() {
+fn thorough_a_server_that_stands_still_costs_its_clients_no_term() {
     const LASTS: Duration = Duration::from_secs(12);
     const RENEWED: Duration = Duration::from_secs(4);
     in_turn("paused", |all, _| {
@@ -118,7 +118,7 @@ fn a_server_that_stands_still_costs_its_clients_no_term() {
 }
 
 #[test]
-fn without_a_majority_nothing_is_granted_and_with_it_everything_goes_on() {
+fn thorough_without_a_majority_nothing_is_granted_and_with_it_everything_goes_on() {
     in_turn("majority", |all, url| {
         let node = open(url);
         let token = node.take("a", PLENTY).unwrap();

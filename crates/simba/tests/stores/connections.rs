@@ -161,19 +161,13 @@ macro_rules! on {
     )*};
 }
 
-#[cfg(feature = "redis")]
 on!(on_redis, crate::stage::Redis, a_demoted_primary_neither_renews_nor_grants);
-#[cfg(feature = "postgres")]
 on!(on_postgres, crate::stage::Postgres, a_demoted_primary_neither_renews_nor_grants);
-#[cfg(feature = "mysql")]
 on!(on_mariadb, crate::stage::MariaDb, a_demoted_primary_neither_renews_nor_grants);
-#[cfg(feature = "etcd")]
 on!(on_etcd, crate::stage::Etcd);
-#[cfg(feature = "zookeeper")]
 on!(on_zookeeper, crate::stage::ZooKeeper);
 
 /// Only the URL of a Cluster or of Sentinels has several hosts. This is a Cluster of one node, which names no host for its slots.
-#[cfg(feature = "redis")]
 impl Host for crate::stage::Redis {
     fn start_with_tls(certificates: &Certificates) -> (Box<dyn Any>, String) {
         let server = simba_services::Redis::start_with_tls(certificates);
@@ -198,7 +192,6 @@ impl Host for crate::stage::Redis {
     }
 }
 
-#[cfg(feature = "redis")]
 impl Demotes for crate::stage::Redis {
     fn set_read_only(&self, is_read_only: bool) {
         // A replica of itself finds no master, and keeps its data.
@@ -208,7 +201,6 @@ impl Demotes for crate::stage::Redis {
     }
 }
 
-#[cfg(feature = "postgres")]
 impl Host for crate::stage::Postgres {
     fn start_with_tls(certificates: &Certificates) -> (Box<dyn Any>, String) {
         let server = simba_services::Postgres::start_with_tls(certificates);
@@ -221,7 +213,6 @@ impl Host for crate::stage::Postgres {
     }
 }
 
-#[cfg(feature = "postgres")]
 impl Demotes for crate::stage::Postgres {
     fn set_read_only(&self, is_read_only: bool) {
         let value = if is_read_only { "on" } else { "off" };
@@ -232,7 +223,6 @@ impl Demotes for crate::stage::Postgres {
     }
 }
 
-#[cfg(feature = "mysql")]
 impl Host for crate::stage::MariaDb {
     fn start_with_tls(certificates: &Certificates) -> (Box<dyn Any>, String) {
         let cert = format!("--ssl-cert={}", certificates.cert().display());
@@ -248,7 +238,6 @@ impl Host for crate::stage::MariaDb {
     }
 }
 
-#[cfg(feature = "mysql")]
 impl Demotes for crate::stage::MariaDb {
     fn admin_url(&self) -> String {
         assert_eq!(self.0.sql("mysql", "create user ada identified by 'one'; grant all on *.* to ada"), "");
@@ -260,7 +249,6 @@ impl Demotes for crate::stage::MariaDb {
     }
 }
 
-#[cfg(feature = "etcd")]
 impl Host for crate::stage::Etcd {
     const IS_A_PRIMARY: bool = false;
 
@@ -271,7 +259,6 @@ impl Host for crate::stage::Etcd {
     }
 }
 
-#[cfg(feature = "zookeeper")]
 impl Host for crate::stage::ZooKeeper {
     const IS_A_PRIMARY: bool = false;
 

@@ -63,25 +63,21 @@ fn is_flat<S: Server>() {
     assert!(flat(one.to_client, many.to_client), "{one:?} {many:?}");
 }
 
-#[cfg(feature = "redis")]
 #[test]
 fn a_keep_alive_on_redis_costs_the_same_for_hundreds_of_leases() {
     is_flat::<crate::stage::Redis>();
 }
 
-#[cfg(feature = "etcd")]
 #[test]
 fn a_keep_alive_on_etcd_costs_the_same_for_hundreds_of_leases() {
     is_flat::<crate::stage::Etcd>();
 }
 
-#[cfg(feature = "postgres")]
 #[test]
 fn a_keep_alive_on_postgres_costs_the_same_for_hundreds_of_leases() {
     is_flat::<crate::stage::Postgres>();
 }
 
-#[cfg(feature = "mysql")]
 #[test]
 fn a_keep_alive_on_mariadb_costs_the_same_for_hundreds_of_leases() {
     is_flat::<crate::stage::MariaDb>();

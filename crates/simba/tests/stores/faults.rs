@@ -213,7 +213,6 @@ pub(crate) fn a_way_that_takes_long<S: Server>() {
     scene.contenders.stays();
 }
 
-#[cfg(any(feature = "redis", feature = "postgres", feature = "mysql"))]
 pub(crate) fn connections_that_the_server_cuts<S: crate::stage::Cuts>() {
     let scene = Scene::<S>::start(brisk());
     for _ in 0..3 {

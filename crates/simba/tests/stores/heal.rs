@@ -1,7 +1,6 @@
 //! A store loses its data, and a resource still refuses every token below the last one that it has accepted.
 
 use crate::machine::{expiring, found, until, wait};
-#[cfg(feature = "sqlite")]
 use crate::stage::Sqlite;
 use crate::stage::Stage;
 use crate::support::LONG;
@@ -94,7 +93,6 @@ pub(crate) fn the_resource_accepts_the_next_owner<S: Stage>(lose_everything: imp
 }
 
 /// As after a restored backup, or by a person's hand.
-#[cfg(feature = "sqlite")]
 pub(crate) fn empty_a_file(store: &mut Sqlite) {
     let file = rusqlite::Connection::open(store.file()).unwrap();
     file.busy_timeout(LONG).unwrap();

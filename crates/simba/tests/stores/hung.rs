@@ -29,7 +29,6 @@ fn a_progress_timeout_hands_over<C>(url: &str, check: impl AsyncFnOnce(Term) -> 
     });
 }
 
-#[cfg(feature = "postgres")]
 #[test]
 fn a_progress_timeout_hands_over_on_postgres_although_the_work_has_checked_the_lease() {
     use simba::postgres::{
@@ -49,7 +48,6 @@ fn a_progress_timeout_hands_over_on_postgres_although_the_work_has_checked_the_l
     });
 }
 
-#[cfg(feature = "mysql")]
 #[test]
 fn a_progress_timeout_hands_over_on_mariadb_although_the_work_has_checked_the_lease() {
     use simba::mysql::{

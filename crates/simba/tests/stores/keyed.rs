@@ -106,24 +106,17 @@ macro_rules! on {
     };
 }
 
-#[cfg(feature = "redis")]
 on!(on_redis, Redis);
-#[cfg(feature = "postgres")]
 on!(on_postgres, Postgres);
-#[cfg(feature = "mysql")]
 on!(on_mariadb, MariaDb);
-#[cfg(feature = "etcd")]
 on!(on_etcd, Etcd);
-#[cfg(feature = "zookeeper")]
 on!(on_zookeeper, ZooKeeper);
 
-#[cfg(feature = "kubernetes")]
 #[test]
 fn on_kubernetes() {
     waiters_follow_each_other(&crate::stage::Kubernetes::start().url());
 }
 
-#[cfg(feature = "kubernetes")]
 #[test]
 fn thorough_on_kubernetes() {
     use crate::stage::{OwnKubernetes, Server};
@@ -132,7 +125,6 @@ fn thorough_on_kubernetes() {
     a_family_heals(&mut store, OwnKubernetes::start_empty);
 }
 
-#[cfg(feature = "sqlite")]
 #[test]
 fn on_sqlite() {
     let mut store = crate::stage::Sqlite::start();
@@ -141,7 +133,6 @@ fn on_sqlite() {
 }
 
 /// `restricted` has the privileges that earlier versions needed. `grant` gives it those that the owner's installation does not.
-#[cfg(any(feature = "postgres", feature = "mysql"))]
 async fn a_restricted_role_is_told_what_to_do(owner: &str, restricted: &str, grant: impl Fn()) {
     let simba = node(restricted, steady());
     let key = simba.keyed_lock("account", "ada").unwrap();
@@ -155,7 +146,6 @@ async fn a_restricted_role_is_told_what_to_do(owner: &str, restricted: &str, gra
     assert_eq!(simba.inspect().leases("~").await.unwrap().len(), 1);
 }
 
-#[cfg(feature = "postgres")]
 #[test]
 fn roles_and_fenced_transactions_on_postgres() {
     use simba::postgres::{
@@ -190,7 +180,6 @@ fn roles_and_fenced_transactions_on_postgres() {
     });
 }
 
-#[cfg(feature = "mysql")]
 #[test]
 fn roles_and_fenced_transactions_on_mariadb() {
     use simba::mysql::{

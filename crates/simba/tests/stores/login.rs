@@ -81,7 +81,6 @@ fn a_leader_leads_on(port: u16, change: &dyn Fn(&str, &str), url: &dyn Fn(u16, &
     });
 }
 
-#[cfg(feature = "redis")]
 #[test]
 fn a_leader_on_redis_leads_on_after_a_change_of_its_password() {
     let server = simba_services::Redis::start();
@@ -95,7 +94,6 @@ fn a_leader_on_redis_leads_on_after_a_change_of_its_password() {
     });
 }
 
-#[cfg(feature = "etcd")]
 #[test]
 fn a_leader_on_etcd_leads_on_after_a_change_of_its_password() {
     // A check of a password is slow on purpose.
@@ -114,7 +112,6 @@ fn a_leader_on_etcd_leads_on_after_a_change_of_its_password() {
     });
 }
 
-#[cfg(feature = "postgres")]
 #[test]
 fn a_leader_on_postgres_leads_on_after_a_change_of_its_password() {
     let server = simba_services::Postgres::start();
@@ -128,7 +125,6 @@ fn a_leader_on_postgres_leads_on_after_a_change_of_its_password() {
     });
 }
 
-#[cfg(feature = "mysql")]
 #[test]
 fn a_leader_on_mariadb_leads_on_after_a_change_of_its_password() {
     let server = simba_services::MariaDb::start();
@@ -143,7 +139,6 @@ fn a_leader_on_mariadb_leads_on_after_a_change_of_its_password() {
 }
 
 /// The privileges are those of the nodes: whoever changes a password gives all nodes to the new one.
-#[cfg(feature = "zookeeper")]
 #[test]
 fn a_leader_on_zookeeper_leads_on_after_a_change_of_its_password() {
     let server = simba_services::ZooKeeper::start();
@@ -164,7 +159,6 @@ fn a_leader_on_zookeeper_leads_on_after_a_change_of_its_password() {
 }
 
 /// The old password's connections stay open, so nothing but the reload restarts the watch.
-#[cfg(feature = "postgres")]
 #[test]
 fn a_waiter_on_postgres_joins_the_queue_after_a_change_of_its_password() {
     use crate::machine::until;

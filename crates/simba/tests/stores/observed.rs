@@ -20,13 +20,6 @@ pub(crate) struct Hooks {
     before_keep_alive: Mutex<Option<KeepAliveHook>>,
 }
 
-#[cfg(any(
-    feature = "redis",
-    feature = "etcd",
-    feature = "postgres",
-    feature = "mysql",
-    feature = "zookeeper"
-))]
 impl Hooks {
     /// Runs once.
     pub(crate) fn before_acquire(&self, act: impl FnOnce() + Send + 'static) {

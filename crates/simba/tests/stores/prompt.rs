@@ -58,9 +58,8 @@ fn waiters_are_notified(url: &str) {
 }
 
 macro_rules! on {
-    ($($feature:literal $name:ident $stage:ident,)+) => {
-        $(#[cfg(feature = $feature)]
-        #[test]
+    ($($name:ident $stage:ident,)+) => {
+        $(#[test]
         fn $name() {
             use crate::stage::{Stage, $stage};
             waiters_are_notified(&$stage::start().url());
@@ -69,10 +68,10 @@ macro_rules! on {
 }
 
 on! {
-    "sqlite" on_sqlite Sqlite,
-    "postgres" on_postgres Postgres,
-    "redis" on_redis Redis,
-    "etcd" on_etcd Etcd,
-    "zookeeper" on_zookeeper ZooKeeper,
-    "kubernetes" on_kubernetes Kubernetes,
+    on_sqlite Sqlite,
+    on_postgres Postgres,
+    on_redis Redis,
+    on_etcd Etcd,
+    on_zookeeper ZooKeeper,
+    on_kubernetes Kubernetes,
 }

@@ -22,7 +22,6 @@ pub(crate) trait Server: Stage {
     fn url_at(&self, port: u16) -> String;
 
     /// A parameter of the URL with which nobody listens for releases.
-    #[cfg(any(feature = "redis", feature = "postgres", feature = "mysql"))]
     const SILENT: &'static str = "?broadcast=off";
 
     fn process(&self) -> &Process;
@@ -50,7 +49,6 @@ pub(crate) trait Server: Stage {
 }
 
 /// A server that can be told to cut its connections.
-#[cfg(any(feature = "redis", feature = "postgres", feature = "mysql"))]
 pub(crate) trait Cuts: Server {
     /// Has the server cut every connection that there is now.
     fn cut_connections(&self);
@@ -68,17 +66,14 @@ pub(crate) fn shared<S: Stage>(place: &Shared<S>) -> Arc<S> {
     })
 }
 
-#[cfg(feature = "sqlite")]
 pub(crate) struct Sqlite(tempfile::TempDir);
 
-#[cfg(feature = "sqlite")]
 impl Sqlite {
     pub(crate) fn file(&self) -> std::path::PathBuf {
         self.0.path().join("simba.db")
     }
 }
 
-#[cfg(feature = "sqlite")]
 impl Stage for Sqlite {
     fn start() -> Self {
         Self(tempfile::tempdir().unwrap())
@@ -89,10 +84,8 @@ impl Stage for Sqlite {
     }
 }
 
-#[cfg(feature = "redis")]
 pub(crate) use with_redis::{Cluster, Redis, RedisWithTls, Sentinels};
 
-#[cfg(feature = "redis")]
 mod with_redis {
     use super::{Cuts, Process, Server, Stage};
     use simba_services::Certificates;
@@ -184,10 +177,8 @@ mod with_redis {
     }
 }
 
-#[cfg(feature = "etcd")]
 pub(crate) use with_etcd::{Etcd, EtcdCluster};
 
-#[cfg(feature = "etcd")]
 mod with_etcd {
     use super::{Process, Server, Stage};
 
@@ -245,10 +236,8 @@ mod with_etcd {
     }
 }
 
-#[cfg(feature = "postgres")]
 pub(crate) use with_postgres::{Pooled, Postgres};
 
-#[cfg(feature = "postgres")]
 mod with_postgres {
     use super::{Cuts, Process, Server, Stage};
 
@@ -318,10 +307,8 @@ mod with_postgres {
     }
 }
 
-#[cfg(feature = "mysql")]
 pub(crate) use with_mysql::{MariaDb, MySql};
 
-#[cfg(feature = "mysql")]
 mod with_mysql {
     use super::{Cuts, Process, Server, Stage};
     use simba_services::{Brand, brand};
@@ -378,10 +365,8 @@ mod with_mysql {
     }
 }
 
-#[cfg(feature = "zookeeper")]
 pub(crate) use with_zookeeper::{Ensemble, ZooKeeper};
 
-#[cfg(feature = "zookeeper")]
 mod with_zookeeper {
     use super::{Duration, Process, Server, Stage};
 
@@ -438,13 +423,10 @@ mod with_zookeeper {
     }
 }
 
-#[cfg(feature = "kubernetes")]
 pub(crate) use crate::kubernetes::{Kubernetes, OwnKubernetes};
 
-#[cfg(feature = "bucket")]
 pub(crate) struct Minio(simba_services::Minio);
 
-#[cfg(feature = "bucket")]
 impl Stage for Minio {
     fn start() -> Self {
         Self(simba_services::Minio::start())
@@ -455,7 +437,6 @@ impl Stage for Minio {
     }
 }
 
-#[cfg(feature = "bucket")]
 impl Server for Minio {
     // A call is several requests.
     const WAY: Duration = Duration::from_millis(50);
@@ -481,10 +462,8 @@ impl Server for Minio {
     }
 }
 
-#[cfg(feature = "bucket")]
 pub(crate) struct Azurite(simba_services::Azurite);
 
-#[cfg(feature = "bucket")]
 impl Stage for Azurite {
     // It has one thread, so on a busy machine a large case would make the calls of the others time out.
     const IS_SHARED: bool = false;

@@ -12,28 +12,20 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Every case, on one store, which they share.
+/// One case for each primitive, and any further ones, on one store, which they share.
 macro_rules! on {
-    ($module:ident, $stage:ident) => {
+    ($module:ident, $stage:ident $(, $more:ident)*) => {
         mod $module {
             static PLACE: $crate::stage::Shared<$crate::stage::$stage> =
                 std::sync::Mutex::new(std::sync::Weak::new());
             $crate::suite::cases! { $crate::stage::$stage =>
                 a_lease_is_handed_over_with_a_higher_token
-                work_runs_on_one_node_at_a_time
-                lead_gives_its_value_and_the_lease_back
-                a_listener_is_told_in_pairs
-                many_names_are_taken_and_given_back_in_few_calls
-                names_are_told_apart_byte_by_byte
-                namespaces_are_apart
-                a_close_frees_everything_at_once
                 a_crash_frees_everything_after_the_lease
-                a_forced_release_ends_the_term_of_its_owner
-                an_evicted_node_comes_back_with_a_new_session
                 a_lock_is_had_by_one_task_of_all_nodes_at_a_time
                 each_instant_of_a_schedule_runs_as_often_as_was_said
                 a_job_fails_is_paused_through_a_restart_and_succeeds
                 partitions_are_shared_evenly_and_taken_over
+                $($more)*
             }
         }
     };

@@ -128,7 +128,6 @@ fn every_simba_command_runs_or_is_parsed() {
         let (stage, mut service) = (Stage::new(), None::<Running>);
         for block in blocks_of(&page) {
             for command in block.commands() {
-                check_urls(&stage, &block, &command);
                 let Some(written) = simba_arguments(&command) else { continue };
                 let own = own_arguments(&written);
                 let has_command = written.iter().any(|word| BEFORE_COMMAND.contains(word));
@@ -154,14 +153,26 @@ fn every_simba_command_runs_or_is_parsed() {
     });
 }
 
-/// `config check` parses a URL without connecting.
-fn check_urls(stage: &Stage, block: &Block, command: &[String]) {
-    let after_flag = command.windows(2).filter(|pair| pair[0] == "--url").map(|pair| pair[1].as_str());
-    let assigned =
-        command.iter().filter_map(|word| word.strip_prefix("SIMBA_URL=").or(word.strip_prefix("--url=")));
-    for url in after_flag.chain(assigned) {
-        let checked = stage.run(&["config", "check", "--url", url]);
-        assert_ne!(checked.code, Some(64), "{block}: {checked:?}");
+/// `config check` parses a URL without connecting. It needs the stores that the first tier does not compile.
+#[cfg(all(
+    feature = "mysql",
+    feature = "etcd",
+    feature = "zookeeper",
+    feature = "kubernetes",
+    feature = "bucket"
+))]
+#[test]
+fn every_url_is_accepted() {
+    let stage = Stage::new();
+    for block in pages().iter().flat_map(|page| blocks_of(page)) {
+        let words: Vec<String> = block.commands().concat();
+        let after_flag = words.windows(2).filter(|pair| pair[0] == "--url").map(|pair| pair[1].as_str());
+        let assigned =
+            words.iter().filter_map(|word| word.strip_prefix("SIMBA_URL=").or(word.strip_prefix("--url=")));
+        for url in after_flag.chain(assigned) {
+            let checked = stage.run(&["config", "check", "--url", url]);
+            assert_ne!(checked.code, Some(64), "{block}: {checked:?}");
+        }
     }
 }
 
@@ -227,6 +238,7 @@ fn the_scripts_work_until_their_term_is_over() {
     });
 }
 
+#[cfg(feature = "server-tests")]
 #[test]
 fn the_nodejs_program_continues_only_under_a_term() {
     for block in blocks_in("js") {
@@ -316,6 +328,7 @@ fn the_reference_lists_every_flag() {
     assert!(missing.is_empty(), "docs/configuration.md lacks {missing:?}");
 }
 
+#[cfg(feature = "server-tests")]
 #[test]
 fn the_sql_and_the_adapter_work_on_postgres() {
     let (stage, server) = (Stage::new(), Postgres::start());
@@ -346,6 +359,7 @@ fn the_sql_and_the_adapter_work_on_postgres() {
     }
 }
 
+#[cfg(feature = "server-tests")]
 #[test]
 fn redis_accepts_its_settings() {
     let server = Redis::start();
@@ -356,6 +370,7 @@ fn redis_accepts_its_settings() {
     }
 }
 
+#[cfg(feature = "server-tests")]
 mod thorough {
     use super::*;
 

@@ -142,17 +142,17 @@ fn redis() {
 }
 
 #[test]
-fn postgres() {
+fn thorough_postgres() {
     all_on::<Postgres>();
 }
 
 #[test]
-fn etcd() {
+fn thorough_etcd() {
     all_on::<Etcd>();
 }
 
 #[test]
-fn zookeeper() {
+fn thorough_zookeeper() {
     all_on::<ZooKeeper>();
 }
 
