@@ -58,13 +58,13 @@ pub fn missing() -> Vec<&'static str> {
     PROGRAMS.iter().filter(|(program, _)| find(program).is_none()).map(|(_, package)| *package).collect()
 }
 
-/// Installs what is missing from the system's packages, where this user may. Services are not started by it: the tests
+/// Installs the wanted ones of the missing packages, where this user may. Services are not started by it: the tests
 /// start their own.
 ///
 /// # Errors
 /// Why [`missing`] packages could not be installed.
-pub fn install() -> Result<(), String> {
-    let wanted = missing();
+pub fn install(is_wanted: impl Fn(&str) -> bool) -> Result<(), String> {
+    let wanted: Vec<&str> = missing().into_iter().filter(|package| is_wanted(package)).collect();
     if wanted.is_empty() {
         return Ok(());
     }

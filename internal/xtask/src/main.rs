@@ -2,38 +2,39 @@
 
 mod dist;
 mod git;
+mod install;
 mod mutants;
 mod package;
 mod python;
 mod rustdoc;
 mod services;
 mod size;
-mod skips;
 mod steps;
 mod suites;
 mod tests;
 mod tidy;
+mod tiers;
 
 use std::{
+    collections::BTreeSet,
     env, mem,
     path::{Path, PathBuf},
     process::{Command, ExitCode},
     thread,
 };
 
-use skips::Skips;
 use steps::{Report, cargo};
-use tests::Extent;
+use tiers::{FULL_BUILD, PARTS, Tier};
 
 const HELP: &str = "cargo xtask COMMAND
 
-  test       run the checks for every change: formatting, tidy, lints and the quick tests
+  test       check formatting and lints, and run the tests that need no server, and conformance on Redis and PostgreSQL
+  test NAME  run the tests of sqlite, postgres, mysql, redis, etcd, zookeeper, kubernetes, bucket or python
+  ci         run what .ci/run runs: `test`, then every store, Python, the documentation and the test apparatus
   thorough   run every test on every topology (the first part of `all`)
   all        run the thorough tests, mutants, loom, the long simulation and the API compatibility check
-  ci         run what .ci/run runs: `test`, the docs and their examples, and the test harness's own tests
   tidy       check the repository rules that the compiler cannot
   size [REV] count the lines of product code per crate, and the change since REV
-  python     build, lint and test only the Python package
   sqlx       test the fenced writers for sqlx, which `test` skips
   package    test the packaged crates in standalone programs, with the latest dependencies
   dist       build the release files in target/dist, install them, and run a job with each
@@ -66,8 +67,33 @@ fn main() -> ExitCode {
     match command.as_str() {
         "services" => return services::services(rest.first().map_or("", String::as_str)),
         "chaos" => return chaos(&root, &rest),
-        "test" => quick(&mut report, &root, Extent::Quick),
-        "ci" => quick(&mut report, &root, Extent::Ci),
+        "test" if rest.is_empty() => {
+            first(&mut report, &root);
+            let names: Vec<&str> = PARTS.iter().map(|part| part.name).collect();
+            report.leave_out(format!(
+                "the tests of each store, and Python: `cargo xtask test NAME`, with {}",
+                names.join(", ")
+            ));
+            report
+                .leave_out("all of these, the documentation and the test apparatus: `cargo xtask ci`".into());
+            report.leave_out(
+                "topologies, native clients, old versions, chaos and mutants: `cargo xtask all`".into(),
+            );
+        }
+        "test" => {
+            let parts = rest.iter().map(|name| PARTS.iter().find(|part| part.name == name));
+            let Some(parts) = parts.collect::<Option<Vec<_>>>() else {
+                eprintln!("xtask: no such store among {rest:?}\n\n{HELP}");
+                return ExitCode::from(64);
+            };
+            parts
+                .into_iter()
+                .for_each(|part| tests(&mut report, &root, Tier::Part(part), &mut BTreeSet::new()));
+        }
+        "ci" => {
+            let mut done = first(&mut report, &root);
+            tests(&mut report, &root, Tier::Ci, &mut done);
+        }
         "thorough" => thorough(&mut report, &root),
         "all" => everything(&mut report, &root),
         "tidy" => report.check("tidy", tidy::run),
@@ -92,7 +118,6 @@ fn main() -> ExitCode {
             report.run("nights", command);
         }
         "loom" => loom(&mut report),
-        "python" => tests(&mut report, &root, Extent::Quick, Some("simba-python")),
         "sqlx" => sqlx(&mut report),
         "package" => package::run(&mut report, &root),
         "dist" => dist::release(&mut report),
@@ -137,10 +162,12 @@ fn main() -> ExitCode {
     report.close()
 }
 
-/// What every change needs, from cheap to dear. A step that fails does not keep the others from running.
-fn quick(report: &mut Report, root: &Path, extent: Extent) {
+/// What every change needs, from cheap to dear. A step that fails does not keep the others from running. Returns the tests that ran.
+fn first(report: &mut Report, root: &Path) -> BTreeSet<String> {
+    let mut done = BTreeSet::new();
     checks(report);
-    tests(report, root, extent, None);
+    tests(report, root, Tier::First, &mut done);
+    done
 }
 
 fn thorough(report: &mut Report, root: &Path) {
@@ -149,7 +176,7 @@ fn thorough(report: &mut Report, root: &Path) {
     let mut old = Command::new("internal/simba-promises/old.sh");
     old.arg("command");
     report.run("the old commands", old);
-    tests(report, root, Extent::Thorough, None);
+    tests(report, root, Tier::Thorough, &mut BTreeSet::new());
 }
 
 fn everything(report: &mut Report, root: &Path) {
@@ -175,13 +202,12 @@ fn checks(report: &mut Report) {
     report.check("tidy", tidy::run);
 }
 
-/// Builds the tests with the lints, and runs them, or those of one package.
-fn tests(report: &mut Report, root: &Path, extent: Extent, package: Option<&str>) {
+/// Builds the tests with the lints, and runs those of the tier that are not `done`.
+fn tests(report: &mut Report, root: &Path, tier: Tier, done: &mut BTreeSet<String>) {
     // The installation waits for the network and the disk, the build for the processor.
-    let installation = thread::spawn(Skips::after_installation);
-    let args = ["--workspace", "--all-features", "--exclude=simba-sqlx"];
+    let installation = thread::spawn(move || install::install(tier));
     let mut programs = Vec::new();
-    report.check("lints and build", || match suites::build(root, &args, suites::lint) {
+    report.check("lints and build", || match suites::build(root, &tier.build(), suites::lint) {
         Ok(built) => {
             programs = built;
             Vec::new()
@@ -189,21 +215,20 @@ fn tests(report: &mut Report, root: &Path, extent: Extent, package: Option<&str>
         Err(fault) => vec![fault],
     });
     let mut skips = installation.join().expect("the installation does not panic");
-    if env::var_os("CI").is_some() {
-        let missing = mem::take(&mut skips).reasons;
-        report.check("nothing skipped", || missing);
+    // Somebody who asks for one store must not get a pass without it.
+    if env::var_os("CI").is_some() || matches!(tier, Tier::Part(_)) {
+        report.check("nothing skipped", || mem::take(&mut skips.reasons));
     }
-    if skips.has_python() && !programs.is_empty() {
-        python::install_and_lint(report, &args);
+    if tier.covers("python") && !skips.words.contains(&"simba-python:") && !programs.is_empty() {
+        python::install_and_lint(report, &tier.build());
     }
-    programs.retain(|program| package.is_none_or(|package| program.package == package));
-    tests::run(report, &programs, &args, extent, &skips);
+    tests::run(report, &programs, tier, &skips, done);
     skips.reasons.into_iter().for_each(|reason| report.leave_out(reason));
 }
 
 /// Builds the fault test as a part of the test suite, so that both share one build, and runs it.
 fn chaos(root: &Path, args: &[String]) -> ExitCode {
-    let target = ["--workspace", "--all-features", "--exclude=simba-sqlx", "--test=chaos"];
+    let target = [FULL_BUILD, &["--test=chaos"]].concat();
     let status = suites::build(root, &target, suites::lint).and_then(|programs| {
         // Cargo builds a package's binary for its tests, one directory above them.
         let test = programs.first().ok_or("cargo built no test named chaos")?;

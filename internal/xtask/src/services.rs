@@ -39,7 +39,7 @@ pub(crate) fn services(what: &str) -> ExitCode {
 }
 
 fn packages() -> Result<(), String> {
-    install().map_err(|why| format!("the packages {} are missing: {why}", missing().join(" ")))
+    install(|_| true).map_err(|why| format!("the packages {} are missing: {why}", missing().join(" ")))
 }
 
 fn state() -> Option<Value> {

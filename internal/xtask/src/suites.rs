@@ -27,9 +27,11 @@ pub(crate) struct Program {
 impl Program {
     /// The program as a command that runs where cargo would run it, and ends in time: one that hangs must not keep the
     /// others from running.
-    pub(crate) fn command(&self) -> Command {
-        let mut command = Command::new("timeout");
-        command.args(["--kill-after=10", ENDED_AFTER]).arg(&self.path);
+    pub(crate) fn command(&self, niceness: u8) -> Command {
+        let mut command = Command::new("nice");
+        command
+            .args(["-n", &niceness.to_string(), "timeout", "--kill-after=10", ENDED_AFTER])
+            .arg(&self.path);
         command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory).stdin(Stdio::null());
         command
     }
@@ -39,9 +41,30 @@ impl Program {
         format!("{}:{}", self.package, self.target)
     }
 
-    /// Whether it holds the unit tests of a library or a binary.
-    pub(crate) fn is_unit_tests(&self) -> bool {
-        matches!(self.target.as_str(), "lib" | "bin" | "proc-macro")
+    /// What selects a test: the program's name and the test's.
+    pub(crate) fn path_of(&self, test: &str) -> String {
+        format!("{} {test}", self.name())
+    }
+
+    /// Whether a test needs what this word names. Modules have the names of stores, so a unit test that starts a server says `on_`
+    /// before the word.
+    pub(crate) fn needs(&self, test: &str, word: &str) -> bool {
+        if matches!(self.target.as_str(), "lib" | "bin" | "proc-macro") {
+            test.contains(&format!("on_{word}"))
+        } else {
+            self.path_of(test).contains(word)
+        }
+    }
+
+    /// The names of its tests.
+    pub(crate) fn tests(&self) -> Result<Vec<String>, String> {
+        match self.command(0).arg("--list").output() {
+            Ok(output) if output.status.success() => {
+                let list = String::from_utf8_lossy(&output.stdout);
+                Ok(list.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
+            }
+            failed => Err(format!("{} does not list its tests: {failed:?}", self.name())),
+        }
     }
 
     /// Whether the standard test harness runs it, which knows more flags than others do.

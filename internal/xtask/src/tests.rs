@@ -1,6 +1,7 @@
-//! Runs the test programs side by side: most of them wait for leases to end, and leave the processor idle meanwhile.
+//! Runs the tests of a tier, at most one per core in real time: leases expire, so a test that waits for a core fails without a bug.
 
 use std::{
+    collections::BTreeSet,
     process::{Command, Stdio},
     sync::{Mutex, PoisonError},
     thread,
@@ -8,64 +9,35 @@ use std::{
 };
 
 use crate::{
+    install::Skips,
     rustdoc,
-    skips::Skips,
     steps::{Counted, Report, cargo, clock, say},
     suites::{self, ENDED_AFTER, Program},
+    tiers::{self, THOROUGH, Tier},
 };
-
-/// Tests that only the long run needs have this word in their path.
-const THOROUGH: &str = "thorough";
-
-/// The programs that take longest, so that they begin first.
-const LONGEST: &[&str] = &[
-    "simba-lease:stores",
-    "simba-cli:it",
-    "examples in the documentation",
-    "simba-kubernetes:tck_kubernetes",
-    "simba-zookeeper:faults",
-    "simba-python:pytest",
-    "simba-etcd:faults",
-    "simba-lease:client",
-    "simba-zookeeper:tck",
-    "simba-etcd:tck",
-    "simba-redis:faults",
-    "simba-sql:mysql",
-    "simba-sql:postgres",
-    "simba-sql:tck_postgres",
-    "simba-etcd:fencing",
-    "simba-sql:tck",
-    "simba-redis:tck",
-    "simba-services:servers",
-    "simba-sql:tck_mysql",
-];
 
 /// How many of the slowest tests are named.
 const NAMED: usize = 20;
 
-/// The programs that test the apparatus of other tests, and the chaos test.
-const OF_APPARATUS: &[&str] = &[
-    "simba-chaos:chaos",
-    "simba-services:servers",
-    "simba-proxy:faults",
-    "simba-memory:flaws",
-    "simba-tck:fencing",
-];
-
-/// How much is run. Each includes the one before.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Extent {
-    /// The quick tests of the product.
-    Quick,
-    /// Also the documentation with its examples, and the tests of the apparatus.
-    Ci,
-    Thorough,
-}
+/// The packages whose tests read no real clock.
+const VIRTUAL_TIME: &[&str] = &["simba-core", "simba-sim"];
 
 /// A program that runs tests, with its arguments.
 struct Job {
     name: String,
     command: Command,
+    lane: Lane,
+}
+
+/// When a job runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Lane {
+    /// With one test per core, and no other program in real time.
+    Alone,
+    /// It has too few tests to keep all cores busy, so it runs them one by one, beside other such programs.
+    Shared,
+    /// It runs in virtual time, where no stall matters. So it gets the lowest priority, and uses the time in which the others wait.
+    Background,
 }
 
 /// What came of one program.
@@ -75,36 +47,30 @@ struct Outcome {
     slow: Vec<(Duration, String)>,
 }
 
-/// Runs the selected programs, several at once, and names the slowest tests.
+/// Runs the tier's tests whose paths are not yet in `done`, adds them to it, and names the slowest.
 pub(crate) fn run(
     report: &mut Report,
     programs: &[Program],
-    documented: &[&str],
-    extent: Extent,
+    tier: Tier,
     skips: &Skips,
+    done: &mut BTreeSet<String>,
 ) {
+    let mut jobs = Vec::new();
+    report.check("list of tests", || {
+        let add = |program| job(program, tier, skips, done).map(|job| jobs.extend(job)).err();
+        programs.iter().filter_map(add).collect()
+    });
+    if matches!(tier, Tier::Ci | Tier::Thorough) {
+        jobs.push(examples(&tier.build()));
+    }
     say!("\n==== tests");
     let start = clock();
-    let mut jobs: Vec<Job> = programs
-        .iter()
-        .filter(|program| !skips.whole(program))
-        .map(|program| job(program, extent, skips))
-        .collect();
-    if extent == Extent::Quick {
-        jobs.retain(|job| !OF_APPARATUS.contains(&job.name.as_str()));
-        report.leave_out(
-            "the documentation, the chaos test and the tests of the test apparatus; `cargo xtask ci` adds them".into(),
-        );
-    } else {
-        jobs.push(examples(documented));
-    }
-    jobs.sort_by_key(|job| LONGEST.iter().position(|&name| name == job.name).unwrap_or(LONGEST.len()));
-    let left = Mutex::new(jobs.into_iter());
-    let next = || left.lock().unwrap_or_else(PoisonError::into_inner).next();
-    let work = || std::iter::from_fn(next).map(run_one).collect::<Vec<_>>();
+    let [alone, shared, background] = [Lane::Alone, Lane::Shared, Lane::Background]
+        .map(|lane| jobs.extract_if(.., |job| job.lane == lane).collect());
     let outcomes: Vec<Outcome> = thread::scope(|scope| {
-        let workers: Vec<_> = (0..2 * cores()).map(|_| scope.spawn(work)).collect();
-        workers.into_iter().flat_map(|worker| worker.join().expect("a worker does not panic")).collect()
+        let background = scope.spawn(|| run_all(background, 1));
+        let real_time = [run_all(shared, cores()), run_all(alone, 1)].into_iter().flatten();
+        real_time.chain(background.join().expect("a worker does not panic")).collect()
     });
     let mut counted = Counted::default();
     outcomes.iter().for_each(|outcome| counted.add(outcome.counted));
@@ -118,36 +84,70 @@ pub(crate) fn run(
     report.add("tests", ok, start.elapsed(), counted);
 }
 
+fn run_all(jobs: Vec<Job>, at_once: usize) -> Vec<Outcome> {
+    let left = Mutex::new(jobs.into_iter());
+    let next = || left.lock().unwrap_or_else(PoisonError::into_inner).next();
+    let work = || std::iter::from_fn(next).map(run_one).collect::<Vec<_>>();
+    thread::scope(|scope| {
+        let workers: Vec<_> = (0..at_once).map(|_| scope.spawn(work)).collect();
+        workers.into_iter().flat_map(|worker| worker.join().expect("a worker does not panic")).collect()
+    })
+}
+
 fn examples(documented: &[&str]) -> Job {
     let mut command = cargo(&[&["test", "--doc"], documented].concat());
     suites::lint(&mut command);
     rustdoc::stand_before(&mut command);
-    Job { name: "examples in the documentation".into(), command }
+    Job { name: "examples in the documentation".into(), command, lane: Lane::Alone }
 }
 
 fn cores() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
-fn job(program: &Program, extent: Extent, skips: &Skips) -> Job {
-    let mut command = program.command();
-    if program.has_standard_harness() {
+/// The job that runs the selected tests of a program, if there are any.
+fn job(
+    program: &Program,
+    tier: Tier,
+    skips: &Skips,
+    done: &mut BTreeSet<String>,
+) -> Result<Option<Job>, String> {
+    let is_standard = program.has_standard_harness();
+    // A conformance suite starts its server before it lists anything, so it is selected as a whole.
+    let mut tests = if is_standard { program.tests()? } else { vec![String::new()] };
+    if matches!(tier, Tier::First)
+        && program.package == "simba-cli"
+        && let Some(test) = tests.iter().find(|test| tiers::needs_server(program, test))
+    {
+        return Err(format!(
+            "{test} needs a server, and would fail a plain `cargo test`: put it behind the feature server-tests"
+        ));
+    }
+    tests.retain(|test| {
+        tier.runs(program, test)
+            && !skips.words.iter().any(|word| program.needs(test, word))
+            && done.insert(program.path_of(test))
+    });
+    let (lane, niceness) = if VIRTUAL_TIME.contains(&program.package.as_str()) {
+        (Lane::Background, 19)
+    } else if is_standard && tests.len() < 2 * cores() {
+        (Lane::Shared, 0)
+    } else {
+        (Lane::Alone, 0)
+    };
+    let mut command = program.command(niceness);
+    if is_standard {
         // The harness tells times only with its unstable options, which this variable allows at run time.
         command.args(["-Z", "unstable-options", "--report-time"]).env("RUSTC_BOOTSTRAP", "1");
+        command.args((lane == Lane::Shared).then_some("--test-threads=1")).arg("--exact").args(&tests);
+    } else {
+        let thorough = (!matches!(tier, Tier::Thorough)).then_some(&THOROUGH);
+        command.args(skips.words.iter().chain(thorough).flat_map(|word| ["--skip", word]));
     }
-    if extent != Extent::Thorough {
-        command.args(["--skip", THOROUGH]);
-    }
-    for skipped in skips.words(program) {
-        command.args(["--skip", &skipped]);
-    }
-    if std::env::var_os("RUST_TEST_THREADS").is_none() {
-        command.env("RUST_TEST_THREADS", (2 * cores()).to_string());
-    }
-    Job { name: program.name(), command }
+    Ok((!tests.is_empty()).then(|| Job { name: program.name(), command, lane }))
 }
 
-fn run_one(Job { name, mut command }: Job) -> Outcome {
+fn run_one(Job { name, mut command, .. }: Job) -> Outcome {
     let start = clock();
     let text = tempfile::tempfile().and_then(|file| {
         let (out, err) = (file.try_clone()?, file.try_clone()?);

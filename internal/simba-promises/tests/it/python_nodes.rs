@@ -13,7 +13,7 @@ use crate::{
 /// The start of a line that runs Python with an old package, or else with today's wheel.
 fn python(package: Option<&Path>) -> String {
     let program = path("../../target/python/bin/python");
-    assert!(program.exists(), "the wheels are not installed; run `cargo xtask python`");
+    assert!(program.exists(), "the wheels are not installed; run `cargo xtask test python`");
     let python =
         format!("env PYTHONPATH={} {} -B", package.unwrap_or(Path::new("")).display(), program.display());
     let found =

@@ -253,7 +253,7 @@ fn run_one(trial: &Trial, programs: &[Program], mutant: u32) -> Result<(Option<i
         if trial.is_simulation() { program.target == SIMULATION } else { program.name() == trial.suite }
     };
     let program = programs.iter().find(named).ok_or(format!("there is no test program {}", trial.suite))?;
-    let mut command = program.command();
+    let mut command = program.command(0);
     if trial.is_simulation() {
         command.arg("catch").args(trial.test.split_whitespace());
     } else {

@@ -1,0 +1,86 @@
+//! Installs what the tests of a tier need, and lists the tests that cannot run, because a server is missing or the user is not root.
+
+use std::{fs, os::unix::fs::MetadataExt, process::Command};
+
+use crate::{
+    python,
+    tiers::{PARTS, Tier},
+};
+
+/// The tests to skip.
+#[derive(Debug, Default)]
+pub(crate) struct Skips {
+    /// Words in their paths.
+    pub(crate) words: Vec<&'static str>,
+    /// For the summary: what is skipped, why, and the remedy.
+    pub(crate) reasons: Vec<String>,
+}
+
+impl Skips {
+    fn add(&mut self, words: &[&'static str], reason: String) {
+        self.words.extend(words);
+        self.reasons.push(reason);
+    }
+
+    fn add_packages(&mut self, missing: &[&str], why: &str) {
+        let parts = PARTS.iter().filter(|part| part.packages.iter().any(|package| missing.contains(package)));
+        let words: Vec<&str> = parts.flat_map(|part| part.words).copied().collect();
+        let missing = missing.join(" ");
+        self.add(
+            &words,
+            format!("the tests that need {missing} ({why}); run: sudo apt-get install {missing}"),
+        );
+    }
+}
+
+/// Installs what this user may install, and returns what remains.
+pub(crate) fn install(tier: Tier) -> Skips {
+    let (mut skips, packages) = (Skips::default(), tier.packages());
+    let is_wanted = |package: &str| packages.contains(&package);
+    if let Err(why) = simba_services::install(is_wanted) {
+        let mut missing = simba_services::missing();
+        missing.retain(|package| is_wanted(package));
+        skips.add_packages(&missing, &why);
+    }
+    if tier.covers("python")
+        && let Err(why) = python::install_tools()
+    {
+        let reason = format!("the Python package ({why}); run: sudo apt-get install python3-venv");
+        skips.add(&["simba-python:", "python_node"], reason);
+    }
+    if ["kubernetes", "bucket", "python"].iter().any(|part| tier.covers(part))
+        && let Err(why) = simba_services::install_from_conda()
+    {
+        let reason = format!("the tests on Kubernetes and MinIO ({why}); install micromamba");
+        skips.add(&["kubernetes", "simba-bucket:", "minio"], reason);
+    }
+    if matches!(tier, Tier::Thorough)
+        && let Err(why) = simba_services::install_mysql()
+    {
+        skips.add(&["on_mysql"], format!("the tests on MySQL ({why}); install its server"));
+    }
+    if tier.covers("bucket") && Command::new("node").arg("--version").output().is_err() {
+        let reason = "the tests that need Node.js; run: sudo apt-get install nodejs npm";
+        skips.add(&["nodejs", "azurite"], reason.into());
+    }
+    if tier.covers("sqlite") && !fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0) {
+        skips.add(&["as_root"], "the tests with as_root in their names, which need root".into());
+    }
+    skips
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_tests_of_missing_servers_are_skipped() {
+        let mut skips = Skips::default();
+        skips.add_packages(&["etcd-client"], "you are not root");
+        assert_eq!(skips.words, ["etcd", "kubernetes"]);
+        assert_eq!(
+            skips.reasons,
+            ["the tests that need etcd-client (you are not root); run: sudo apt-get install etcd-client"]
+        );
+    }
+}

@@ -1,0 +1,145 @@
+//! Which tests each command builds and runs. A test is selected by the words in its path, which begins with its program's name.
+
+use crate::suites::Program;
+
+/// What `cargo xtask test NAME` runs: a store's tests, or Python's.
+pub(crate) struct Part {
+    pub(crate) name: &'static str,
+    /// A test belongs to it if its path has one of these words.
+    pub(crate) words: &'static [&'static str],
+    /// The Debian packages that its tests need.
+    pub(crate) packages: &'static [&'static str],
+}
+
+pub(crate) const PARTS: &[Part] = &[
+    Part {
+        name: "sqlite",
+        words: &["sqlite", "simba-sql:contract ", "simba-sql:fencing ", "simba-sql:tck "],
+        packages: &[],
+    },
+    Part { name: "postgres", words: &["postgres", "pgbouncer"], packages: &["postgresql", "pgbouncer"] },
+    Part { name: "mysql", words: &["mysql", "mariadb"], packages: &["mariadb-server"] },
+    Part {
+        name: "redis",
+        words: &["redis", "sentinel"],
+        packages: &["redis-server", "redis-tools", "redis-sentinel"],
+    },
+    Part { name: "etcd", words: &["etcd"], packages: &["etcd-server", "etcd-client"] },
+    Part {
+        name: "zookeeper",
+        words: &["zookeeper"],
+        packages: &["default-jre-headless", "libzookeeper-java"],
+    },
+    Part { name: "kubernetes", words: &["kubernetes"], packages: &["etcd-server", "etcd-client"] },
+    Part { name: "bucket", words: &["simba-bucket:", "minio", "azurite"], packages: &[] },
+    Part {
+        name: "python",
+        words: &["simba-python:", "python_node"],
+        packages: &["postgresql", "mariadb-server", "redis-server", "redis-tools"],
+    },
+];
+
+/// Tests that only the last tier runs have this word in their path.
+pub(crate) const THOROUGH: &str = "thorough";
+
+/// The arguments of `cargo test` that build every store.
+pub(crate) const FULL_BUILD: &[&str] = &["--workspace", "--all-features", "--exclude=simba-sqlx"];
+
+/// The arguments that build the first tier: no store but memory, SQLite, Redis and PostgreSQL, and only the programs that it runs.
+const FIRST_BUILD: &str = "--workspace --no-default-features
+    --features=simba-cli/sqlite,simba-cli/redis,simba-cli/postgres,simba-lease/macros,simba-lease/metrics
+    --exclude=simba-etcd --exclude=simba-zookeeper --exclude=simba-kubernetes --exclude=simba-bucket --exclude=simba-sqlx
+    --exclude=simba-python --exclude=simba-docs --exclude=simba-promises --exclude=simba-bench --exclude=simba-chaos
+    --exclude=simba-tck --exclude=simba-proxy --exclude=simba-services
+    --lib --test=rules --test=worlds --test=exhaustive --test=simulation --test=client --test=log --test=routes --test=tls
+    --test=it --test=tck --test=tck_postgres";
+
+/// A selection of tests.
+#[derive(Clone, Copy)]
+pub(crate) enum Tier {
+    /// The README's command.
+    First,
+    Part(&'static Part),
+    /// Everything but the thorough tests: all parts, the documentation and the test apparatus.
+    Ci,
+    Thorough,
+}
+
+impl Part {
+    fn has(&self, path: &str) -> bool {
+        self.words.iter().any(|word| path.contains(word))
+    }
+}
+
+impl Tier {
+    pub(crate) fn build(self) -> Vec<&'static str> {
+        if matches!(self, Self::First) {
+            FIRST_BUILD.split_whitespace().collect()
+        } else {
+            FULL_BUILD.to_vec()
+        }
+    }
+
+    /// Whether it runs the tests of this part, or some of them.
+    pub(crate) fn covers(self, part: &str) -> bool {
+        match self {
+            Self::First => false,
+            Self::Part(own) => own.name == part,
+            Self::Ci | Self::Thorough => true,
+        }
+    }
+
+    pub(crate) fn packages(self) -> Vec<&'static str> {
+        if matches!(self, Self::First) {
+            return vec!["postgresql", "redis-server", "redis-tools"];
+        }
+        PARTS.iter().filter(|part| self.covers(part.name)).flat_map(|part| part.packages).copied().collect()
+    }
+
+    pub(crate) fn runs(self, program: &Program, test: &str) -> bool {
+        let path = program.path_of(test);
+        match self {
+            Self::Thorough => true,
+            _ if test.contains(THOROUGH) => false,
+            Self::Ci => true,
+            // Python's tests name stores too.
+            Self::Part(own) => {
+                PARTS.iter().rfind(|part| part.has(&path)).is_some_and(|part| part.name == own.name)
+            }
+            Self::First => program.target.starts_with("tck") || !needs_server(program, test),
+        }
+    }
+}
+
+/// Whether a test's path names a server.
+pub(crate) fn needs_server(program: &Program, test: &str) -> bool {
+    let with_servers = PARTS.iter().filter(|part| part.name != "sqlite");
+    with_servers.flat_map(|part| part.words).any(|word| program.needs(test, word))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The first tier, if it has this test, and its part.
+    fn tiers(package: &str, target: &str, test: &str) -> Vec<&'static str> {
+        let program =
+            Program { package: package.into(), target: target.into(), path: "".into(), directory: "".into() };
+        let parts = PARTS.iter().map(|part| (part.name, Tier::Part(part)));
+        let all = [("first", Tier::First)].into_iter().chain(parts);
+        all.filter(|(_, tier)| tier.runs(&program, test)).map(|(name, _)| name).collect()
+    }
+
+    #[test]
+    fn a_test_is_selected_by_its_path() {
+        assert_eq!(tiers("simba-core", "rules", "queues::a"), ["first"]);
+        assert_eq!(tiers("simba-sql", "tck", ""), ["first", "sqlite"]);
+        assert_eq!(tiers("simba-sql", "tck_postgres", ""), ["first", "postgres"]);
+        assert_eq!(tiers("simba-sql", "lib", "postgres::url::a"), ["first", "postgres"]);
+        assert_eq!(tiers("simba-sql", "lib", "postgres::on_postgres::a"), ["postgres"]);
+        assert_eq!(tiers("simba-redis", "faults", "servers::a"), ["redis"]);
+        assert_eq!(tiers("simba-lease", "stores", "on_mariadb::a"), ["mysql"]);
+        assert_eq!(tiers("simba-python", "pytest", "on_redis"), ["python"]);
+        assert_eq!(tiers("simba-lease", "stores", "thorough::on_redis::a"), [""; 0]);
+    }
+}
