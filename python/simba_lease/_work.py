@@ -13,6 +13,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, TypeAlias
 
 from . import _native
+from ._django import closing_connections, closing_connections_async
 from ._process import logger
 from ._term import Duration, Partition, Term, Tick
 from ._wait import CancelOnLoss, wait, wait_async
@@ -70,22 +71,23 @@ def _reported(client: object, call: _native.Call) -> Iterator[Term]:
 
 async def _cancelled_on_loss(term: Term, start: Callable[[], object]) -> None:
     term._loop = asyncio.get_running_loop()
-    watch = CancelOnLoss(term)
-    try:
-        if inspect.isawaitable(result := start()):
-            await result
-    except asyncio.CancelledError:
-        term.ensure_valid()
-        raise
-    finally:
-        watch.stop()
+    async with closing_connections_async():
+        watch = CancelOnLoss(term)
+        try:
+            if inspect.isawaitable(result := start()):
+                await result
+        except asyncio.CancelledError:
+            term.ensure_valid()
+            raise
+        finally:
+            watch.stop()
 
 
 def _start_thread(
     client: object, call: _native.Call, work: Work, loop: asyncio.AbstractEventLoop | None
 ) -> None:
     def run() -> None:
-        with _reported(client, call) as term:
+        with _reported(client, call) as term, closing_connections():
             term.ensure_valid()
             result = work(_argument(call, term))
             # From an `async def`, or from a plain function around one.
