@@ -6,19 +6,17 @@ import asyncio
 import os
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Any, Self, TypeVar
+from typing import Self, TypeVar
 
 from . import _native
-from ._lock import Lock
+from ._locking import AsyncLocking, Locking
 from ._process import Session, this_process
-from ._term import Duration, Key, Partition, Permit, Term, Tick, key_bytes
+from ._term import Duration, Partition, Term, Tick
 from ._wait import wait, wait_async
 from ._work import Work, Worker, check_work, start_task, wait_unless_working, working_for
 from .errors import Owner
 
 Job = TypeVar("Job", bound=Callable[[Tick], object])
-
-_NO_KEY: Any = object()
 
 
 class BaseClient(ABC):
@@ -54,20 +52,6 @@ class BaseClient(ABC):
 
     def _session(self) -> Session:
         return this_process().session(self, self._connect)
-
-    def lock(self, name: str, *, key: Key = _NO_KEY, wait: Duration | None = None) -> Lock[Term]:
-        """Returns a lock for `with` or `async with`.
-
-        With a `key`, such as an account number, each key has a lock of its own that leaves nothing in the
-        store. `wait` limits the wait: 0 tries once, and `None` waits for ever.
-        """
-        # `key=None` is an error: it would silently take another lock than the keys do.
-        encoded = None if key is _NO_KEY else key_bytes(key)
-        return Lock(self._session, _native.Lock(name, encoded, None, wait), Term)
-
-    def semaphore(self, name: str, slots: int, *, wait: Duration | None = None) -> Lock[Permit]:
-        """Returns a lock that admits `slots` holders at a time. All nodes must give the same number."""
-        return Lock(self._session, _native.Lock(name, None, slots, wait), Permit)
 
     def schedule(
         self,
@@ -130,7 +114,7 @@ class BaseClient(ABC):
         return self._session().native.metrics()
 
 
-class Client(BaseClient):
+class Client(BaseClient, Locking):
     """A client for threads. Create one, share it, and keep using it after a fork.
 
     `with client:` starts the schedules and closes the client. A normal exit closes it too.
@@ -185,8 +169,8 @@ class Client(BaseClient):
         """Ends all terms of this process, waits for their work until the deadline, and frees the leases."""
         if session := this_process().sessions.get(self):
             closed = session.native.close()
-            session.release_own_locks()
-            wait_unless_working(self, closed)
+            if not session.thread_holds_lock():
+                wait_unless_working(self, closed)
 
     def __enter__(self) -> Self:
         self.start()
@@ -196,7 +180,7 @@ class Client(BaseClient):
         self.close()
 
 
-class AsyncClient(BaseClient):
+class AsyncClient(BaseClient, AsyncLocking):
     """A client for asyncio. It runs an `async def` as a task, which a loss cancels, and a `def` on a thread.
 
     `async with client:` starts the schedules and closes the client.
@@ -212,7 +196,22 @@ class AsyncClient(BaseClient):
     ) -> None:
         """Like `Client.lead`, until the work returns, the client closes, or you cancel this call."""
         check_work(work)
-        await start_task(self, _native.Worker.election(self._session().native, name, progress_timeout), work)
+        session = self._session()
+        native = session.elections[name] = _native.Worker.election(session.native, name, progress_timeout)
+        try:
+            await start_task(self, native, work)
+        finally:
+            if session.elections.get(name) is native:
+                del session.elections[name]
+
+    async def step_down(self, name: str, cooldown: Duration) -> None:
+        """Gives up the term of a running `lead` once its work has stopped, and competes after `cooldown`."""
+        election = self._session().elections.get(name)
+        if election is None:
+            raise ValueError(f"cannot step down from {name!r}: this client runs no lead() of that name")
+        released = election.step_down(cooldown)
+        if working_for.get() is not self:
+            await wait_async(released)
 
     async def join(
         self,
@@ -246,7 +245,7 @@ class AsyncClient(BaseClient):
         """Ends all terms of this process, waits for their work until the deadline, and frees the leases."""
         if session := this_process().sessions.get(self):
             closed = session.native.close()
-            if working_for.get() is not self:
+            if working_for.get() is not self and not session.task_holds_lock():
                 await wait_async(closed)
 
     async def __aenter__(self) -> Self:

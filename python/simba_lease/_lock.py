@@ -11,6 +11,7 @@ from types import TracebackType
 from typing import Generic, NamedTuple, TypeVar
 
 from . import _native
+from ._hold import Hold
 from ._process import Session
 from ._term import Permit, Term
 from ._wait import CancelOnLoss, wait, wait_async
@@ -85,7 +86,7 @@ class Lock(Generic[TermT]):
         if isinstance(term, Permit):
             term.slot = entry.held.slot or 0
         self._entries.setdefault(holder, []).append(entry)
-        entry.session.held[entry.held] = threading.get_ident()
+        entry.session.holds.add(Hold(entry.held))
         return term
 
     def _exit(self, holder: object) -> _Entry:
@@ -97,7 +98,7 @@ class Lock(Generic[TermT]):
         entry = self._entries[holder].pop()
         if not self._entries[holder]:
             del self._entries[holder]
-        del entry.session.held[entry.held]
+        entry.session.holds -= {hold for hold in entry.session.holds.copy() if hold.held is entry.held}
         return entry
 
 

@@ -6,6 +6,7 @@ some servers do not call, and no lock that the fork could have copied while it w
 
 from __future__ import annotations
 
+import asyncio
 import atexit
 import logging
 import os
@@ -15,6 +16,7 @@ from contextlib import suppress
 from weakref import WeakKeyDictionary
 
 from . import _native
+from ._hold import Hold
 from ._wait import wait
 from .errors import Closed
 
@@ -26,16 +28,25 @@ class Session:
 
     def __init__(self, native: _native.Client) -> None:
         self.native = native
-        self.held: dict[_native.Held, int] = {}
-        """The locks that are held, each with the thread that acquired it."""
+        self.holds: set[Hold] = set()
+        """The locks and permits in use, from the start of the wait to the end of the release."""
+        self.elections: dict[str, _native.Worker] = {}
+        """The running calls of `AsyncClient.lead`."""
         self.schedules: set[str] | None = None
         """The schedules that have started, or `None` before `start`."""
 
+    def thread_holds_lock(self) -> bool:
+        """A close waits until the locks are released. So their holder must not wait for the close."""
+        return any(hold.thread == threading.get_ident() for hold in self.holds.copy())
+
+    def task_holds_lock(self) -> bool:
+        return any(hold.task is asyncio.current_task() for hold in self.holds.copy())
+
     def release_own_locks(self) -> None:
-        """A close waits for the locks that are held, and must not wait for the thread that waits for it."""
-        for held, thread in self.held.copy().items():
-            if thread == threading.get_ident():
-                held.release().cancel()
+        """Only for the exit of the interpreter, when the code of this thread will not continue."""
+        for hold in self.holds.copy():
+            if hold.held and hold.thread == threading.get_ident():
+                hold.held.release().cancel()
 
 
 class _Process:

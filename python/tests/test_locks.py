@@ -104,12 +104,14 @@ def test_a_loss_ends_a_sleep_and_the_block_raises(connect, revoke, name):
     assert (lost.value.name, lost.value.token, lost.value.reason) == (name, term.token, "taken_over")
 
 
-def test_a_close_inside_the_block_does_not_wait_for_it(connect, name):
+def test_a_close_inside_the_block_neither_waits_for_it_nor_frees_its_lock(connect, name):
     client = connect("a", lease=3600)
     with pytest.raises(simba.Lost), client.lock(name):
         client.close()
-        with connect("b").lock(name, wait=0):
+        with pytest.raises(simba.Busy), connect("b").lock(name, wait=0):
             pass
+    with connect("c").lock(name, wait=PATIENCE):
+        pass
 
 
 def test_a_loss_cancels_an_async_block_and_no_other(url, revoke, name):
