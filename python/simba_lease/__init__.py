@@ -11,17 +11,20 @@ with client.lock("import", wait=5) as term:
 from . import testing
 from ._client import AsyncClient, Client
 from ._fence import FencedTable
-from ._lock import Lock
+from ._keys import Key
+from ._lock import AsyncLock, Lock
 from ._native import VERSION as __version__
-from ._term import Duration, Key, Partition, Permit, Term, Tick, partition_of
+from ._term import Duration, Partition, Permit, Term, Tick, partition_of
 from ._work import Worker
-from .errors import Busy, Closed, FenceError, Lost, Owner, SimbaError, Stale, StoreDown
+from .errors import Busy, Closed, Deadlock, FenceError, Lost, Owner, SimbaError, Stale, StoreDown
 
 __all__ = [
     "AsyncClient",
+    "AsyncLock",
     "Busy",
     "Client",
     "Closed",
+    "Deadlock",
     "Duration",
     "FenceError",
     "FencedTable",

@@ -1,105 +1,270 @@
-"""Locks and semaphores as context managers."""
+"""Locks and semaphores: as context managers, as decorators, and with `acquire` and `release`."""
 
 from __future__ import annotations
 
 import asyncio
+import functools
+import inspect
 import sys
-import threading
-import warnings
-from collections.abc import Callable
-from types import TracebackType
-from typing import Generic, NamedTuple, TypeVar
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from types import FrameType, TracebackType
+from typing import Any, Generic, NoReturn, TypeVar, cast
 
 from . import _native
-from ._hold import Hold
+from ._hold import Hold, Lease, ended_by
+from ._keys import key_of_call
 from ._process import Session
-from ._term import Permit, Term
-from ._wait import CancelOnLoss, wait, wait_async
-from .errors import Lost
+from ._term import Duration
+from ._wait import CancelOnLoss, wait, wait_async, wait_briefly, warn, warn_if_loop_runs
+from .errors import Busy, Lost, Owner
 
-TermT = TypeVar("TermT", bound=Term, covariant=True)
+TermT = TypeVar("TermT", covariant=True)
+_Function = TypeVar("_Function", bound=Callable[..., object])
 
+_AS_CREATED: Any = object()
 
-class _Entry(NamedTuple):
-    session: Session
-    held: _native.Held
-    watch: CancelOnLoss | None
+_refused: ContextVar[object] = ContextVar("simba_lease.refused", default=None)
+"""The lock that the last `acquire` did not get. A `release` in a `finally` must not free another's."""
 
 
 class Lock(Generic[TermT]):
-    """A lock or a semaphore, which `with` or `async with` acquires. It is not reentrant.
+    """A lock or a semaphore. It is not reentrant. Threads and tasks may share the object.
 
-    Entering raises `Busy` or `StoreDown` when the wait is over. Leaving raises `Lost` if the term ended
-    before the block did. In `async with`, a loss first cancels the block. Threads and tasks may share
-    the object.
+    Entering raises `Busy` or `StoreDown` when the wait is over, and `Deadlock` if it could never end.
+    Leaving raises `Lost` if the term ended before the block did. In `async with`, a loss first cancels
+    the block.
     """
 
-    def __init__(self, session: Callable[[], Session], lock: _native.Lock, term: type[TermT]) -> None:
+    _key_count = 1
+    _computed: tuple[Callable[..., object], Callable[[Any], Lock[TermT]]] | None = None
+    """The function that computes the key of a call, and the one that returns the lock of a key."""
+
+    def __init__(
+        self,
+        session: Callable[[], Session],
+        name: str,
+        keys: list[bytes],
+        slots: int | None,
+        wait: Duration | None,
+        grant: Callable[[_native.Held], TermT],
+    ) -> None:
         self._session = session
-        self._lock = lock
-        self._term = term
-        self._entries: dict[object, list[_Entry]] = {}
+        self._native = _native.Lock(name, keys, slots)
+        self._leases: list[Lease] = [(name, key) for key in keys] if keys else [(name, slots)]
+        self._slots = slots
+        self._wait = _limit(wait)
+        self._grant = grant
+        self._holds: list[Hold] = []
 
     def __enter__(self) -> TermT:
-        _warn_in_django_transaction()
-        session = self._session()
-        held = wait(self._lock.acquire(session.native))
-        return self._enter(threading.get_ident(), _Entry(session, held, None))
+        return self._acquire(sys._getframe(1), self._wait, True)
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        try:
-            wait(self._exit(threading.get_ident()).held.release())
-        except Lost as lost:
-            _raise_or_note(lost, error)
+        self._release(ended_by(self._holds[:], sys._getframe(1)), error)
 
     async def __aenter__(self) -> TermT:
-        session = self._session()
-        held = await wait_async(self._lock.acquire(session.native))
-        try:
-            watch = CancelOnLoss(held.term)
-        except BaseException:
-            held.release().cancel()
-            raise
-        term = self._enter(asyncio.current_task(), _Entry(session, held, watch))
-        term._loop = asyncio.get_running_loop()
-        return term
+        return await self._acquire_async(sys._getframe(1), self._wait, True)
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        _, held, watch = self._exit(asyncio.current_task())
-        if watch and watch.stop() and isinstance(error, asyncio.CancelledError):
-            error = None
-        if isinstance(error, GeneratorExit):
-            # A coroutine that is being closed may not wait.
-            held.release().cancel()
-            return
+        await self._release_async(ended_by(self._holds[:], sys._getframe(1)), error)
+
+    def __call__(self, function: _Function) -> _Function:
+        """Decorates a `def` or an `async def`, so that each call holds the lock. See `term` for its token."""
+        inner = inspect.unwrap(function)
+        if inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner):
+            raise TypeError(f"{function!r} is a generator, which runs after the call; use `with` inside it")
+        key = self._computed and key_of_call(self._computed[0], function)
+
+        def lock(args: tuple[object, ...], kwargs: dict[str, object]) -> Lock[TermT]:
+            if not (key and self._computed):
+                return self
+            lock = self._computed[1](key(*args, **kwargs))
+            lock._holds = self._holds
+            return lock
+
+        def locked(*args: object, **kwargs: object) -> object:
+            with lock(args, kwargs):
+                return _finished(function, function(*args, **kwargs))
+
+        async def locked_async(*args: object, **kwargs: object) -> object:
+            async with lock(args, kwargs):
+                return _finished(function, await cast(Any, function)(*args, **kwargs))
+
+        wrapper = locked_async if inspect.iscoroutinefunction(function) else locked
+        return cast(_Function, functools.wraps(function)(wrapper))
+
+    @property
+    def term(self) -> TermT:
+        """The term that the calling thread or task has through this object, as in a decorated function."""
+        for hold in self._holds[::-1]:
+            if hold.is_own():
+                return cast(TermT, hold.value)
+        raise RuntimeError("this thread or task does not hold the lock, so it has no term")
+
+    def acquire(self, *, wait: Duration | None = _AS_CREATED) -> TermT:
+        """Like entering a block, for a lock that outlives one. It is renewed until you call `release`."""
+        with self._attempt(wait) as limit:
+            return self._acquire(sys._getframe(1), limit, False)
+
+    def release(self, term: object = None) -> None:
+        """Ends an `acquire`, on any thread. Raises `Lost` if the term ended before.
+
+        `term` is what `acquire` returned. The default is the caller's own, or else the oldest.
+        """
+        self._release(self._acquired(term, sys._getframe(1)), None)
+        warn_if_loop_runs()
+
+    def holders(self) -> list[Owner]:
+        """Asks the store who holds the lock, its keys or its slots. The answer may be outdated at once."""
+        return self._owners(wait(self._native.holders(self._session().native)))
+
+    def holder(self) -> Owner | None:
+        """Returns the first of `holders`, or `None`."""
+        return next(iter(self.holders()), None)
+
+    def locked(self) -> bool:
+        """Asks the store whether the lock, one of its keys, or every slot is held."""
+        return len(self.holders()) >= (self._slots or 1)
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a lock cannot be pickled; pass its key, and call client.lock() in the other process")
+
+    def _owners(self, found: list[tuple[str, str, int, int | None, str | None]]) -> list[Owner]:
+        owners = [Owner(*fields) for fields in found]
+        if self._slots or self._key_count > 1:
+            return owners
+        # The two spellings of one key.
+        return sorted(owners, key=lambda owner: owner.token or 0)[-1:]
+
+    @contextmanager
+    def _attempt(self, wait: Duration | None) -> Iterator[float | None]:
+        _refused.set(self)
+        yield self._wait if wait is _AS_CREATED else _limit(wait)
+        _refused.set(None)
+
+    def _acquired(self, term: object, frame: FrameType) -> Hold:
+        holds = [hold for hold in self._holds[:] if not hold.is_block and term in (None, hold.value)]
+        if own := [hold for hold in holds if hold.frame is frame] or list(filter(Hold.is_own, holds)):
+            return own[-1]
+        if not holds or (term is None and _refused.get() is self):
+            raise RuntimeError("there is nothing to release: call acquire() on the same object first")
+        return holds[0]
+
+    def _start(self, hold: Hold, limit: float | None, is_blocking: bool) -> _native.Operation[_native.Held]:
+        """The hold counts from here on: a signal handler may close the client between any two lines."""
+        hold.peers.add(hold)
+        suspect = hold.check_wait(self._slots or 1, is_blocking) if limit is None else None
+        if is_blocking:
+            warn_if_loop_runs()
+            _warn_in_django_transaction()
+        return self._native.acquire(hold.client, limit, suspect)
+
+    def _acquire(self, frame: FrameType, limit: float | None, is_block: bool) -> TermT:
+        session = self._session()
+        hold = Hold(session.native, session.holds, self._leases, frame, is_block)
         try:
-            await wait_async(held.release())
+            return self._begin(hold, wait_briefly(self._start(hold, limit, True)))
+        except BaseException as error:
+            _abandon(hold, error)
+            raise
+
+    async def _acquire_async(self, frame: FrameType, limit: float | None, is_block: bool) -> TermT:
+        session = self._session()
+        hold = Hold(session.native, session.holds, self._leases, frame, is_block)
+        try:
+            held = await wait_async(self._start(hold, limit, False))
+            if is_block:
+                hold.held = held
+                hold.watch = CancelOnLoss(held.term, hold.block)
+            value = self._begin(hold, held)
+        except BaseException as error:
+            _abandon(hold, error)
+            raise
+        for term in hold.value.values() if isinstance(value, dict) else [hold.value]:
+            term._loop = asyncio.get_running_loop()
+        return value
+
+    def _begin(self, hold: Hold, held: _native.Held) -> TermT:
+        hold.begin(held)
+        value = hold.value = self._grant(held)
+        self._holds.append(hold)
+        return value
+
+    def _release(self, hold: Hold, error: BaseException | None) -> None:
+        self._holds.remove(hold)
+        try:
+            wait_briefly(hold.end())
         except Lost as lost:
             _raise_or_note(lost, error)
+        finally:
+            hold.peers.discard(hold)
 
-    def _enter(self, holder: object, entry: _Entry) -> TermT:
-        term = self._term(entry.held.term)
-        if isinstance(term, Permit):
-            term.slot = entry.held.slot or 0
-        self._entries.setdefault(holder, []).append(entry)
-        entry.session.holds.add(Hold(entry.held))
-        return term
+    async def _release_async(self, hold: Hold, error: BaseException | None) -> None:
+        self._holds.remove(hold)
+        if hold.watch and hold.watch.stop() and isinstance(error, asyncio.CancelledError):
+            error = None
+        try:
+            if isinstance(error, GeneratorExit):
+                # A coroutine that is being closed may not wait.
+                hold.end().cancel()
+            else:
+                await wait_async(hold.end())
+        except Lost as lost:
+            _raise_or_note(lost, error)
+        finally:
+            hold.peers.discard(hold)
 
-    def _exit(self, holder: object) -> _Entry:
-        if holder not in self._entries:
-            # FastAPI leaves a dependency in another thread than it entered it.
-            if len(self._entries) != 1:
-                raise RuntimeError("cannot tell which `with` this ends; call client.lock() for each one")
-            [holder] = self._entries
-        entry = self._entries[holder].pop()
-        if not self._entries[holder]:
-            del self._entries[holder]
-        entry.session.holds -= {hold for hold in entry.session.holds.copy() if hold.held is entry.held}
-        return entry
+
+class AsyncLock(Lock[TermT]):
+    """The lock of an `AsyncClient`, whose methods you await. A thread may still use it in `with`."""
+
+    async def acquire(self, *, wait: Duration | None = _AS_CREATED) -> TermT:  # type: ignore[override]
+        """Like `Lock.acquire`. A loss cancels nothing, so check the term before each step."""
+        with self._attempt(wait) as limit:
+            return await self._acquire_async(sys._getframe(1), limit, False)
+
+    async def release(self, term: object = None) -> None:  # type: ignore[override]
+        await self._release_async(self._acquired(term, sys._getframe(1)), None)
+
+    async def holders(self) -> list[Owner]:  # type: ignore[override]
+        return self._owners(await wait_async(self._native.holders(self._session().native)))
+
+    async def holder(self) -> Owner | None:  # type: ignore[override]
+        return next(iter(await self.holders()), None)
+
+    async def locked(self) -> bool:  # type: ignore[override]
+        return len(await self.holders()) >= (self._slots or 1)
+
+
+def _limit(wait: Duration | None) -> float | None:
+    """`True` means to wait, not one second. `math.inf` is no limit either."""
+    if wait is None or wait is True:
+        return None
+    seconds = _native.Lock.seconds(wait)
+    return seconds if seconds < 1e9 else None
+
+
+def _abandon(hold: Hold, error: BaseException) -> None:
+    hold.peers.discard(hold)
+    if hold.held:
+        hold.end().cancel()
+    elif isinstance(error, Busy) and hold.is_nested():
+        error.args = (f"{error}; this thread or task has acquired it already, and a lock is not reentrant",)
+
+
+def _finished(function: object, result: object) -> object:
+    """Refuses a result that would do its work after the release."""
+    if inspect.iscoroutine(result):
+        result.close()
+    elif not (inspect.isgenerator(result) or inspect.isasyncgen(result)):
+        return result
+    raise TypeError(f"{function!r} returned {result!r}, which would run without the lock; lock inside that")
 
 
 def _raise_or_note(lost: Lost, error: BaseException | None) -> None:
@@ -117,9 +282,7 @@ def _warn_in_django_transaction() -> None:
     for connection in django.connections.all(initialized_only=True):
         # Django's own test cases run in a transaction.
         if any(not block._from_testcase for block in connection.atomic_blocks):
-            warnings.warn(
+            warn(
                 "this lock is released before the enclosing transaction commits, so its next owner may read "
-                "old data; acquire it outside of atomic()",
-                RuntimeWarning,
-                stacklevel=3,
+                "old data; acquire it outside of atomic()"
             )

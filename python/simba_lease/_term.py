@@ -3,32 +3,24 @@
 from __future__ import annotations
 
 import asyncio
+import math
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import TypeAlias
-from uuid import UUID
+from typing import NoReturn, TypeAlias
 
 from . import _native
-from ._wait import wait
+from ._keys import Key, partition_key
+from ._wait import wait, wait_async
+from .errors import Lost
 
 Duration: TypeAlias = float | timedelta
 """A number of seconds, or a `timedelta`."""
 
-Key: TypeAlias = str | bytes | int | UUID
-"""Text is encoded as UTF-8. A number or a UUID is the same key as its text."""
-
-
-def key_bytes(key: Key) -> bytes:
-    if isinstance(key, bytes):
-        return key
-    if isinstance(key, str | int | UUID):
-        return str(key).encode()
-    raise TypeError(f"{key!r} is not a key; give a str, bytes, an int or a UUID")
-
 
 def partition_of(key: Key, partitions: int) -> int:
     """Returns the partition that a key belongs to. Rust and the command compute the same one."""
-    return _native.partition_of(key_bytes(key), partitions)
+    return _native.partition_of(partition_key(key), partitions)
 
 
 class Term(_native.Term):
@@ -46,6 +38,21 @@ class Term(_native.Term):
         if self._loop is not None and self._loop is asyncio._get_running_loop():
             raise RuntimeError("term.sleep() would block the event loop; await asyncio.sleep() instead")
         wait(self._sleep(duration))
+
+    def wait(self, timeout: Duration | None = None) -> bool:
+        """Blocks the thread until the term ends, or for `timeout` at most. Returns whether it has ended."""
+        with suppress(Lost):
+            self.sleep(math.inf if timeout is None else timeout)
+        return not self.is_valid
+
+    async def ended(self) -> str | None:
+        """Waits until the term ends, and returns `end_reason`. Use it in a task that no loss cancels."""
+        with suppress(Lost):
+            await wait_async(self._revoked())
+        return self.end_reason
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a term cannot be pickled: it is valid only in its own process; pass its token")
 
     def __bool__(self) -> bool:
         """So that `while term:` cannot outlast the term."""

@@ -6,8 +6,15 @@ Both wait on a file descriptor. So a signal interrupts the wait, and gevent can 
 from __future__ import annotations
 
 import asyncio
+import dis
+import inspect
 import select
+import sys
+import threading
+import warnings
 from collections.abc import Callable
+from contextlib import suppress
+from types import FrameType
 from typing import TypeVar
 from weakref import WeakKeyDictionary
 
@@ -15,31 +22,126 @@ from ._native import Notifier, Operation, Term
 
 T = TypeVar("T")
 
-# Each wait has a notifier to itself: a signal handler may wait in the middle of another wait.
-_idle: list[Notifier] = []
+_MOST_PRIVATE = 8
 
 
-def _notifier() -> Notifier:
-    try:
-        while (notifier := _idle.pop()).is_inherited:
-            pass
-    except IndexError:
+class _Pipes:
+    """The notifiers of this process's threads and greenlets. Their number does not grow with the waiters.
+
+    Waiters share one. One of them at a time reads it, and opens the gates of those that were woken. A few
+    private notifiers save the waits for locks that detour. The main thread always gets a private one,
+    because a signal handler may wait in the middle of its wait.
+    """
+
+    def __init__(self) -> None:
+        self.shared = Notifier()
+        self.gates: dict[int, threading.Lock] = {}
+        self.reader: dict[None, int] = {}
+        """The thread that reads the shared notifier. `setdefault` elects it atomically."""
+        self.idle: list[Notifier] = []
+        self.private = 0
+
+    def wait(self, operation: Operation[T], is_brief: bool) -> T:
+        notifier = None
+        try:
+            if (notifier := self._take_private(is_brief)) is None:
+                return self._wait_shared(operation)
+            while (ready := operation.poll(notifier)) is None:
+                _read(notifier)
+            return ready[0]
+        finally:
+            operation.cancel()
+            if notifier:
+                self.idle.append(notifier)
+
+    def _take_private(self, is_brief: bool) -> Notifier | None:
+        thread = threading.get_ident()
+        # A finalizer may wait in the middle of the reader's wait, too.
+        may_nest = thread == threading.main_thread().ident or thread == self.reader.get(None)
+        if not (may_nest or is_brief):
+            return None
+        try:
+            return self.idle.pop()
+        except IndexError:
+            if not may_nest and self.private >= _MOST_PRIVATE:
+                return None
+        self.private += 1
         return Notifier()
-    return notifier
+
+    def _wait_shared(self, operation: Operation[T]) -> T:
+        thread, gate = threading.get_ident(), threading.Lock()
+        gate.acquire()
+        try:
+            self.gates[operation.id] = gate
+            while (ready := operation.poll(self.shared)) is None:
+                if self.reader.setdefault(None, thread) == thread:
+                    while gate.locked():
+                        for woken in _read(self.shared):
+                            _open(self.gates.get(woken))
+                    del self.reader[None]
+                gate.acquire()
+            return ready[0]
+        finally:
+            self.gates.pop(operation.id, None)
+            if self.reader.get(None) == thread:
+                del self.reader[None]
+            if not self.reader and (others := list(self.gates.values())):
+                # The next reader. The newest wait is not interrupted by a nested one.
+                _open(others[-1])
+
+
+def _open(gate: threading.Lock | None) -> None:
+    # It may be open already.
+    with suppress(RuntimeError):
+        if gate:
+            gate.release()
+
+
+def _read(notifier: Notifier) -> list[int]:
+    poll = select.poll()
+    poll.register(notifier.fileno(), select.POLLIN)
+    poll.poll()
+    return notifier.take()
+
+
+_pipes: _Pipes | None = None
+
+
+def _own_pipes() -> _Pipes:
+    global _pipes
+    if _pipes is None or _pipes.shared.is_inherited:
+        _pipes = _Pipes()
+    return _pipes
 
 
 def wait(operation: Operation[T]) -> T:
-    notifier = _notifier()
+    """Blocks the thread. It warns if that stops an event loop."""
     try:
-        while (ready := operation.poll(notifier)) is None:
-            poll = select.poll()
-            poll.register(notifier.fileno(), select.POLLIN)
-            poll.poll()
-            notifier.take()
-        return ready[0]
+        warn_if_loop_runs()
+        return _own_pipes().wait(operation, False)
     finally:
         operation.cancel()
-        _idle.append(notifier)
+
+
+def wait_briefly(operation: Operation[T]) -> T:
+    """Like `wait`, for what is usually over at once. It does not warn."""
+    return _own_pipes().wait(operation, True)
+
+
+def warn_if_loop_runs() -> None:
+    if asyncio._get_running_loop():
+        warn(
+            "this call blocks the running event loop, and hangs if it waits for one of its tasks; use "
+            "`async with`, or await the method of an AsyncClient"
+        )
+
+
+def warn(text: str) -> None:
+    """Attributes the warning to the first caller outside this package."""
+    level, frame = 1, sys._getframe()
+    while frame.f_back and frame.f_globals.get("__package__") == __package__:
+        level, frame = level + 1, frame.f_back
+    warnings.warn(text, RuntimeWarning, stacklevel=level)
 
 
 class _Dispatcher:
@@ -88,13 +190,18 @@ async def wait_async(operation: Operation[T]) -> T:
 
 
 class CancelOnLoss:
-    """Cancels the current task when the term ends. Raises `Lost` if it has ended already."""
+    """Cancels the current task when the term ends. Raises `Lost` if it has ended already.
 
-    def __init__(self, term: Term) -> None:
+    If `block` is the frame of an async generator, the task runs its consumer in between. A cancellation
+    there would never become `Lost`, so it waits until the generator itself awaits.
+    """
+
+    def __init__(self, term: Term, block: FrameType | None = None) -> None:
         task = asyncio.current_task()
         if task is None:
             raise RuntimeError("a term needs an asyncio task, so that its loss can cancel the work")
         self._task = task
+        self._block = block
         self._cancelling = task.cancelling()
         self._has_cancelled = False
         self._dispatcher = _dispatcher(task.get_loop())
@@ -105,10 +212,30 @@ class CancelOnLoss:
 
     def _check(self) -> None:
         if self._revoked.poll(self._dispatcher.notifier) is not None:
+            self._cancel()
+
+    def _cancel(self, _: object = None) -> None:
+        if self._revoked.id not in self._dispatcher.callbacks or self._task.done():
+            return
+        if not (self._block and _is_at_yield(self._block)):
             self._has_cancelled = self._task.cancel()
+        # Looks again right after the task's next step.
+        elif awaited := getattr(self._task, "_fut_waiter", None):
+            awaited.add_done_callback(self._cancel)
+        else:
+            self._task.get_loop().call_soon(self._cancel)
 
     def stop(self) -> bool:
         """Returns whether the loss, and nothing else, has cancelled the task."""
         del self._dispatcher.callbacks[self._revoked.id]
         self._revoked.cancel()
         return self._has_cancelled and self._task.uncancel() <= self._cancelling
+
+
+def _is_at_yield(frame: FrameType) -> bool:
+    """Whether the frame belongs to an async generator that is suspended, and not at an `await`."""
+    if not frame.f_code.co_flags & inspect.CO_ASYNC_GENERATOR:
+        return False
+    rest = (step for step in dis.get_instructions(frame.f_code) if step.offset >= frame.f_lasti)
+    # The low bits of the argument say what the frame resumes from; 1 is a `yield`.
+    return next(((step.arg or 0) & 3 == 1 for step in rest if step.opname == "RESUME"), False)

@@ -28,6 +28,10 @@ class Busy(SimbaError):
         self.holder: Owner | None = Owner(*holder) if holder else None
 
 
+class Deadlock(SimbaError, RuntimeError):
+    """A wait without a limit could never end, because the lock's holder cannot continue during it."""
+
+
 class Lost(SimbaError):
     """The term has ended, or ends too soon for the next step. Another node may own the lease."""
 

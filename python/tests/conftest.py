@@ -6,6 +6,7 @@ import textwrap
 import time
 import uuid
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -58,6 +59,16 @@ def connect(url):
     yield connect
     for client in clients:
         client.close()
+
+
+@pytest.fixture
+def nodes(tmp_path):
+    """Clients on an empty store. The short timeouts of a `Cluster` may fail a `wait=0` on a busy machine."""
+    url = f"sqlite:{tmp_path / 'nodes.db'}"
+    return SimpleNamespace(
+        client=lambda node=None: simba.Client(url, node=node, **TIMING),
+        async_client=lambda node=None: simba.AsyncClient(url, node=node, **TIMING),
+    )
 
 
 @pytest.fixture

@@ -68,6 +68,16 @@ fn on_redis() {
 }
 
 #[test]
+fn lock_api_without_a_server() {
+    pytest("memory:", &["test_lock_api.py"]);
+}
+
+#[test]
+fn waiting_on_redis() {
+    pytest(&Redis::start().url(), &["test_waiting.py"]);
+}
+
+#[test]
 fn on_minio() {
     pytest(&Minio::start().url("python"), &["test_bucket.py"]);
 }

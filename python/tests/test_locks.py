@@ -167,7 +167,7 @@ def test_cancellation_at_any_await_leaks_no_lock(url, connect, name):
             for point in count():
                 if not await cancelled_at(client, point):
                     break
-                with other.lock(name, wait=PATIENCE):
+                async with other.lock(name, wait=PATIENCE):
                     pass
 
     asyncio.run(main())

@@ -81,7 +81,7 @@ def test_each_example_has_a_test():
     assert [file for file in SNIPPETS if f'"{file}"' not in own] == []
 
 
-@pytest.mark.parametrize("file", ["readme.py", "locks.py", "fenced.py"])
+@pytest.mark.parametrize("file", ["readme.py", "locks.py", "transfer.py", "acquire.py", "fenced.py"])
 def test_a_script_succeeds(notes, spawn, file):
     assert spawn(sys.executable, file).wait(PATIENCE) == 0
 

@@ -82,6 +82,9 @@ fn share<S>(start: impl Fn() -> S, url: impl Fn(&S) -> String) {
         hosts[0].1.succeed(&format!("{old} -c true"));
         contend(&hosts, [&old, &new], "");
         contend(&hosts, [&old, &new], "--key ada");
+        // An old package locks the name of an enum's member, or else its value. Today's excludes both.
+        contend(&hosts, [&old, &new], "--key ada --enum");
+        contend(&hosts, [&old, &format!("{new} --enum")], "--key ada");
         contend_for_a_slot(&hosts, [&old, &new]);
     }
 }

@@ -1,6 +1,7 @@
 """Like `simba run contended --wait`, with the Python package. It must work with that of every commit."""
 
 import argparse
+import enum
 import os
 import subprocess
 import sys
@@ -9,6 +10,7 @@ import simba_lease as simba
 
 parser = argparse.ArgumentParser()
 parser.add_argument("--key")
+parser.add_argument("--enum", action="store_true", help="gives the key as a member of a (str, Enum)")
 parser.add_argument("--slots", type=int)
 parser.add_argument("-c", required=True)
 flags = parser.parse_args()
@@ -19,7 +21,8 @@ def lock(wait: float | None) -> simba.Lock[simba.Term]:
     if flags.slots:
         return client.semaphore("contended", flags.slots, wait=wait)
     if flags.key:
-        return client.lock("contended", key=flags.key, wait=wait)
+        key = enum.Enum("Keys", {"KEY": flags.key}, type=str)(flags.key) if flags.enum else flags.key
+        return client.lock("contended", key=key, wait=wait)
     return client.lock("contended", wait=wait)
 
 

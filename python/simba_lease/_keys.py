@@ -1,0 +1,69 @@
+"""Keys of locks and partitions, as bytes. Keys that are equal in Python must be one key."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable
+from enum import Enum
+from typing import Any, TypeAlias
+from uuid import UUID
+
+Key: TypeAlias = str | bytes | int | UUID
+"""Text is encoded as UTF-8. A number or a UUID is the same key as its text."""
+
+
+def spellings(key: Key) -> list[bytes]:
+    """Returns the bytes of the key's value, and those of `str(key)` if they differ.
+
+    Earlier versions lock only `str(key)`, such as `Region.EU` for "eu". A lock takes both to exclude them.
+    """
+    if type(key) in (str, int, UUID):
+        return [str(key).encode()]
+    if not isinstance(key, str | bytes | int | UUID):
+        advice = "give its .value" if isinstance(key, Enum) else "give a str, bytes, an int or a UUID"
+        raise TypeError(f"{key!r} is not a key; {advice}")
+    equals = type(key).__eq__
+    if inspect.isfunction(equals) and equals is not UUID.__eq__:
+        raise TypeError(
+            f"{key!r} is not a key: {type(key).__name__} defines __eq__, so equal keys might get different "
+            "locks; give a plain str, bytes, int or UUID"
+        )
+    if isinstance(key, bytes):
+        return [key]
+    if isinstance(key, str):
+        value = str.encode(key)
+    else:
+        value = (int.__repr__(key) if isinstance(key, int) else UUID.__str__(key)).encode()
+    return list(dict.fromkeys([value, str(key).encode()]))
+
+
+def partition_key(key: Key) -> bytes:
+    """A key cannot be in two partitions, so one with two spellings is refused."""
+    value, *others = spellings(key)
+    if others:
+        raise TypeError(
+            f"{key!r} has no single partition: its value is {value.decode()!r}, but its text is "
+            f"{str(key)!r}; give the .value of an enum, or a plain str, int or UUID"
+        )
+    return value
+
+
+def key_of_call(key: Callable[..., Any], function: Callable[..., object]) -> Callable[..., Any]:
+    """Returns `key` as a function of the arguments of `function`, however a call passes them."""
+    try:
+        wanted, signature = inspect.signature(key).parameters.values(), inspect.signature(function)
+    except ValueError:
+        return key
+    names = [one.name for one in wanted if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)]
+    takes_all = any(one.kind is one.VAR_KEYWORD for one in wanted)
+    if not names or not set(names) <= set(signature.parameters):
+        return key
+
+    def by_name(*args: object, **kwargs: object) -> Any:
+        call = signature.bind(*args, **kwargs)
+        call.apply_defaults()
+        return key(
+            **(kwargs | call.arguments if takes_all else {name: call.arguments[name] for name in names})
+        )
+
+    return by_name

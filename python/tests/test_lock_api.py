@@ -1,0 +1,357 @@
+"""Decorators, `acquire`, several keys and the types of keys. The store does not matter."""
+
+import asyncio
+import enum
+import inspect
+import pickle
+import subprocess
+import sys
+import threading
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, asynccontextmanager, contextmanager
+from decimal import Decimal
+
+import pytest
+from conftest import PATIENCE
+
+import simba_lease as simba
+
+
+@pytest.fixture
+def cluster():
+    with simba.testing.Cluster() as cluster:
+        yield cluster
+
+
+def elsewhere(function, *arguments):
+    with ThreadPoolExecutor(1) as pool:
+        return pool.submit(function, *arguments).result()
+
+
+Region = enum.Enum("Region", {"EU": "eu"}, type=str)
+Shard = enum.Enum("Shard", {"FIRST": 1}, type=int)
+Text = enum.StrEnum("Text", {"EU": "eu"})
+Number = enum.IntEnum("Number", {"FIRST": 1})
+
+
+def masked(base):
+    return type("Masked", (base,), {"__str__": lambda _: "***", "__repr__": lambda _: "***"})
+
+
+class Caseless(str):
+    def __eq__(self, other):
+        return self.lower() == other.lower()
+
+
+RESPELLED = [
+    (Region.EU, "eu"),
+    (Shard.FIRST, 1),
+    (True, 1),
+    (masked(str)("eu"), "eu"),
+    (masked(int)(7), 7),
+    (masked(uuid.UUID)(int=7), uuid.UUID(int=7)),
+]
+UNCHANGED = [(Text.EU, "eu"), (Number.FIRST, 1), (masked(bytes)(b"eu"), b"eu")]
+
+
+@pytest.mark.parametrize(("key", "plain"), RESPELLED + UNCHANGED)
+def test_equal_keys_are_one_lock(nodes, key, plain):
+    a, b, tokens = nodes.client("a"), nodes.client("b"), []
+    for held, tried in (key, plain), (plain, key), (key, plain):
+        with a.lock("export", key=held) as term:
+            tokens.append(term.token)
+            assert [owner.token for owner in b.lock("export", key=held).holders()] == [term.token]
+            with pytest.raises(simba.Busy, match="held by a"), b.lock("export", key=tried, wait=0):
+                pass
+    assert tokens == sorted(set(tokens))
+
+
+@pytest.mark.parametrize("spelling", ["eu", "Region.EU"])
+def test_a_key_with_two_spellings_gets_a_token_above_the_holder_that_it_waited_for(nodes, spelling):
+    a, b = nodes.client("a"), nodes.client("b")
+    waiter = b.lock("export", key=Region.EU)
+    with ThreadPoolExecutor(1) as pool:
+        with a.lock("export", key=spelling) as before:
+            waiting = pool.submit(waiter.acquire)
+            before.sleep(0.05)
+        assert waiting.result().token > before.token
+    token = waiting.result().token
+    waiter.release()
+    with a.lock("export", key=spelling) as after:
+        assert after.token > token
+
+
+def test_a_key_with_two_spellings_has_no_partition():
+    for key, _ in RESPELLED:
+        with pytest.raises(TypeError, match=r"\.value"):
+            simba.testing.partition(0, 4).holds(key)
+    for key, plain in UNCHANGED:
+        assert simba.partition_of(key, 1024) == simba.partition_of(plain, 1024)
+
+
+@pytest.mark.parametrize("key", [Decimal(1), 1.0, (1, 2), enum.Enum("Plain", "A").A, Caseless("Ada")])
+def test_other_keys_are_refused(nodes, key):
+    with pytest.raises(TypeError, match="is not a key"):
+        nodes.client().lock("a", key=key)
+    with pytest.raises(TypeError, match="is not a key"):
+        simba.partition_of(key, 4)
+
+
+@pytest.mark.parametrize(
+    "key", [lambda account: account, lambda amount, account: account, lambda account, **_: account]
+)
+def test_a_decorator_computes_the_key_however_the_arguments_are_passed(nodes, key):
+    lock, other = nodes.client().lock("account", key=key), nodes.client()
+
+    @lock
+    def charge(account="ada", amount=1):
+        """Charges."""
+        return lock.term.token == other.lock("account", key=account).holder().token
+
+    assert charge() and charge("bob", 2) and charge(amount=2, account="eve")
+    assert not other.lock("account", key="ada").locked()
+    assert (charge.__doc__, list(inspect.signature(charge).parameters)) == ("Charges.", ["account", "amount"])
+    with pytest.raises(TypeError, match="can only decorate"), lock:
+        pass
+
+
+def test_a_decorated_coroutine_holds_the_lock_until_it_ends(nodes):
+    client, inside = nodes.async_client(), []
+
+    @client.lock_all("account", lambda source, target: [source, target])
+    async def transfer(source, target):
+        inside.append(source)
+        await asyncio.sleep(0.001)
+        return inside.pop() == source and not inside
+
+    async def main():
+        assert all(await asyncio.gather(*(transfer(*pair) for pair in ["ab", "ba"] * 5)))
+
+    asyncio.run(main())
+
+
+def test_a_decorator_refuses_work_that_would_run_after_the_release(nodes):
+    lock = nodes.client().lock("a")
+
+    def rows():
+        yield
+
+    async def stream():
+        yield
+
+    for function in rows, stream, contextmanager(rows):
+        with pytest.raises(TypeError, match="is a generator"):
+            lock(function)
+    for function in lambda: rows(), lambda: stream(), lambda: asyncio.sleep(0):
+        with pytest.raises(TypeError, match="without the lock"):
+            lock(function)()
+
+
+def test_the_types_of_locks(tmp_path):
+    (tmp_path / "typed.py").write_text("""
+from typing import assert_type
+import simba_lease as simba
+
+@simba.Client().lock("a", key=lambda account: account)
+def charge(account: str) -> int:
+    return simba.Client().semaphore("a", 2).acquire().slot
+
+@simba.AsyncClient().lock("a")
+async def transfer(client: simba.AsyncClient) -> str:
+    old: simba.Lock[simba.Term] = client.lock("a")
+    assert_type(await client.lock("a").acquire(), simba.Term)
+    async with old, client.lock_all("a", ["x", "y"]) as terms:
+        return terms["x"].name
+
+async def main() -> None:
+    assert_type(charge("ada"), int)
+    assert_type(await transfer(simba.AsyncClient()), str)
+    charge(7)  # type: ignore[arg-type]
+""")
+    command = [sys.executable, "-m", "mypy", "--strict", "typed.py"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout
+
+
+def test_acquire_and_release_on_any_thread(nodes):
+    lock, other = nodes.client("a").lock("job"), nodes.client("b").lock("job")
+    term = lock.acquire()
+    assert other.locked() and other.holder()[::3] == ("a", term.token)
+    with pytest.raises(simba.Busy):
+        other.acquire(wait=0)
+
+    def careless():
+        try:
+            lock.acquire(wait=0)
+        finally:
+            lock.release()
+
+    with pytest.raises(RuntimeError, match="nothing to release"):
+        elsewhere(careless)
+    assert term.is_valid
+    elsewhere(lock.release)
+    assert not other.locked() and other.holder() is None
+    with lock, pytest.raises(RuntimeError, match="nothing to release"):
+        lock.release()
+
+
+def test_a_loss_is_raised_by_release(cluster):
+    lock = cluster.client().lock("job")
+    cluster.expire(lock.acquire())
+    with pytest.raises(simba.Lost):
+        lock.release()
+
+
+def test_acquire_and_release_in_asyncio(nodes):
+    async def main():
+        client = nodes.async_client("a")
+        api = client.semaphore("api", 2)
+        one = await api.acquire()
+        assert not await api.locked() and (await api.holder()).node == "a"
+        two = await api.acquire()
+        assert await api.locked() and len(await api.holders()) == 2
+        await api.release(one)
+        assert two.is_valid and not one.is_valid
+        # It does not wait for the permit, which would take until the deadline.
+        await client.close()
+        assert await two.ended() == "stopped"
+        with pytest.raises(simba.Lost):
+            await api.release()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("way", ["with", "stack", "acquire"])
+def test_a_permit_may_be_left_on_the_thread_that_entered_another(nodes, way):
+    api = nodes.client().semaphore("api", 3)
+
+    def dependency():
+        if way == "with":
+            with api as permit:
+                yield permit
+        elif way == "stack":
+            with ExitStack() as stack:
+                yield stack.enter_context(api)
+        else:
+            yield api.acquire()
+            api.release()
+
+    requests = [dependency() for _ in range(3)]
+    permits = [elsewhere(next, requests[0]), elsewhere(next, requests[1]), next(requests[2])]
+    next(requests[1], None)
+    assert [permit.is_valid for permit in permits] == [True, False, True]
+    elsewhere(next, requests[2], None)
+    assert [permit.is_valid for permit in permits] == [True, False, False]
+    next(requests[0], None)
+    assert api.holders() == []
+
+
+def test_opposite_transfers_do_not_deadlock(nodes):
+    clients, inside = [nodes.client(), nodes.client()], threading.Lock()
+
+    def transfer(turn):
+        keys = ["ada", "bob", "ada"] if turn % 2 else ["bob", "ada"]
+        with clients[turn // 2 % 2].lock_all("account", keys, wait=PATIENCE) as terms:
+            assert inside.acquire(blocking=False)
+            assert [terms[key].name for key in ("ada", "bob")] == ["~account=ada", "~account=bob"]
+            inside.release()
+
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(transfer, range(16)))
+
+
+def test_several_keys_are_held_together_or_not_at_all(nodes):
+    a, b = nodes.client("a"), nodes.client("b")
+    for wait in 0, 0.05:
+        with b.lock("account", key=2), pytest.raises(simba.Busy) as busy:
+            a.lock_all("account", [1, 2], wait=wait).acquire()
+        assert busy.value.holder.node == "b"
+    with b.lock("account", key=1, wait=PATIENCE):
+        pass
+    with pytest.raises(TypeError, match="list of keys"):
+        a.lock_all("account", "ada")
+    with pytest.raises(ValueError, match="no keys"):
+        a.lock_all("account", [])
+
+
+def test_a_loss_of_one_key_ends_all_terms(cluster):
+    with pytest.raises(simba.Lost), cluster.client().lock_all("account", [1, 2], wait=PATIENCE) as terms:
+        assert not terms[1].wait(0.01)
+        threading.Thread(target=cluster.expire, args=[terms[2]]).start()
+        assert terms[1].wait() and terms[1].end_reason == "taken_over"
+
+
+def test_contention_between_tasks_names_the_holder_and_blames_nobody(nodes):
+    async def main():
+        lock = nodes.async_client("a").lock("job")
+        async with lock as term:
+            with pytest.raises(simba.Busy) as busy:
+                await asyncio.create_task(lock.acquire(wait=0.05))
+        assert busy.value.holder[::3] == ("a", term.token) and "reentrant" not in str(busy.value)
+
+    asyncio.run(main())
+
+
+def test_wait_true_has_no_limit(nodes):
+    lock = nodes.client().lock("job", wait=True)
+    with ThreadPoolExecutor(1) as pool:
+        with nodes.client().lock("job") as term:
+            waiting = pool.submit(lock.acquire)
+            term.sleep(1.2)
+        assert waiting.result().is_valid
+    lock.release()
+
+
+def test_the_consumer_of_an_async_generator_sees_the_loss(cluster):
+    async def rows():
+        async with cluster.async_client().lock("job") as term:
+            while True:
+                yield term
+                await asyncio.sleep(0)
+
+    @asynccontextmanager
+    async def wrapped():
+        async with cluster.async_client().lock("job") as term:
+            yield term
+
+    async def main():
+        with pytest.raises(simba.Lost):
+            async for term in rows():
+                await asyncio.to_thread(cluster.expire, term)
+                await asyncio.sleep(0.02)
+        with pytest.raises(simba.Lost):
+            async with wrapped() as term:
+                await asyncio.to_thread(cluster.expire, term)
+                await asyncio.Event().wait()
+        assert asyncio.current_task().cancelling() == 0
+
+    asyncio.run(main())
+
+
+def test_an_async_leader_steps_down(nodes):
+    async def main():
+        a, b, terms = nodes.async_client("a"), nodes.async_client("b"), asyncio.Queue()
+
+        async def work(term):
+            terms.put_nowait(term)
+            await asyncio.Event().wait()
+
+        leading = [asyncio.create_task(a.lead("job", work))]
+        first = await terms.get()
+        leading.append(asyncio.create_task(b.lead("job", work)))
+        await a.step_down("job", 3600)
+        assert await first.ended() == "stepped_down"
+        await terms.get()
+        assert (await a.leader("job")).node == "b" and not leading[0].done()
+        with pytest.raises(ValueError, match="no lead"):
+            await a.step_down("other", 1)
+
+    asyncio.run(main())
+
+
+def test_pickling_says_what_to_do(nodes):
+    client = nodes.client()
+    for value in client, client.lock("a"), simba.testing.term():
+        with pytest.raises(TypeError, match=r"cannot be pickled.*; "):
+            pickle.dumps(value)
