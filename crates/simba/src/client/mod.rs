@@ -5,6 +5,7 @@ mod store_options;
 
 mod address;
 mod builder;
+mod driver_url;
 mod handle;
 mod inspect;
 mod log;

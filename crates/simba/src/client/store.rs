@@ -80,7 +80,7 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
 /// ```
 pub fn store_schema(url: &str) -> Result<Option<Schema>, Error> {
     #[cfg(feature = "sqlite")]
-    if simba_backend::trim_url(url).starts_with("sqlite:") {
+    if usual_url(url)?.starts_with("sqlite:") {
         return Ok(Some(simba_sql::sqlite::schema::schema()));
     }
     Ok(open(url)?.schema())

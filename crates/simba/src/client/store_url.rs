@@ -148,15 +148,16 @@ pub fn plain_url(url: &str) -> String {
 
 /// Returns one spelling of a URL, which may keep the login. The control socket's name depends on it, so it must not change.
 pub(crate) fn canonical_url(url: &str) -> String {
+    let usual: String = usual_url(url).unwrap_or_else(|_| simba_backend::trim_url(url).to_owned());
     #[cfg(feature = "mysql")]
-    if let Ok(config) = simba_sql::mysql::MysqlConfig::from_url(url) {
+    if let Ok(config) = simba_sql::mysql::MysqlConfig::from_url(&usual) {
         return config.plain_url();
     }
     #[cfg(feature = "redis")]
     if let Ok(config) = simba_redis::RedisConfig::from_url(url) {
         return config.plain_url();
     }
-    usual_url(url).unwrap_or_else(|_| simba_backend::trim_url(url).to_owned())
+    usual
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! | `http://a:2379,https://b:2379`, `a:2379,b:2379` | etcd's clients | `etcd://` or `etcds://` and the hosts |
 //! | `etcd://` without a host | | what `ETCDCTL_ENDPOINTS` and etcdctl's other variables say |
 //! | `a:2181,b:2181/path` | ZooKeeper's clients | `zk://` and the same |
+//! | `postgresql+asyncpg://..` | SQLAlchemy | the same without the driver; see `driver_url.rs` |
 //!
 //! All that follows sees only Simba's own form. So one store has one name, however it is written.
 
@@ -12,10 +13,12 @@ use std::{env, fmt::Write};
 
 use simba_backend::trim_url;
 
+use super::driver_url::without_driver;
 use crate::error::Error;
 
 /// Normalizes a store's URL, and removes stray characters from copy and paste. It also accepts the connection strings of other etcd and
-/// ZooKeeper clients, such as `https://one:2379,https://two:2379` and `zk1:2181,zk2:2181/app`. Other input is returned unchanged.
+/// ZooKeeper clients, such as `https://one:2379,https://two:2379` and `zk1:2181,zk2:2181/app`, and the URLs of SQLAlchemy, such as
+/// `postgresql+asyncpg://app@db/app`. Other input is returned unchanged.
 ///
 /// # Errors
 /// [`Error::Url`] for hosts that do not show which kind of store they are. Its text never shows a password.
@@ -34,6 +37,9 @@ fn refuse(why: &str) -> Error {
 }
 
 fn usual(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<String, Error> {
+    if let Some(url) = without_driver(url, &variable)? {
+        return Ok(url);
+    }
     let etcdctl = variable("ETCDCTL_ENDPOINTS");
     let etcdctl = etcdctl.as_deref().map(trim_url);
     if let Some(behind) = without_hosts(url) {

@@ -27,12 +27,12 @@ impl Location {
 /// socket on them, but no user or password.
 #[must_use]
 pub fn location(url: &str) -> String {
-    #[cfg(feature = "sqlite")]
-    if let Ok(config) = simba_sql::sqlite::SqliteConfig::from_url(url) {
-        let path = std::fs::canonicalize(config.path()).or_else(|_| std::path::absolute(config.path()));
-        return path.map_or_else(|_| url.to_owned(), |path| format!("sqlite:{}", path.display()));
-    }
     let url = crate::client::canonical_url(url);
+    #[cfg(feature = "sqlite")]
+    if let Ok(config) = simba_sql::sqlite::SqliteConfig::from_url(&url) {
+        let path = std::fs::canonicalize(config.path()).or_else(|_| std::path::absolute(config.path()));
+        return path.map_or_else(|_| url.clone(), |path| format!("sqlite:{}", path.display()));
+    }
     let (scheme, rest) = url.split_once(':').unwrap_or(("", &url));
     let (kind, port) = match scheme.split('+').next().unwrap_or_default() {
         "postgres" | "postgresql" => ("postgres", ":5432"),
