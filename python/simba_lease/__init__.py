@@ -11,12 +11,14 @@ with client.lock("import", wait=5) as term:
 from . import testing
 from ._client import AsyncClient, Client
 from ._fence import FencedTable
+from ._jobs import Job, Run
 from ._keys import Key
 from ._lock import AsyncLock, Lock
 from ._native import VERSION as __version__
+from ._settings import StoreUrl
 from ._term import Duration, Partition, Permit, Term, Tick, partition_of
 from ._work import Worker
-from .errors import Busy, Closed, Deadlock, FenceError, Lost, Owner, SimbaError, Stale, StoreDown
+from .errors import Busy, Closed, Deadlock, FenceError, Lost, Owner, RunFailed, SimbaError, Stale, StoreDown
 
 __all__ = [
     "AsyncClient",
@@ -28,15 +30,19 @@ __all__ = [
     "Duration",
     "FenceError",
     "FencedTable",
+    "Job",
     "Key",
     "Lock",
     "Lost",
     "Owner",
     "Partition",
     "Permit",
+    "Run",
+    "RunFailed",
     "SimbaError",
     "Stale",
     "StoreDown",
+    "StoreUrl",
     "Term",
     "Tick",
     "Worker",

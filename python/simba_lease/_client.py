@@ -5,50 +5,89 @@ from __future__ import annotations
 import asyncio
 import os
 from abc import ABC, abstractmethod
+from collections import defaultdict
 from collections.abc import Callable
+from datetime import UTC, tzinfo
 from typing import Self, TypeVar
 
-from . import _native
+from . import _native, _signals
+from ._jobs import AsyncJobs, Jobs
 from ._locking import AsyncLocking, Locking
-from ._process import Session, this_process
+from ._process import Session, Started, logger, this_process
+from ._settings import StoreUrl, read_settings
 from ._term import Duration, Partition, Term, Tick
-from ._wait import wait, wait_async
-from ._work import Work, Worker, check_work, start_task, wait_unless_working, working_for
-from .errors import Owner
+from ._wait import wait, wait_async, wait_briefly
+from ._work import (
+    Runner,
+    Work,
+    Worker,
+    check_work,
+    logging_mistakes,
+    start_task,
+    wait_unless_working,
+    working_for,
+)
+from .errors import Closed, Owner
 
-Job = TypeVar("Job", bound=Callable[[Tick], object])
+JobT = TypeVar("JobT", bound=Callable[[Tick], object])
 
 
 class BaseClient(ABC):
     def __init__(
         self,
-        url: str | None = None,
+        url: StoreUrl | None = None,
         *,
-        lease: Duration = 15,
+        url_file: str | os.PathLike[str] | None = None,
+        env: bool = False,
+        lease: Duration | None = None,
         renew: Duration | None = None,
+        drift: float | None = None,
+        margin: Duration | None = None,
+        retry_jitter: Duration | None = None,
+        min_backoff: Duration | None = None,
+        spread: Duration | None = None,
+        connect_timeout: Duration | None = None,
         node: str | None = None,
         namespace: str | None = None,
         advertise: str | None = None,
+        store_id: str | None = None,
+        drainable: bool | None = None,
+        create: bool = True,
         share_sqlite_file: bool = False,
     ) -> None:
         """Checks the settings. Each process connects on its first use, with a session of its own.
 
         Args:
-            url: The store. The default is the environment variable `SIMBA_URL`.
-            lease: How long the leases of a crashed process stay held.
+            url: The store, also as SQLAlchemy or Pydantic has it. The default is `SIMBA_URL`.
+            url_file: A file whose first line is the URL. It is read again if the store denies access.
+            env: Takes the settings that you do not pass from the CLI's environment variables.
+            lease: How long the leases of a crashed process stay held. The default is 15 seconds.
             renew: The time between two keep-alives. The default is a third of `lease`.
+            drift: The largest difference in clock rate between node and store. The default is 0.01.
+            margin: Subtracted from every deadline. The default is 50 ms.
+            retry_jitter: The largest random delay of a candidate's retry. The default is half of `renew`.
+            min_backoff: The shortest wait after a failed renewal. The default is 100 ms.
+            spread: Staggers the attempts after a release. The default is 4 ms.
+            connect_timeout: How long `ready`, `leader` and the calls about jobs wait for the store.
             node: The name that operators see. The default is the host name.
             namespace: Separates these leases from others in the same store.
             advertise: The address that `leader` returns while this client leads.
+            store_id: Rejects every store with another ID than this, which `simba status` prints.
+            drainable: Whether `simba drain` reaches this process. The default is `SIMBA_DRAINABLE`.
+            create: Whether the first session creates missing tables or a missing file.
             share_sqlite_file: Accepts a SQLite file that holds other tables. Set it only if this process
                 never opens the file itself, because that corrupts it.
         """
-        url = url or os.environ.get("SIMBA_URL")
-        if not url:
-            raise ValueError("no store is given; pass its URL, or set the environment variable SIMBA_URL")
-        self._settings = _native.Settings(url, lease, renew, node, namespace, advertise, share_sqlite_file)
-        self._connect: Callable[[], _native.Client] = self._settings.connect
-        self._schedules: dict[str, tuple[_native.Schedule, Work]] = {}
+        # The native module reads the keyword arguments by their names.
+        self._arguments: dict[str, object] = dict(locals())
+        del self._arguments["self"], self._arguments["url"]
+        settings = self._settings = read_settings(url, env, self._arguments)
+        self._connect: Callable[[], _native.Client] = settings.connect
+        if settings.is_memory:
+            # Tokens must keep rising when the client is started again.
+            stores: dict[int, _native.MemoryStore] = defaultdict(_native.MemoryStore)
+            self._connect = lambda: stores[os.getpid()].connect(settings)
+        self._schedules: dict[str, tuple[_native.Schedule, Work, bool]] = {}
 
     def _session(self) -> Session:
         return this_process().session(self, self._connect)
@@ -58,7 +97,7 @@ class BaseClient(ABC):
         name: str,
         *,
         cron: str | None = None,
-        tz: str | None = None,
+        tz: str | tzinfo | None = None,
         every: Duration | None = None,
         after: Duration | None = None,
         missed: str = "once",
@@ -66,73 +105,146 @@ class BaseClient(ABC):
         max_restarts: int | None = None,
         jitter: Duration = 0,
         progress_timeout: Duration | None = None,
-    ) -> Callable[[Job], Job]:
+        timeout: Duration | None = None,
+        graceful: bool = True,
+    ) -> Callable[[JobT], JobT]:
         """Registers the decorated function, which runs on one node at each scheduled time after `start`.
 
         Args:
-            cron: A cron expression, in the time zone `tz`. The default is UTC.
+            cron: A cron expression, in the time zone `tz`, a name or a `ZoneInfo`. The default is UTC.
             every: A fixed period, counted from 1970.
             after: A delay between the end of one run and the start of the next.
             missed: Which missed times to run: `once`, `skip`, `last=N` or `younger=DURATION`.
             at_least_once: Repeats a run whose term ended before it returned, `max_restarts` times at most.
             jitter: Delays each run by a random time below this.
             progress_timeout: Gives up the lease unless a run calls `tick.term.progress()` this often.
+            timeout: The time limit of a run. Then a task is cancelled, and a thread's term reads invalid.
+            graceful: Whether a shutdown lets an `async def` finish, until the deadline at most.
         """
+        if not isinstance(name, str):
+            raise TypeError('the first argument is the name; write @client.schedule("NAME", cron="..")')
         if max_restarts is not None and not at_least_once:
             raise ValueError("max_restarts= limits the restarts of at_least_once=True; set that, too")
+        zone = _zone_name(tz) if isinstance(tz, tzinfo) else tz
         schedule = _native.Schedule(
-            name, cron, tz, every, after, missed, at_least_once, max_restarts, jitter, progress_timeout
+            name,
+            cron,
+            zone,
+            every,
+            after,
+            missed,
+            at_least_once,
+            max_restarts,
+            jitter,
+            progress_timeout,
+            timeout,
         )
 
-        def register(job: Job) -> Job:
+        def register(job: JobT) -> JobT:
             check_work(job)
             if name in self._schedules:
                 raise ValueError(f"the schedule {name!r} is registered already; use another name")
-            self._schedules[name] = schedule, job
+            self._schedules[name] = schedule, job, graceful
             session = this_process().sessions.get(self)
-            if session and session.schedules is not None:
+            if session and session.schedules is not None and not session.is_stopping:
                 self.start()
             return job
 
         return register
 
     def start(self) -> None:
-        """Starts the schedules in this process, and from now on each new one. You may call it again."""
-        session = self._session()
+        """Starts the schedules in this process, and from now on each new one. You may call it again.
+
+        It opens a closed client again, and raises `Closed` while the client is still shutting down.
+        """
         with this_process().lock:
-            session.schedules = session.schedules or set()
-            for name, (schedule, job) in self._schedules.items():
-                if name not in session.schedules:
-                    self._start_schedule(schedule, session, job)
-                    session.schedules.add(name)
+            session = self._session()
+            if session.is_stopping:
+                if not session.native.is_closed or (session.is_signalled and not session.was_left):
+                    raise Closed("cannot start this client, because it is shutting down")
+                del this_process().sessions[self]
+                session = self._session()
+            session.schedules = session.schedules or {}
+            for name, (schedule, job, graceful) in self._schedules.items():
+                if self._is_due(session, session.schedules.get(name)):
+                    runner = Runner(
+                        self, session, schedule.start(session.native), job, graceful, schedule.timeout
+                    )
+                    session.schedules[name] = runner.native, self._serve(runner)
+
+    def _is_due(self, session: Session, started: Started | None) -> bool:
+        """Whether `start` must start a schedule."""
+        return started is None
 
     @abstractmethod
-    def _start_schedule(self, schedule: _native.Schedule, session: Session, job: Work) -> None: ...
+    def _serve(self, runner: Runner) -> asyncio.Task[None] | None: ...
+
+    def _may_run(self) -> bool:
+        """A signal handler may close the client just before `run`, which must not open it again."""
+        session = self._session()
+        if session.is_stopping and not session.was_left:
+            logger.warning("run() returns at once, because the client was shut down; start() opens it again")
+            return False
+        return True
+
+    def shutdown_on_signal(self) -> None:
+        """Begins the shutdown on SIGTERM or Ctrl-C. Call it in the main thread, in threaded or async code.
+
+        If the signal has a handler, such as that of uvicorn or gunicorn, it is called next, and you close
+        the client when the server has stopped. Otherwise the client closes after the handover, once no lock
+        is held, or one lease duration after the signal. Then `run` returns, and the program should exit. A
+        second signal terminates it.
+        """
+        _signals.install(self, self._settings.lease)
+
+    @property
+    def is_shutting_down(self) -> bool:
+        """Whether a shutdown has begun in this process, or the client is closed."""
+        session = this_process().sessions.get(self)
+        return session is not None and session.is_stopping
 
     def metrics(self) -> str:
         """Returns the metrics of this process in the Prometheus text format."""
         return self._session().native.metrics()
 
 
-class Client(BaseClient, Locking):
+def _zone_name(zone: tzinfo) -> str:
+    # pytz has `zone`.
+    name = "UTC" if zone == UTC else getattr(zone, "key", None) or getattr(zone, "zone", None)
+    if not name:
+        raise ValueError(f"the time zone {zone!r} has no name; give one such as ZoneInfo('Europe/Berlin')")
+    return name
+
+
+class Client(BaseClient, Locking, Jobs):
     """A client for threads. Create one, share it, and keep using it after a fork.
 
     `with client:` starts the schedules and closes the client. A normal exit closes it too.
     """
 
-    def _start_schedule(self, schedule: _native.Schedule, session: Session, job: Work) -> None:
-        Worker(self, schedule.start(session.native), job)
+    def _serve(self, runner: Runner) -> None:
+        Worker(runner)
 
     def lead(
-        self, name: str, work: Callable[[Term], object], *, progress_timeout: Duration | None = None
+        self,
+        name: str,
+        work: Callable[[Term], object],
+        *,
+        progress_timeout: Duration | None = None,
+        graceful: bool = False,
     ) -> Worker:
         """Starts an election, and calls `work` on a thread in each term of this process.
 
         If the work returns, the election stops. If it raises, this node steps down and competes again
         later. If the term ends first, the work runs again in the next term.
+
+        The end of a term cancels an `async def`. If it is `graceful`, a handover lets it finish instead,
+        until the deadline at most.
         """
         check_work(work)
-        return Worker(self, _native.Worker.election(self._session().native, name, progress_timeout), work)
+        session = self._session()
+        native = _native.Worker.election(session.native, name, progress_timeout)
+        return Worker(Runner(self, session, native, work, graceful))
 
     def join(
         self,
@@ -142,33 +254,44 @@ class Client(BaseClient, Locking):
         *,
         grace: Duration = 0,
         progress_timeout: Duration | None = None,
+        graceful: bool = False,
     ) -> Worker:
         """Joins a group, and calls `work` on a thread for each partition that this process owns.
 
-        The partitions of an absent member wait for its return for `grace`.
+        The partitions of an absent member wait for its return for `grace`. `graceful` is as for `lead`.
         """
         check_work(work)
-        native = _native.Worker.group(self._session().native, name, partitions, grace, progress_timeout)
-        return Worker(self, native, work)
+        session = self._session()
+        native = _native.Worker.group(session.native, name, partitions, grace, progress_timeout)
+        return Worker(Runner(self, session, native, work, graceful))
 
     def leader(self, name: str) -> Owner | None:
         """Asks the store who leads an election now."""
         owner = wait(self._session().native.leader(name))
         return Owner(*owner) if owner else None
 
-    def ready(self, timeout: Duration = 10) -> None:
-        """Waits for a session with the store, and raises `StoreDown` if there is none in time."""
+    def ready(self, timeout: Duration | None = None) -> None:
+        """Waits for a session, or raises `StoreDown`: by default after `connect_timeout` or 10 s."""
         wait(self._session().native.ready(timeout))
 
     def run(self) -> None:
         """Starts the schedules, and blocks until the client is closed or the process is interrupted."""
+        if not self._may_run():
+            return self.close()
         with self:
             wait(self._session().native.closed())
+
+    def begin_shutdown(self) -> None:
+        """Hands over all elections, schedules and groups, and waits for their work until the deadline.
+
+        Locks keep working. So call this first, let your requests finish, and `close` last.
+        """
+        wait_unless_working(self, self._session().begin_shutdown())
 
     def close(self) -> None:
         """Ends all terms of this process, waits for their work until the deadline, and frees the leases."""
         if session := this_process().sessions.get(self):
-            closed = session.native.close()
+            closed = session.close()
             if not session.thread_holds_lock():
                 wait_unless_working(self, closed)
 
@@ -177,29 +300,47 @@ class Client(BaseClient, Locking):
         return self
 
     def __exit__(self, *_: object) -> None:
+        self._session().was_left = True
         self.close()
 
 
-class AsyncClient(BaseClient, AsyncLocking):
+class AsyncClient(BaseClient, AsyncLocking, AsyncJobs):
     """A client for asyncio. It runs an `async def` as a task, which a loss cancels, and a `def` on a thread.
 
     `async with client:` starts the schedules and closes the client.
     """
 
-    def _start_schedule(self, schedule: _native.Schedule, session: Session, job: Work) -> None:
+    def _is_due(self, session: Session, started: Started | None) -> bool:
+        worker, task = started or (None, None)
+        if task and not task.done() and task.get_loop().is_running():
+            return False
         # Raises without an event loop, before the schedule can claim a run.
         asyncio.get_running_loop()
-        start_task(self, schedule.start(session.native), job)
+        if worker:
+            # Its event loop has stopped. If a run is stuck there, the name stays in use, and the start fails.
+            worker.abandon()
+            if worker not in session.runs.copy().values():
+                wait_briefly(worker.stop())
+        return True
+
+    def _serve(self, runner: Runner) -> asyncio.Task[None]:
+        return start_task(runner)
 
     async def lead(
-        self, name: str, work: Callable[[Term], object], *, progress_timeout: Duration | None = None
+        self,
+        name: str,
+        work: Callable[[Term], object],
+        *,
+        progress_timeout: Duration | None = None,
+        graceful: bool = False,
     ) -> None:
-        """Like `Client.lead`, until the work returns, the client closes, or you cancel this call."""
-        check_work(work)
-        session = self._session()
-        native = session.elections[name] = _native.Worker.election(session.native, name, progress_timeout)
+        """Like `Client.lead`, until the work returns, the client shuts down, or you cancel this call."""
+        with logging_mistakes("lead", name):
+            check_work(work)
+            session = self._session()
+            native = session.elections[name] = _native.Worker.election(session.native, name, progress_timeout)
         try:
-            await start_task(self, native, work)
+            await start_task(Runner(self, session, native, work, graceful))
         finally:
             if session.elections.get(name) is native:
                 del session.elections[name]
@@ -221,30 +362,41 @@ class AsyncClient(BaseClient, AsyncLocking):
         *,
         grace: Duration = 0,
         progress_timeout: Duration | None = None,
+        graceful: bool = False,
     ) -> None:
-        """Like `Client.join`, until the client closes or you cancel this call."""
-        check_work(work)
-        native = _native.Worker.group(self._session().native, name, partitions, grace, progress_timeout)
-        await start_task(self, native, work)
+        """Like `Client.join`, until the client shuts down or you cancel this call."""
+        with logging_mistakes("join", name):
+            check_work(work)
+            session = self._session()
+            native = _native.Worker.group(session.native, name, partitions, grace, progress_timeout)
+        await start_task(Runner(self, session, native, work, graceful))
 
     async def leader(self, name: str) -> Owner | None:
         """Asks the store who leads an election now."""
         owner = await wait_async(self._session().native.leader(name))
         return Owner(*owner) if owner else None
 
-    async def ready(self, timeout: Duration = 10) -> None:
-        """Waits for a session with the store, and raises `StoreDown` if there is none in time."""
+    async def ready(self, timeout: Duration | None = None) -> None:
+        """Waits for a session, or raises `StoreDown`: by default after `connect_timeout` or 10 s."""
         await wait_async(self._session().native.ready(timeout))
 
     async def run(self) -> None:
         """Starts the schedules, and waits until the client is closed or you cancel this call."""
+        if not self._may_run():
+            return await self.close()
         async with self:
             await wait_async(self._session().native.closed())
+
+    async def begin_shutdown(self) -> None:
+        """Like `Client.begin_shutdown`."""
+        handed_over = self._session().begin_shutdown()
+        if working_for.get() is not self:
+            await wait_async(handed_over)
 
     async def close(self) -> None:
         """Ends all terms of this process, waits for their work until the deadline, and frees the leases."""
         if session := this_process().sessions.get(self):
-            closed = session.native.close()
+            closed = session.close()
             if working_for.get() is not self and not session.task_holds_lock():
                 await wait_async(closed)
 
@@ -253,4 +405,5 @@ class AsyncClient(BaseClient, AsyncLocking):
         return self
 
     async def __aexit__(self, *_: object) -> None:
+        self._session().was_left = True
         await self.close()

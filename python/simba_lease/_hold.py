@@ -19,6 +19,7 @@ from types import CodeType, FrameType
 from typing import Any, TypeAlias
 
 from . import _native
+from ._threads import Threads
 from ._wait import CancelOnLoss, warn
 from .errors import Deadlock
 
@@ -36,6 +37,7 @@ class Hold:
 
     held: _native.Held | None = None
     watch: CancelOnLoss | None = None
+    threads: Threads | None = None
     value: Any = None
     """What the caller got."""
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import functools
 import inspect
+import math
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -17,6 +18,7 @@ from ._hold import Hold, Lease, ended_by
 from ._keys import key_of_call
 from ._process import Session
 from ._term import Duration
+from ._threads import Threads
 from ._wait import CancelOnLoss, wait, wait_async, wait_briefly, warn, warn_if_loop_runs
 from .errors import Busy, Lost, Owner
 
@@ -182,6 +184,8 @@ class Lock(Generic[TermT]):
             if is_block:
                 hold.held = held
                 hold.watch = CancelOnLoss(held.term, hold.block)
+                hold.threads = Threads()
+                hold.threads.follow()
             value = self._begin(hold, held)
         except BaseException as error:
             _abandon(hold, error)
@@ -207,10 +211,18 @@ class Lock(Generic[TermT]):
 
     async def _release_async(self, hold: Hold, error: BaseException | None) -> None:
         self._holds.remove(hold)
+        is_cancelled = isinstance(error, asyncio.CancelledError | TimeoutError)
         if hold.watch and hold.watch.stop() and isinstance(error, asyncio.CancelledError):
             error = None
         try:
-            if isinstance(error, GeneratorExit):
+            if hold.threads and hold.held and hold.threads.stop_following(look=is_cancelled):
+                # A thread of the block keeps the lock, until the deadline at most. A close enforces that.
+                term = hold.held.term
+                hold.threads.then(
+                    hold.end().cancel, math.inf if term.end_reason == "stopped" else term.remaining
+                )
+                term.ensure_valid()
+            elif isinstance(error, GeneratorExit):
                 # A coroutine that is being closed may not wait.
                 hold.end().cancel()
             else:

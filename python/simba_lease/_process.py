@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import atexit
+import concurrent.futures.thread
 import logging
 import os
 import threading
 from collections.abc import Callable
 from contextlib import suppress
+from typing import TypeAlias
 from weakref import WeakKeyDictionary
 
 from . import _native
@@ -21,6 +23,9 @@ from ._wait import wait
 from .errors import Closed
 
 logger = logging.getLogger("simba_lease")
+
+Started: TypeAlias = tuple[_native.Worker, asyncio.Task[None] | None]
+"""A schedule, and the task that serves it in an `AsyncClient`."""
 
 
 class Session:
@@ -32,8 +37,22 @@ class Session:
         """The locks and permits in use, from the start of the wait to the end of the release."""
         self.elections: dict[str, _native.Worker] = {}
         """The running calls of `AsyncClient.lead`."""
-        self.schedules: set[str] | None = None
+        self.schedules: dict[str, Started] | None = None
         """The schedules that have started, or `None` before `start`."""
+        self.runs: dict[_native.Call, _native.Worker] = {}
+        """The scheduled runs in progress."""
+        self.is_stopping = self.is_signalled = False
+        self.was_left = False
+        """Whether the end of `with client:` or of `run` has closed it."""
+
+    def begin_shutdown(self) -> _native.Operation[None]:
+        self.is_stopping = True
+        return self.native.begin_shutdown()
+
+    def close(self) -> _native.Operation[None]:
+        """Starts the close. Runs in progress may finish first, with their locks."""
+        self.is_stopping = True
+        return self.native.close(list(self.runs.copy().values()))
 
     def thread_holds_lock(self) -> bool:
         """A close waits until the locks are released. So their holder must not wait for the close."""
@@ -85,10 +104,26 @@ def _write_log(log: _native.Log) -> None:
             log.set_debug(logger.isEnabledFor(logging.DEBUG))
 
 
+def _finish_runs() -> None:
+    """Lets the runs in progress finish while thread pools still accept work, which ends before `atexit`."""
+    ending = {threading.main_thread(), *getattr(concurrent.futures.thread, "_threads_queues", ())}
+    # With another thread, the program goes on.
+    if all(thread.daemon or thread in ending for thread in threading.enumerate()):
+        sessions = list(this_process().sessions.values())
+        stops = [worker.stop() for session in sessions for worker in session.runs.copy().values()]
+        for stop in stops:
+            wait(stop)
+
+
+# The hook of the pools. It calls the last function first, and refuses new ones during the exit.
+with suppress(AttributeError, RuntimeError):
+    threading._register_atexit(_finish_runs)  # type: ignore[attr-defined]
+
+
 @atexit.register
 def _close_all() -> None:
     process = this_process()
-    closing = [(session, session.native.close()) for session in list(process.sessions.values())]
+    closing = [(session, session.close()) for session in list(process.sessions.values())]
     for session, closed in closing:
         session.release_own_locks()
         wait(closed)

@@ -4,24 +4,26 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import math
 import threading
 import traceback
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from datetime import UTC, datetime, timedelta
+from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 from . import _native
 from ._django import closing_connections, closing_connections_async
-from ._process import logger
+from ._jobs import utc
+from ._process import Session, logger
 from ._term import Duration, Partition, Term, Tick
-from ._wait import CancelOnLoss, wait, wait_async
+from ._threads import Threads
+from ._time_limit import TIMED_OUT, LimitedTerm
+from ._wait import wait, wait_async
 from .errors import Closed, Lost
 
 Work: TypeAlias = Callable[[Any], object]
-
-_EPOCH = datetime.fromtimestamp(0, UTC)
 
 working_for: ContextVar[object] = ContextVar("simba_lease.working_for", default=None)
 """The client whose work is running. That work must not wait for the client, which waits for it."""
@@ -44,78 +46,161 @@ def check_work(work: Work) -> None:
         raise TypeError(f"{work!r} must take one argument: the term, tick or partition") from None
 
 
-def _argument(call: _native.Call, term: Term) -> Term | Tick | Partition:
-    if call.tick:
-        planned, missed, manual = call.tick
-        return Tick(term, _EPOCH + timedelta(milliseconds=planned), missed, manual)
-    return Partition(term, *call.partition) if call.partition else term
+@dataclass
+class Runner:
+    """A started election, schedule or group, with its function."""
+
+    client: object
+    session: Session
+    native: _native.Worker
+    work: Work
+    graceful: bool
+    """Whether a handover lets async work finish."""
+    timeout: float | None = None
 
 
-@contextmanager
-def _reported(client: object, call: _native.Call) -> Iterator[Term]:
-    """Reports to the library how the block ended."""
-    working_for.set(client)
-    term = Term(call.term)
-    try:
-        yield term
-    except BaseException as error:
-        text = traceback.format_exception_only(error)[0].strip()
-        call.finish(text.encode(errors="backslashreplace").decode())
-        if term.is_valid or not isinstance(error, Lost | Closed | asyncio.CancelledError):
-            logger.error("the work of %r failed", term.name, exc_info=error)
-        if not isinstance(error, Exception):
-            raise
-    else:
-        call.finish(None)
+class _Call:
+    """One call of the function. The library keeps the lease until it is reported, or until the deadline."""
 
+    def __init__(self, runner: Runner, call: _native.Call) -> None:
+        self.runner, self.call = runner, call
+        self.lease = call.term
+        self.threads = Threads()
+        self.has_started = False
+        self.timer: threading.Timer | None = None
+        self.term = Term(self.lease)
+        if runner.timeout:
+            self.term = LimitedTerm(self.lease)
+            self.term._start(runner.timeout)
+        if call.tick:
+            runner.session.runs[call] = runner.native
 
-async def _cancelled_on_loss(term: Term, start: Callable[[], object]) -> None:
-    term._loop = asyncio.get_running_loop()
-    async with closing_connections_async():
-        watch = CancelOnLoss(term)
+    def start_thread(self, loop: asyncio.AbstractEventLoop | None) -> None:
+        def run() -> None:
+            with self._reported(), closing_connections():
+                self.term.ensure_valid()
+                result = self._work()
+                # From an `async def`, or from a plain function around one.
+                if isinstance(result, Awaitable):
+                    rest = self._cancelled_at_end(lambda: result)
+                    asyncio.run_coroutine_threadsafe(rest, loop).result() if loop else asyncio.run(rest)
+
         try:
-            if inspect.isawaitable(result := start()):
-                await result
-        except asyncio.CancelledError:
-            term.ensure_valid()
-            raise
+            threading.Thread(target=run, name=f"simba:{self.term.name}", daemon=True).start()
+        except RuntimeError as error:
+            self._finish(f"cannot start a thread: {error}")
+
+    def start_task(self, loop: asyncio.AbstractEventLoop) -> None:
+        async def run() -> None:
+            with self._reported():
+                await self._cancelled_at_end(self._work)
+
+        def at_end() -> None:
+            if not self.has_started:
+                self._finish("its task was cancelled")
+
+        _keep(loop.create_task(run()), at_end)
+
+    def _work(self) -> object:
+        if tick := self.call.tick:
+            return self.runner.work(Tick(self.term, utc(tick[0]), *tick[1:]))
+        partition = self.call.partition
+        return self.runner.work(Partition(self.term, *partition) if partition else self.term)
+
+    @contextmanager
+    def _reported(self) -> Iterator[None]:
+        """Reports to the library how the block ended."""
+        self.has_started = True
+        working_for.set(self.runner.client)
+        # A cancellation leaves threads behind. Those of an ended term must not meet the next term's work.
+        patience, text = 0.0, None
+        try:
+            if self.runner.timeout:
+                self.timer = threading.Timer(self.runner.timeout + self.lease.remaining, self._give_up)
+                self.timer.daemon = True
+                self.timer.start()
+            yield
+            if isinstance(self.term, LimitedTerm) and not self.term._left():
+                raise self.term._timed_out()
+        except BaseException as error:
+            text = traceback.format_exception_only(error)[0].strip()
+            text = text.encode(errors="backslashreplace").decode()
+            if TIMED_OUT in (self.term.end_reason, isinstance(error, Lost) and error.reason):
+                self.call.set_timed_out()
+            if isinstance(error, asyncio.CancelledError | TimeoutError):
+                patience = self.lease.remaining
+            if self.lease.is_valid or not isinstance(error, Lost | Closed | asyncio.CancelledError):
+                logger.error("the work of %r failed", self.term.name, exc_info=error)
+            if not isinstance(error, Exception):
+                raise
         finally:
-            watch.stop()
+            patience = patience if self.term.is_valid else math.inf
+            if self.threads.stop_following(look=patience > 0):
+                self.threads.then(lambda: self._finish(text), patience)
+            else:
+                self._finish(text)
 
+    def _finish(self, error: str | None) -> None:
+        if self.timer:
+            self.timer.cancel()
+        self.runner.session.runs.pop(self.call, None)
+        self.call.finish(error)
 
-def _start_thread(
-    client: object, call: _native.Call, work: Work, loop: asyncio.AbstractEventLoop | None
-) -> None:
-    def run() -> None:
-        with _reported(client, call) as term, closing_connections():
-            term.ensure_valid()
-            result = work(_argument(call, term))
-            # From an `async def`, or from a plain function around one.
-            if isinstance(result, Awaitable):
-                rest = _cancelled_on_loss(term, lambda: result)
-                asyncio.run_coroutine_threadsafe(rest, loop).result() if loop else asyncio.run(rest)
+    def _give_up(self) -> None:
+        logger.error("the run of %r ignores its time limit; stepping down for another node", self.term.name)
+        self.runner.native.step_down(0)
 
-    try:
-        threading.Thread(target=run, name=f"simba:{call.term.name}", daemon=True).start()
-    except RuntimeError as error:
-        call.finish(f"cannot start a thread: {error}")
+    async def _cancelled_at_end(self, start: Callable[[], object]) -> None:
+        loop = self.term._loop = asyncio.get_running_loop()
+        self.threads.follow()
+        async with closing_connections_async():
+            self.term.ensure_valid()
+            watch = loop.create_task(self._cancel(asyncio.current_task(), loop.time() + self.lease.remaining))
+            try:
+                if inspect.isawaitable(result := start()):
+                    await result
+            except asyncio.CancelledError:
+                self.term.ensure_valid()
+                raise
+            finally:
+                watch.cancel()
+
+    async def _cancel(self, task: Any, deadline: float) -> None:
+        """Cancels the task at its time limit, after a loss, or when the handover is over."""
+        loop, lease, term = asyncio.get_running_loop(), self.lease, self.term
+        try:
+            async with asyncio.timeout(term._left() if isinstance(term, LimitedTerm) else None):
+                # An ended term no longer tells its deadline.
+                while self.runner.graceful and (remaining := lease.remaining):
+                    deadline = loop.time() + remaining
+                    with suppress(Lost):
+                        await wait_async(lease._sleep(0.25))
+                await wait_async(lease._revoked())
+                if self.runner.graceful and self.call.is_handed_over:
+                    await asyncio.sleep(deadline - loop.time())
+        except TimeoutError:
+            # The loop's clock may be coarser than the term's.
+            if isinstance(term, LimitedTerm):
+                term._end = 0
+        self.threads.before_cancel()
+        task.cancel()
 
 
 class Worker:
     """A running election or group membership of a `Client`. It continues if you drop this handle."""
 
-    def __init__(self, client: object, native: _native.Worker, work: Work) -> None:
-        self._client = client
-        self._native = native
+    def __init__(self, runner: Runner) -> None:
+        self._client = runner.client
+        self._native = runner.native
         self._ended = threading.Event()
-        threading.Thread(target=self._dispatch, args=[work], name="simba-dispatch", daemon=True).start()
+        threading.Thread(target=self._dispatch, args=[runner], name="simba-dispatch", daemon=True).start()
 
-    def _dispatch(self, work: Work) -> None:
+    def _dispatch(self, runner: Runner) -> None:
         try:
             # Under gevent this is a greenlet, which a forked child inherits.
             with suppress(Closed):
                 while call := wait(self._native.next()):
-                    _start_thread(self._client, call, work, None)
+                    _Call(runner, call).start_thread(None)
         finally:
             self._native.abandon()
             self._ended.set()
@@ -140,33 +225,38 @@ def wait_unless_working(client: object, operation: _native.Operation[None]) -> N
         wait(operation)
 
 
-def start_task(client: object, native: _native.Worker, work: Work) -> asyncio.Task[None]:
+def _keep(task: asyncio.Task[None], at_end: Callable[[], object]) -> asyncio.Task[None]:
+    # A task that is cancelled before its first step runs no `finally`.
+    task.add_done_callback(lambda _: at_end())
+    task.add_done_callback(_tasks.discard)
+    _tasks.add(task)
+    return task
+
+
+def start_task(runner: Runner) -> asyncio.Task[None]:
     """Serves a worker on the running event loop. Cancelling the task stops the worker."""
-    loop = asyncio.get_running_loop()
-
-    def spawn(task: asyncio.Task[None], at_end: Callable[[], None]) -> asyncio.Task[None]:
-        # A task that is cancelled before its first step runs no `finally`.
-        task.add_done_callback(lambda _: at_end())
-        task.add_done_callback(_tasks.discard)
-        _tasks.add(task)
-        return task
-
-    def start(call: _native.Call) -> None:
-        async def run() -> None:
-            with _reported(client, call) as term:
-                await _cancelled_on_loss(term, lambda: work(_argument(call, term)))
-
-        if inspect.iscoroutinefunction(work):
-            spawn(loop.create_task(run()), lambda: call.finish("its task was cancelled"))
-        else:
-            _start_thread(client, call, work, loop)
+    loop, native = asyncio.get_running_loop(), runner.native
+    start = _Call.start_task if inspect.iscoroutinefunction(runner.work) else _Call.start_thread
 
     async def dispatch() -> None:
         try:
             while call := await wait_async(native.next()):
-                start(call)
+                start(_Call(runner, call), loop)
+        except Exception:
+            logger.exception("cannot call %r any more", runner.work)
+            raise
         finally:
             native.abandon()
             await wait_async(native.stop())
 
-    return spawn(loop.create_task(dispatch()), native.abandon)
+    return _keep(loop.create_task(dispatch()), native.abandon)
+
+
+@contextmanager
+def logging_mistakes(call: str, name: str) -> Iterator[None]:
+    """For calls that become tasks. An exception of a task that nobody awaits may never be shown."""
+    try:
+        yield
+    except Exception as error:
+        logger.error("%s(%r) failed, and does not run: %s", call, name, error)
+        raise

@@ -51,6 +51,10 @@ class Closed(SimbaError):
     """The client is closed."""
 
 
+class RunFailed(SimbaError):
+    """A triggered run failed, or its leader was lost before it ended."""
+
+
 class Stale(SimbaError):
     """A fenced write was rejected, because the row has accepted a higher token."""
 

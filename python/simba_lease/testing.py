@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime
-from typing import Self, TypeVar
+from typing import Any, Self, TypeVar
 
 from . import _native
 from ._client import AsyncClient, BaseClient, Client
 from ._process import this_process
-from ._term import Partition, Term, Tick
-from ._wait import wait
+from ._term import Duration, Partition, Term, Tick
+from ._wait import wait_briefly
 
 __all__ = ["Cluster", "lose", "partition", "term", "tick"]
 
 _ClientT = TypeVar("_ClientT", bound=BaseClient)
+
+# A breakpoint loses no term.
+_LEASE = 3600
+_LEASE_IN_OUTAGE = 3
 
 
 class Cluster:
@@ -21,38 +27,87 @@ class Cluster:
 
     def __init__(self) -> None:
         self._store = _native.MemoryStore()
-        self._clients: list[BaseClient] = []
+        self._connections: dict[BaseClient, _native.MemoryStore] = {}
+        self._own_stores: dict[BaseClient, Callable[[], _native.Client]] = {}
+        self._outages = 0
 
-    def client(self, node: str | None = None, *, advertise: str | None = None) -> Client:
-        return self._add(Client, node, advertise)
+    def client(
+        self, node: str | None = None, *, advertise: str | None = None, lease: Duration = _LEASE
+    ) -> Client:
+        return self.attach(Client("memory:", node=node, advertise=advertise), lease=lease)
 
-    def async_client(self, node: str | None = None, *, advertise: str | None = None) -> AsyncClient:
-        return self._add(AsyncClient, node, advertise)
+    def async_client(
+        self, node: str | None = None, *, advertise: str | None = None, lease: Duration = _LEASE
+    ) -> AsyncClient:
+        return self.attach(AsyncClient("memory:", node=node, advertise=advertise), lease=lease)
 
-    def _add(self, kind: type[_ClientT], node: str | None, advertise: str | None) -> _ClientT:
-        # A breakpoint loses no term, and a client soon notices `expire`.
-        client = kind("memory:", lease=3600, renew=0.02, node=node, advertise=advertise)
-        settings, store = client._settings, self._store
-        client._connect = lambda: store.connect(settings)
-        self._clients.append(client)
+    def attach(self, client: _ClientT, *, lease: Duration = _LEASE) -> _ClientT:
+        """Points your own client at this cluster until the end of `with`.
+
+        It keeps its schedules, its node and its address. If it is open, it is closed first, so attach it
+        before you start it.
+        """
+        kept: dict[str, Any] = {name: client._arguments[name] for name in ("node", "advertise")}
+        connection = self._connections[client] = _native.MemoryStore(self._store)
+
+        def connect() -> _native.Client:
+            # Without a session, even `wait=0` waits for one lease duration.
+            duration = _LEASE_IN_OUTAGE if self._outages and lease == _LEASE else lease
+            # A client soon notices `expire`.
+            timed = Client("memory:", lease=duration, renew=0.02, min_backoff=0.01, **kept)
+            return connection.connect(timed._settings)
+
+        self._own_stores.setdefault(client, client._connect)
+        _reconnect(client, connect)
         return client
 
     def expire(self, term: Term) -> None:
-        """Takes the lease away from a term, and returns when the term is invalid."""
+        """Takes the lease away from a term, and returns when the term is invalid.
+
+        In an outage it returns at once: a client that is cut off notices nothing before its deadline.
+        """
         if self._store.force_release(term):
-            wait(term._revoked())
+            if not self._outages:
+                wait_briefly(term._revoked())
         elif term.is_valid:
             raise ValueError(f"{term!r} is not a term of this cluster")
+
+    @contextmanager
+    def outage(self, *clients: BaseClient) -> Iterator[None]:
+        """Cuts these clients off from the store during the block, or all that the cluster has.
+
+        Their calls raise `StoreDown`. Their terms end at the deadline, so give a short `lease` to test that.
+        """
+        if any(client not in self._connections for client in clients):
+            raise ValueError("the client is not part of this cluster; attach it first")
+        for client in clients or self._connections:
+            session = this_process().sessions.get(client)
+            if session and not session.is_stopping and not self._outages:
+                wait_briefly(session.native.ready(_LEASE))
+        connections = [self._connections[client] for client in clients or self._connections]
+        were_cut = {connection: connection.cut(True) for connection in dict.fromkeys(connections)}
+        self._outages += 1
+        try:
+            yield
+        finally:
+            self._outages -= 1
+            for connection, was_cut in were_cut.items():
+                connection.cut(was_cut)
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
-        for client in self._clients:
-            if session := this_process().sessions.get(client):
-                # Work that ignores its term would keep a wait for the close up for an hour.
-                session.native.close().cancel()
-                del this_process().sessions[client]
+        for client, connect in self._own_stores.items():
+            _reconnect(client, connect)
+
+
+def _reconnect(client: BaseClient, connect: Callable[[], _native.Client]) -> None:
+    with this_process().lock:
+        client._connect = connect
+        if session := this_process().sessions.pop(client, None):
+            # Work that ignores its term would keep a wait for the close up for an hour.
+            session.native.close().cancel()
 
 
 def term() -> Term:

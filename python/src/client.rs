@@ -1,9 +1,15 @@
 //! The settings of a client, and the client of one process.
 
-use std::sync::Arc;
+use std::{
+    fs::File,
+    io::{self, BufRead, BufReader, Read},
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use pyo3::prelude::*;
-use simba::{Builder, NodeLabel, Simba, StoreOptions, Task, Timing, memory::MemoryBackend};
+use simba::{Builder, Drift, Inspector, NodeLabel, Simba, StoreId, StoreOptions, Timing, TimingBuilder};
 use tokio::runtime::Runtime;
 
 use crate::{
@@ -11,7 +17,52 @@ use crate::{
     local::Local,
     operation::Operation,
     seconds::Seconds,
+    work::Worker,
 };
+
+/// The keyword arguments of `simba_lease.Client`.
+#[derive(FromPyObject)]
+#[pyo3(from_item_all)]
+struct Arguments {
+    url_file: Option<PathBuf>,
+    lease: Option<Seconds>,
+    renew: Option<Seconds>,
+    drift: Option<f64>,
+    margin: Option<Seconds>,
+    retry_jitter: Option<Seconds>,
+    min_backoff: Option<Seconds>,
+    spread: Option<Seconds>,
+    connect_timeout: Option<Seconds>,
+    node: Option<String>,
+    namespace: Option<String>,
+    advertise: Option<String>,
+    store_id: Option<String>,
+    drainable: Option<bool>,
+    create: bool,
+    share_sqlite_file: bool,
+}
+
+impl Arguments {
+    fn timing(&self) -> PyResult<Timing> {
+        type Setter = fn(TimingBuilder, Duration) -> TimingBuilder;
+        let durations: [(Option<Seconds>, Setter); 6] = [
+            (self.lease, TimingBuilder::lease),
+            (self.renew, TimingBuilder::renew),
+            (self.margin, TimingBuilder::margin),
+            (self.retry_jitter, TimingBuilder::retry_jitter),
+            (self.min_backoff, TimingBuilder::min_backoff),
+            (self.spread, TimingBuilder::spread),
+        ];
+        let mut timing = Timing::builder();
+        for (value, set) in durations {
+            timing = value.map_or(timing, |value| set(timing, value.0));
+        }
+        if let Some(drift) = self.drift {
+            timing = timing.drift(Drift::try_from(drift).map_err(invalid)?);
+        }
+        timing.build().map_err(invalid)
+    }
+}
 
 /// Checked settings. They hold no connection and no thread, so they survive a fork.
 #[pyclass(frozen, module = "simba_lease._native")]
@@ -19,34 +70,48 @@ pub(crate) struct Settings {
     url: String,
     options: StoreOptions,
     timing: Timing,
-    node: Option<NodeLabel>,
-    advertise: Option<String>,
+    store_id: Option<StoreId>,
+    arguments: Arguments,
 }
 
 #[pymethods]
 impl Settings {
     #[new]
-    fn new(
-        url: String,
-        lease: Seconds,
-        renew: Option<Seconds>,
-        node: Option<&str>,
-        namespace: Option<&str>,
-        advertise: Option<String>,
-        share_sqlite_file: bool,
-    ) -> PyResult<Self> {
+    fn new(url: &str, arguments: Arguments) -> PyResult<Self> {
         // It parses the URL, and opens nothing.
-        simba::store_schema(&url).map_err(of_client)?;
-        let mut timing = Timing::builder().lease(lease.0);
-        if let Some(renew) = renew {
-            timing = timing.renew(renew.0);
-        }
-        let mut options = store_options(share_sqlite_file);
-        if let Some(namespace) = namespace {
+        simba::store_schema(url).map_err(of_client)?;
+        let mut options = store_options(arguments.share_sqlite_file).create(arguments.create);
+        if let Some(namespace) = &arguments.namespace {
             options = options.namespace(namespace.parse().map_err(invalid)?);
         }
-        let node = node.map(NodeLabel::new).transpose().map_err(invalid)?;
-        Ok(Self { url, options, timing: timing.build().map_err(invalid)?, node, advertise })
+        if let Some(file) = arguments.url_file.clone() {
+            options = options.renewed_url(move || first_line(&file));
+        }
+        arguments.node.as_deref().map(NodeLabel::new).transpose().map_err(invalid)?;
+        let store_id = arguments.store_id.as_deref().map(str::parse).transpose().map_err(invalid)?;
+        let url = simba::usual_url(url).map_err(of_client)?;
+        Ok(Self { url, options, timing: arguments.timing()?, store_id, arguments })
+    }
+
+    /// The lease duration in seconds.
+    #[getter]
+    fn lease(&self) -> f64 {
+        self.timing.lease().as_secs_f64()
+    }
+
+    #[getter]
+    fn is_memory(&self) -> bool {
+        self.url == "memory:"
+    }
+
+    /// The path of a SQLite store, as the URL has it.
+    #[getter]
+    fn file(&self) -> Option<PathBuf> {
+        let url = &self.url;
+        cfg_select! {
+            feature = "sqlite" => simba::sqlite::SqliteConfig::from_url(url).ok().map(|config| config.path().to_owned()),
+            _ => Some(url).and(None),
+        }
     }
 
     fn connect(&self) -> PyResult<Client> {
@@ -55,23 +120,52 @@ impl Settings {
 }
 
 impl Settings {
-    pub(crate) fn connect_to(&self, store: MemoryBackend) -> PyResult<Client> {
-        self.build(Simba::builder(store))
-    }
-
-    fn build(&self, mut builder: Builder) -> PyResult<Client> {
-        if let Some(node) = &self.node {
-            builder = builder.node(node.as_str());
+    pub(crate) fn build(&self, mut builder: Builder) -> PyResult<Client> {
+        let Arguments { node, advertise, drainable, connect_timeout, .. } = &self.arguments;
+        if let Some(node) = node {
+            builder = builder.node(node);
         }
-        if let Some(address) = &self.advertise {
+        if let Some(address) = advertise {
             builder = builder.advertise(address);
+        }
+        if let Some(drainable) = drainable {
+            builder = builder.drainable(*drainable);
+        }
+        if let Some(id) = self.store_id {
+            builder = builder.store_id(id);
         }
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).thread_name("simba-work").enable_time().build()?;
         let executor = Arc::new(Executor(Some(runtime)));
-        let builder = builder.timing(self.timing).executor(move |task| executor.spawn(task));
-        Ok(Client(Local::new(builder.build().map_err(of_client)?)))
+        let shared = Arc::clone(&executor);
+        let builder = builder.timing(self.timing).executor(move |task| shared.spawn(task));
+        let simba = builder.build().map_err(of_client)?;
+        Ok(Client {
+            simba: Local::new(simba),
+            executor: Local::new(executor),
+            connect_timeout: *connect_timeout,
+        })
     }
+}
+
+/// Reads the URL in a file, which may be anything, such as `/dev/zero`.
+fn first_line(file: &Path) -> io::Result<String> {
+    let mut line = String::new();
+    BufReader::new(File::open(file)?.take(16 * 1024)).read_line(&mut line)?;
+    Ok(line.trim().to_owned())
+}
+
+#[pyfunction]
+#[expect(clippy::needless_pass_by_value, reason = "PyO3 cannot lend a path")]
+pub(crate) fn read_url(file: PathBuf) -> PyResult<String> {
+    first_line(&file)
+        .map_err(|error| invalid(format!("cannot read the store URL in {}: {error}", file.display())))
+}
+
+/// Parses a duration as the CLI does, and returns its seconds.
+#[pyfunction]
+pub(crate) fn parse_duration(text: &str) -> PyResult<f64> {
+    Ok(simba_schedule::text::duration(text).map_err(invalid)?.as_secs_f64())
 }
 
 /// Python's `sqlite3` is a second copy of SQLite in this process.
@@ -94,7 +188,7 @@ fn store_options(_share_sqlite_file: bool) -> StoreOptions {
 struct Executor(Option<Runtime>);
 
 impl Executor {
-    fn spawn(&self, task: Task) {
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         drop(self.0.as_ref().map(|runtime| runtime.spawn(task)));
     }
 }
@@ -108,23 +202,33 @@ impl Drop for Executor {
 }
 
 #[pyclass(frozen, module = "simba_lease._native")]
-pub(crate) struct Client(Local<Simba>);
+pub(crate) struct Client {
+    simba: Local<Simba>,
+    executor: Local<Arc<Executor>>,
+    connect_timeout: Option<Seconds>,
+}
 
 impl Client {
     pub(crate) fn get(&self) -> PyResult<&Simba> {
-        self.0.get()
+        self.simba.get()
+    }
+
+    pub(crate) fn inspect(&self) -> PyResult<Inspector> {
+        let simba = self.get()?;
+        Ok(simba.inspect().limit(self.connect_timeout.map_or(simba.timing().renew(), |limit| limit.0)))
     }
 }
 
 #[pymethods]
 impl Client {
-    fn ready(&self, timeout: Seconds) -> PyResult<Operation> {
+    fn ready(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         let simba = self.get()?.clone();
-        Ok(Operation::new(async move { simba.ready(timeout.0).await.map_err(of_client) }))
+        let timeout = timeout.or(self.connect_timeout).map_or(Duration::from_secs(10), |timeout| timeout.0);
+        Ok(Operation::new(async move { simba.ready(timeout).await.map_err(of_client) }))
     }
 
     fn leader(&self, name: String) -> PyResult<Operation> {
-        let inspector = self.get()?.inspect();
+        let inspector = self.inspect()?;
         Ok(Operation::new(async move {
             let Some(lease) = inspector.who(&name).await.map_err(of_client)? else { return Ok(None) };
             let address = inspector.address(&lease).await.map_err(of_client)?;
@@ -136,9 +240,33 @@ impl Client {
         caught(|| Ok(self.get()?.metrics()))
     }
 
-    /// The close starts with the call.
-    fn close(&self) -> PyResult<Operation> {
-        Ok(Operation::until(self.get()?.close()))
+    /// The handover starts with the call.
+    fn begin_shutdown(&self) -> PyResult<Operation> {
+        Ok(Operation::until(self.get()?.begin_shutdown()))
+    }
+
+    /// The close starts with the call. Until the workers in `after` have stopped, it only hands over, so that their work keeps its locks.
+    #[pyo3(signature = (after = Vec::new()))]
+    fn close(&self, after: Vec<PyRef<'_, Worker>>) -> PyResult<Operation> {
+        let simba = self.get()?.clone();
+        if after.is_empty() {
+            return Ok(Operation::until(simba.close()));
+        }
+        drop(simba.begin_shutdown());
+        let stops = after.into_iter().map(|worker| worker.begin_stop()).collect::<PyResult<Vec<_>>>()?;
+        self.executor.get()?.spawn(async move {
+            for stop in stops {
+                stop.await;
+            }
+            drop(simba.close());
+        });
+        self.closed()
+    }
+
+    /// Whether a close has completed.
+    #[getter]
+    fn is_closed(&self) -> PyResult<bool> {
+        Ok(self.get()?.closed().is_complete())
     }
 
     fn closed(&self) -> PyResult<Operation> {

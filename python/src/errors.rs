@@ -36,7 +36,7 @@ pub(crate) fn of_client(error: Error) -> PyErr {
         | Error::Url(_)
         | Error::Address(_)
         | Error::Slots { .. } => return invalid(error),
-        Error::Closed | Error::Forked { .. } => "Closed",
+        Error::Closed | Error::ShuttingDown | Error::Forked { .. } => "Closed",
         Error::NotReady { .. } | Error::Store(_) => "StoreDown",
         _ => "SimbaError",
     };

@@ -6,6 +6,7 @@
 mod client;
 mod errors;
 mod fence;
+mod jobs;
 mod local;
 mod lock;
 mod log;
@@ -19,8 +20,9 @@ mod work;
 mod _native {
     #[pymodule_export]
     use crate::{
-        client::{Client, Settings},
+        client::{Client, Settings, parse_duration, read_url},
         fence::Statements,
+        jobs::Jobs,
         lock::{Held, Lock},
         log::Log,
         operation::{Notifier, Operation},

@@ -7,7 +7,7 @@ use std::{
 
 use pyo3::prelude::*;
 use simba::{
-    Election, Interrupt, LeaseName,
+    Completion, Election, Interrupt, LeaseName, RevokeReason,
     group::GroupTask,
     schedule::{Missed, Tick, When},
 };
@@ -29,9 +29,7 @@ const INTERRUPT: Interrupt = Interrupt::Cooperative;
 #[pyclass(frozen, module = "simba_lease._native")]
 pub(crate) struct Call {
     term: Term,
-    /// The scheduled time in Unix milliseconds, the number of missed times, and whether the run is manual.
-    #[pyo3(get)]
-    tick: Option<(u64, u32, bool)>,
+    tick: Local<Option<Tick>>,
     /// The partition's index, and the number of partitions.
     #[pyo3(get)]
     partition: Option<(u32, u32)>,
@@ -43,6 +41,26 @@ impl Call {
     #[getter]
     fn term(&self) -> PyResult<Term> {
         Ok(self.term.get()?.into())
+    }
+
+    /// The scheduled time in Unix milliseconds, the number of missed times, and whether the run is manual.
+    #[getter]
+    fn tick(&self) -> PyResult<Option<(u64, u32, bool)>> {
+        Ok(self.tick.get()?.as_ref().map(|tick| (tick.planned_millis(), tick.missed(), tick.is_by_hand())))
+    }
+
+    /// Whether this node gave the term up, and not for lack of progress. The lease then stays held for the work.
+    #[getter]
+    fn is_handed_over(&self) -> PyResult<bool> {
+        let term = self.term.get()?;
+        Ok(matches!(term.end_reason(), Some(RevokeReason::Stopped | RevokeReason::SteppedDown))
+            && !term.is_stalled())
+    }
+
+    fn set_timed_out(&self) {
+        if let Some(Some(tick)) = self.tick.here() {
+            tick.set_timed_out();
+        }
     }
 
     /// Only the first result counts.
@@ -59,13 +77,13 @@ type Calls = mpsc::UnboundedSender<Call>;
 async fn call(
     calls: Calls,
     term: simba::Term,
-    tick: Option<(u64, u32, bool)>,
+    tick: Option<Tick>,
     partition: Option<(u32, u32)>,
 ) -> Result<(), String> {
     let (sender, result) = oneshot::channel();
     let sender = Local::new(Mutex::new(Some(sender)));
     // A refused call drops its sender.
-    drop(calls.send(Call { term: (&term).into(), tick, partition, result: sender }));
+    drop(calls.send(Call { term: (&term).into(), tick: Local::new(tick), partition, result: sender }));
     result
         .await
         .map_err(|_| "the Python function was not called, because its event loop stopped")?
@@ -85,6 +103,13 @@ impl Worker {
     fn start(start: impl FnOnce(Calls) -> Result<Handle, simba::Error>) -> PyResult<Self> {
         let (calls, received) = mpsc::unbounded_channel();
         Ok(Self(Local::new((start(calls).map_err(of_client)?, Arc::new(Mutex::new(received))))))
+    }
+
+    pub(crate) fn begin_stop(&self) -> PyResult<Completion> {
+        Ok(match &self.0.get()?.0 {
+            Handle::Election(election) => election.stop(),
+            Handle::Group(group) => group.stop(),
+        })
     }
 }
 
@@ -138,10 +163,7 @@ impl Worker {
 
     /// The stop starts with the call.
     fn stop(&self) -> PyResult<Operation> {
-        Ok(Operation::until(match &self.0.get()?.0 {
-            Handle::Election(election) => election.stop(),
-            Handle::Group(group) => group.stop(),
-        }))
+        Ok(Operation::until(self.begin_stop()?))
     }
 
     fn step_down(&self, cooldown: Seconds) -> PyResult<Operation> {
@@ -171,6 +193,7 @@ pub(crate) struct Schedule {
     max_restarts: Option<u32>,
     jitter: Seconds,
     progress_timeout: Option<Seconds>,
+    timeout: Option<Seconds>,
 }
 
 #[pymethods]
@@ -188,6 +211,7 @@ impl Schedule {
         max_restarts: Option<u32>,
         jitter: Seconds,
         progress_timeout: Option<Seconds>,
+        timeout: Option<Seconds>,
     ) -> PyResult<Self> {
         let when = match (cron, every, after) {
             (Some(cron), None, None) => When::cron(cron, tz.unwrap_or("UTC")),
@@ -198,7 +222,16 @@ impl Schedule {
         };
         let (name, when) = (LeaseName::new(name).map_err(invalid)?, when.map_err(invalid)?);
         let missed = simba_schedule::text::missed(missed).map_err(invalid)?;
-        Ok(Self { name, when, missed, at_least_once, max_restarts, jitter, progress_timeout })
+        if timeout.is_some_and(|timeout| timeout.0.is_zero()) {
+            return Err(invalid("timeout=0 leaves a run no time; give a longer one, or None for no limit"));
+        }
+        Ok(Self { name, when, missed, at_least_once, max_restarts, jitter, progress_timeout, timeout })
+    }
+
+    /// The time limit of a run in seconds.
+    #[getter]
+    fn timeout(&self) -> Option<f64> {
+        self.timeout.map(|timeout| timeout.0.as_secs_f64())
     }
 
     fn start(&self, client: &Client) -> PyResult<Worker> {
@@ -213,14 +246,10 @@ impl Schedule {
         if let Some(timeout) = self.progress_timeout {
             schedule = schedule.progress_timeout(timeout.0);
         }
-        let work = |tick: Tick, calls| {
-            call(
-                calls,
-                tick.term().clone(),
-                Some((tick.planned_millis(), tick.missed(), tick.is_by_hand())),
-                None,
-            )
-        };
+        if let Some(timeout) = self.timeout {
+            schedule = schedule.record_timeout(timeout.0);
+        }
+        let work = |tick: Tick, calls| call(calls, tick.term().clone(), Some(tick), None);
         Worker::start(|calls| schedule.run(calls, work).map(Handle::Election))
     }
 }

@@ -48,6 +48,26 @@ fn without_a_server() {
 }
 
 #[test]
+fn shutdowns() {
+    pytest("memory:", &["test_shutdown.py"]);
+}
+
+#[test]
+fn jobs_and_settings_on_sqlite() {
+    with_sqlite(&["test_jobs.py", "test_settings.py"]);
+}
+
+#[test]
+fn settings_on_postgres() {
+    with_postgres(&["test_settings.py"]);
+}
+
+#[test]
+fn settings_on_mariadb() {
+    with_mariadb(&["test_settings.py"]);
+}
+
+#[test]
 fn on_sqlite() {
     with_sqlite(&["test_locks.py", "test_work.py", "test_fencing.py", "test_sqlite.py"]);
 }

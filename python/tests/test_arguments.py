@@ -1,6 +1,6 @@
 import math
 import pickle
-from datetime import timedelta
+from datetime import timedelta, timezone
 
 import pytest
 
@@ -26,6 +26,9 @@ import simba_lease as simba
         (lambda client: client.schedule("a", every=1, missed="all"), ValueError, "once, skip"),
         (lambda client: client.schedule("a", every=1)(lambda: None), TypeError, "one argument"),
         (lambda client: client.schedule("a", every=1, max_restarts=3), ValueError, "at_least_once"),
+        (lambda client: client.schedule("a", every=1, timeout=0), ValueError, "timeout=0"),
+        (lambda client: client.schedule("a", cron="@daily", tz=timezone.max), ValueError, "ZoneInfo"),
+        (lambda client: client.schedule(print), TypeError, "is the name"),
         (lambda client: client.lead("a", lambda _: (yield)), TypeError, "generator"),
         (lambda client: client.join("a", 0, lambda _: None), ValueError, "0 partitions"),
     ],

@@ -91,11 +91,13 @@ def test_the_example_of_a_test_passes(notes, spawn):
 
 
 def test_the_worker_leads_and_owns_its_partitions(notes, spawn, connect):
-    worker = spawn(sys.executable, "worker.py")
+    worker, other = spawn(sys.executable, "worker.py"), connect("other")
+    until(lambda: other.jobs("daily"))
     until(lambda: notes("remind") and len({index for index, _ in notes("bill")}) == 16)
+    assert spawn(sys.executable, "steer.py").wait(PATIENCE) == 0 and notes("report")
     worker.terminate()
     assert worker.wait(PATIENCE) == 0
-    assert connect("other").leader("reminders") is None
+    assert other.leader("reminders") is None
 
 
 def test_gunicorn_runs_each_tick_once_while_workers_are_killed(notes, spawn, listener, command, tmp_path):

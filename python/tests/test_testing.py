@@ -3,7 +3,7 @@ import logging
 from datetime import UTC, datetime
 
 import pytest
-from conftest import until
+from conftest import PATIENCE, until
 
 import simba_lease as simba
 
@@ -19,6 +19,31 @@ def test_a_cluster_expires_a_term_and_another_client_gets_the_lock():
             assert new.token > old.token
         with pytest.raises(ValueError, match="not a term of this cluster"):
             cluster.expire(simba.testing.term())
+
+
+def test_an_existing_client_joins_a_cluster_and_returns_to_its_store():
+    own, runs = simba.Client("memory:", node="app"), []
+    own.schedule("nightly", cron="0 0 1 1 *")(runs.append)
+    lock = own.lock("job", wait=0)
+    with simba.testing.Cluster() as cluster, cluster.client().lock("job"), cluster.attach(own):
+        with pytest.raises(simba.Busy), lock:
+            pass
+        own.trigger("nightly", wait=True, timeout=PATIENCE)
+        assert cluster.client().leader("nightly").node == "app" and runs
+    with own, own.lock("job") as term:
+        assert term.token == 1
+
+
+def test_an_outage_fails_calls_and_ends_terms_at_their_deadline():
+    with simba.testing.Cluster() as cluster:
+        a, b = cluster.client(), cluster.client(lease=1)
+        for _ in range(2):
+            with cluster.outage(), pytest.raises(simba.StoreDown), a.lock("job", wait=0):
+                pass
+            with a.lock("job", wait=PATIENCE):
+                pass
+        with pytest.raises(simba.Lost), b.lock("job") as old, cluster.outage(b), a.lock("job"):
+            assert not old.is_valid
 
 
 def test_the_blocks_own_exception_mentions_the_loss():

@@ -1,0 +1,106 @@
+"""Collects the settings of a client from its arguments and the environment."""
+
+from __future__ import annotations
+
+import os
+import warnings
+from collections.abc import Callable
+from typing import Any, Protocol, TypeAlias
+
+from . import _native
+
+
+class _SqlAlchemyUrl(Protocol):
+    def render_as_string(self, hide_password: bool = ...) -> str: ...
+
+
+class _Secret(Protocol):
+    def get_secret_value(self) -> Any: ...
+
+
+class _ParsedUrl(Protocol):
+    @property
+    def scheme(self) -> str: ...
+
+
+StoreUrl: TypeAlias = str | _SqlAlchemyUrl | _Secret | _ParsedUrl
+"""A string, a `URL` of SQLAlchemy, or a URL or secret of Pydantic."""
+
+_SESSION = "SIMBA_SESSION__"
+_VARIABLES: dict[str, tuple[str, Callable[[str], object]]] = {
+    "SIMBA_STORE_ID": ("store_id", str),
+    "SIMBA_NAMESPACE": ("namespace", str),
+    "SIMBA_NODE": ("node", str),
+    "SIMBA_CONNECT_TIMEOUT": ("connect_timeout", _native.parse_duration),
+    f"{_SESSION}LEASE_DURATION": ("lease", _native.parse_duration),
+    f"{_SESSION}RENEW_INTERVAL": ("renew", _native.parse_duration),
+    f"{_SESSION}DRIFT": ("drift", float),
+    f"{_SESSION}MARGIN": ("margin", _native.parse_duration),
+    f"{_SESSION}RETRY_JITTER": ("retry_jitter", _native.parse_duration),
+    f"{_SESSION}MIN_BACKOFF": ("min_backoff", _native.parse_duration),
+}
+
+
+def read_settings(url: StoreUrl | None, env: bool, arguments: dict[str, Any]) -> _native.Settings:
+    file = arguments["url_file"]
+    if not url and file is None:
+        url, file = os.environ.get("SIMBA_URL"), os.environ.get("SIMBA_URL_FILE") if env else None
+    if url and file:
+        raise ValueError("both a URL and a URL file specify a store; remove one of them")
+    if file:
+        # The file is read again later, perhaps from another working directory.
+        file = arguments["url_file"] = os.path.abspath(file)
+        url = _native.read_url(file)
+    if not url:
+        where = f"put its URL into the first line of {file}" if file else "pass its URL, or set SIMBA_URL"
+        raise ValueError(f"no store is given; {where}")
+    if env:
+        _add_environment(arguments)
+    try:
+        settings = _native.Settings(_text(url), arguments)
+    except TypeError as error:
+        # The native module wraps the exception of a wrong argument.
+        raise error.__cause__ or error from None
+    if path := settings.file:
+        if file and not os.path.isabs(path):
+            # The CLI would start from the directory of the URL file, and use another store.
+            raise ValueError(f"{file} names the relative path {str(path)!r}; use an absolute path")
+        if os.path.dirname(os.path.realpath(path)) == "/" and not os.path.exists(path):
+            warnings.warn(
+                f"the store's file {os.path.realpath(path)!r} will be created in the root directory: unlike "
+                "in SQLAlchemy, sqlite:///NAME is an absolute path; write sqlite:NAME for a relative one, or "
+                "memory: for a store in this process",
+                RuntimeWarning,
+                stacklevel=3,
+            )
+    return settings
+
+
+def _text(url: Any) -> str:
+    if hasattr(url, "get_secret_value"):
+        url = url.get_secret_value()
+    if hasattr(url, "render_as_string"):
+        return str(url.render_as_string(hide_password=False))
+    if hasattr(url, "scheme"):
+        return str(url.geturl() if hasattr(url, "geturl") else url)
+    if not isinstance(url, str):
+        raise TypeError(f"a {type(url).__name__} is not a store URL; give a str or a URL object")
+    if ":***@" in url:
+        message = "the store URL has the password ***, as str() of a SQLAlchemy URL does; pass the URL object"
+        warnings.warn(message, RuntimeWarning, stacklevel=4)
+    return url
+
+
+def _add_environment(arguments: dict[str, Any]) -> None:
+    """An argument wins. An empty environment variable counts as unset."""
+    for variable, text in os.environ.items():
+        if text and variable in _VARIABLES:
+            name, parse = _VARIABLES[variable]
+            try:
+                if arguments[name] is None:
+                    arguments[name] = parse(text)
+            except ValueError as error:
+                raise ValueError(f"{variable}: {error}") from None
+        elif text and variable.startswith(_SESSION):
+            known = ", ".join(name for name in _VARIABLES if name.startswith(_SESSION))
+            raise ValueError(f"{variable} is not a session setting; use one of {known}")

@@ -1,0 +1,69 @@
+"""Shuts a client down when the process is asked to stop."""
+
+from __future__ import annotations
+
+import _thread
+import os
+import signal
+import threading
+import time
+from types import FrameType
+
+from ._process import Session, logger, this_process
+from ._wait import wait
+
+# `timeout` signals a process once by itself, and once more with its group.
+_TOGETHER = 0.5
+
+
+def install(client: object, lease: float) -> None:
+    if threading.current_thread() is not threading.main_thread():
+        # Test clients run an application's startup code on a thread.
+        logger.warning("shutdown_on_signal() has no effect outside the main thread")
+        return
+    for number in signal.SIGTERM, signal.SIGINT:
+        handler = signal.getsignal(number)
+        if isinstance(handler, _Handler) and handler.pid == os.getpid():
+            handler.leases[client] = lease
+        # `None` is a handler in C, which could not be called afterwards.
+        elif handler not in (signal.SIG_IGN, None):
+            signal.signal(number, _Handler(number, client, lease))
+            # In gunicorn, SIGTERM does not interrupt a request's system calls. A new handler undoes that.
+            if number == signal.SIGTERM and getattr(handler, "__module__", "") == "gunicorn.workers.base":
+                signal.siginterrupt(number, False)
+
+
+class _Handler:
+    """Runs between any two instructions of the main thread, so it never waits."""
+
+    def __init__(self, number: int, client: object, lease: float) -> None:
+        previous = signal.getsignal(number)
+        self.previous: object = previous.previous if isinstance(previous, _Handler) else previous
+        self.pid = os.getpid()
+        self.leases = {client: lease}
+        self.signalled = 0.0
+
+    def __call__(self, number: int, frame: FrameType | None) -> None:
+        is_handled = time.monotonic() - self.signalled < _TOGETHER
+        # A forked child has not asked for this handler.
+        for client, lease in self.leases.items() if self.pid == os.getpid() else ():
+            session = this_process().sessions.get(client)
+            if session and not session.is_signalled and not session.native.is_closed:
+                session.is_signalled = is_handled = True
+                self.signalled = time.monotonic()
+                session.begin_shutdown()
+                if not callable(self.previous):
+                    # `threading` takes locks that the interrupted code may hold.
+                    _thread.start_new_thread(_close_last, (session, self.signalled + lease))
+        if callable(self.previous):
+            self.previous(number, frame)
+        elif not is_handled:
+            signal.signal(number, signal.SIG_DFL)
+            signal.raise_signal(number)
+
+
+def _close_last(session: Session, latest: float) -> None:
+    wait(session.begin_shutdown())
+    while any(hold.held for hold in session.holds.copy()) and time.monotonic() < latest:
+        time.sleep(0.02)
+    session.close()

@@ -1,0 +1,168 @@
+//! What operators do with schedules.
+
+use std::time::Duration;
+
+use pyo3::prelude::*;
+use simba::{
+    Error, Inspector, PlannedInstant, Simba,
+    clock::{BootClock, Clock},
+    schedule::{PauseOptions, Run, ScheduleRecord, TriggerError},
+};
+
+use crate::{
+    client::Client,
+    errors::{OwnerFields, of_client, of_lock, owner, raise},
+    local::Local,
+    operation::Operation,
+    seconds::Seconds,
+};
+
+/// The fields of `simba_lease.Run`, with times in Unix milliseconds.
+#[derive(IntoPyObject)]
+struct RunFields {
+    planned: u64,
+    outcome: &'static str,
+    started: Option<u64>,
+    duration: Option<Duration>,
+    node: Option<String>,
+    token: u64,
+    manual: bool,
+    attempt: u32,
+    missed: u32,
+    error: Option<String>,
+    exit_code: Option<u8>,
+}
+
+impl From<Run> for RunFields {
+    fn from(run: Run) -> Self {
+        Self {
+            planned: run.scheduled.as_millis(),
+            outcome: run.outcome.as_str(),
+            started: run.started.map(PlannedInstant::as_millis),
+            duration: run.duration,
+            node: run.node.map(|node| node.to_string()),
+            token: run.token.get(),
+            manual: run.manual,
+            attempt: run.attempt,
+            missed: run.missed,
+            error: run.error,
+            exit_code: run.exit_code,
+        }
+    }
+}
+
+/// The fields of `simba_lease.Job`.
+#[derive(IntoPyObject)]
+struct JobFields {
+    name: String,
+    state: &'static str,
+    schedule: Option<String>,
+    is_running: bool,
+    failures: u32,
+    leader: Option<OwnerFields>,
+    next_run: Option<u64>,
+    last_success: Option<u64>,
+    last_run: Option<RunFields>,
+}
+
+impl From<ScheduleRecord> for JobFields {
+    fn from(job: ScheduleRecord) -> Self {
+        let status =
+            job.status(PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or(PlannedInstant::MAX));
+        Self {
+            name: job.name.to_string(),
+            state: status.state.as_str(),
+            schedule: job.pattern.map(Into::into),
+            is_running: status.is_running,
+            failures: status.failures,
+            leader: job.leader.map(|held| owner(&held.owner, None, None)),
+            next_run: status.next.map(PlannedInstant::as_millis),
+            last_success: status.last_success.map(PlannedInstant::as_millis),
+            last_run: job.history.runs.into_iter().next().map(Into::into),
+        }
+    }
+}
+
+#[pyclass(frozen, module = "simba_lease._native")]
+pub(crate) struct Jobs(Local<(Simba, Inspector)>);
+
+impl Jobs {
+    fn inspect<T, F>(&self, call: impl FnOnce(Inspector) -> F) -> PyResult<Operation>
+    where
+        F: Future<Output = Result<T, Error>> + Send + 'static,
+        T: for<'py> IntoPyObject<'py>,
+    {
+        let call = call(self.0.get()?.1.clone());
+        Ok(Operation::new(async move { call.await.map_err(of_client) }))
+    }
+}
+
+#[pymethods]
+impl Jobs {
+    #[new]
+    fn new(client: &Client) -> PyResult<Self> {
+        Ok(Self(Local::new((client.get()?.clone(), client.inspect()?))))
+    }
+
+    fn list(&self, prefix: String) -> PyResult<Operation> {
+        self.inspect(|store| async move {
+            Ok(store.schedules(&prefix).await?.into_iter().map(JobFields::from).collect::<Vec<_>>())
+        })
+    }
+
+    fn history(&self, name: String) -> PyResult<Operation> {
+        self.inspect(|store| async move {
+            Ok(store.history(&name).await?.runs.into_iter().map(RunFields::from).collect::<Vec<_>>())
+        })
+    }
+
+    /// The operation returns the processes that would ignore the pause.
+    fn pause(&self, name: String, duration: Option<Seconds>, reason: Option<&str>) -> PyResult<Operation> {
+        let mut options = PauseOptions::default().by(self.0.get()?.0.node().as_str());
+        if let Some(duration) = duration {
+            options = options.duration(duration.0);
+        }
+        if let Some(reason) = reason {
+            options = options.reason(reason);
+        }
+        self.inspect(|store| async move {
+            let paused = store.pause_schedule(&name, options).await?;
+            Ok(paused.ignored_by.iter().map(ToString::to_string).collect::<Vec<_>>())
+        })
+    }
+
+    fn resume(&self, name: String) -> PyResult<Operation> {
+        self.inspect(|store| async move { store.resume_schedule(&name).await })
+    }
+
+    fn retire(&self, name: String) -> PyResult<Operation> {
+        self.inspect(|store| async move { store.retire_schedule(&name).await.map(|()| None::<bool>) })
+    }
+
+    /// A schedule that `is_own` may be unknown to the store yet.
+    fn trigger(&self, name: String, timeout: Seconds, wait: bool, is_own: bool) -> PyResult<Operation> {
+        let (simba, store) = self.0.get()?;
+        let (trigger, store) = (simba.trigger(&name).map_err(of_client)?, store.clone());
+        Ok(Operation::new(async move {
+            if !is_own && store.schedule(&name).await.map_err(of_client)?.is_none() {
+                return Err(of_client(name.parse().map_or_else(Error::Name, Error::NoSchedule)));
+            }
+            let run = trigger.start(timeout.0).await.map_err(of_trigger)?;
+            if wait && !run.end().await.map_err(of_trigger)?.is_success() {
+                let message = format!("the triggered run of \"{name}\" failed; its history has the error");
+                return Err(raise("RunFailed", (message,)));
+            }
+            Ok(None::<bool>)
+        }))
+    }
+}
+
+fn of_trigger(error: TriggerError) -> PyErr {
+    let message = error.to_string();
+    match error {
+        TriggerError::Simba(error) => of_client(error),
+        TriggerError::Lock(error) => of_lock(error),
+        TriggerError::NotStarted(_) => raise("Busy", (message,)),
+        _ => raise("RunFailed", (message,)),
+    }
+}

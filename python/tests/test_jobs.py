@@ -1,0 +1,109 @@
+"""Steering schedules, and the time limit of a run."""
+
+import asyncio
+import threading
+import time
+from datetime import UTC, datetime, timedelta
+from zoneinfo import ZoneInfo
+
+import pytest
+from conftest import PATIENCE, TIMING, until
+
+import simba_lease as simba
+
+YEARLY = "0 0 1 1 *"
+
+
+def test_another_client_triggers_pauses_and_retires_a_job(connect, name):
+    owner, operator, ticks = connect("owner"), connect("operator"), []
+
+    @owner.schedule(name, cron=YEARLY, tz=ZoneInfo("Asia/Tokyo"))
+    def job(tick):
+        ticks.append(tick)
+        if len(ticks) == 2:
+            raise OSError("disk full")
+
+    owner.start()
+    until(lambda: [job for job in operator.jobs(name) if job.next_run])
+    operator.trigger(name, wait=True, timeout=PATIENCE)
+    with pytest.raises(simba.RunFailed):
+        operator.trigger(name, wait=True, timeout=PATIENCE)
+    until(lambda: [run.outcome for run in operator.history(name)] == ["failed", "succeeded"])
+    failed = operator.history(name)[0]
+    assert (failed.error, failed.node, failed.manual) == ("OSError: disk full", "owner", True)
+    assert failed.planned == ticks[1].planned and isinstance(failed.duration, timedelta)
+    [listed] = operator.jobs(name)
+    assert (listed.name, listed.state, listed.leader.node, listed.last_run) == (
+        name,
+        "failing",
+        "owner",
+        failed,
+    )
+    assert listed.next_run > datetime.now(UTC) and f"{listed.next_run:%m-%d %H}" == "12-31 15"
+
+    operator.pause(name, timedelta(hours=1), reason="migration")
+    assert operator.jobs(name)[0].state == "paused"
+    assert operator.resume(name) and not operator.resume(name)
+    with pytest.raises(simba.SimbaError, match="still leads"):
+        operator.retire(name)
+    owner.close()
+    with pytest.raises(simba.Busy):
+        operator.trigger(name, timeout=0.2)
+    operator.retire(name)
+    assert operator.jobs(name) == []
+    for call in operator.trigger, operator.history, operator.pause:
+        with pytest.raises(simba.SimbaError, match="not a schedule"):
+            call(name)
+
+
+def test_an_async_client_steers_jobs():
+    client = simba.AsyncClient("memory:", **TIMING)
+    client.schedule("job", cron=YEARLY, tz=UTC)(print)
+
+    async def main():
+        async with client:
+            await client.trigger("job", wait=True, timeout=PATIENCE)
+            await client.pause("job")
+            assert [job.state for job in await client.jobs()] == ["paused"]
+            assert await client.resume("job") and (await client.history("job"))[0].manual
+            await client.begin_shutdown()
+            await client.retire("job")
+            assert await client.jobs() == []
+
+    asyncio.run(main())
+
+
+async def awaits(tick):
+    await asyncio.Event().wait()
+
+
+def polls(tick):
+    while tick.term.is_valid:
+        time.sleep(0.01)
+    assert tick.term.remaining == 0
+
+
+@pytest.mark.parametrize(
+    "job", [awaits, polls, lambda tick: tick.term.sleep(3600), lambda tick: tick.term.ensure_valid(1)]
+)
+def test_a_run_times_out_and_the_schedule_goes_on(job):
+    with simba.Client("memory:", **TIMING) as client:
+        client.schedule("job", after=0.01, timeout=0.1, at_least_once=True)(job)
+        until(client.jobs)
+        runs = until(lambda: (runs := client.history("job")[1:])[1:] and runs)
+    assert {(run.outcome, run.token) for run in runs} == {("timed_out", runs[0].token)}
+    assert "time limit of 0.1s" in runs[0].error
+
+
+def test_a_run_that_ignores_its_limit_makes_way_for_another_node(caplog):
+    hung, free, took_over = threading.Event(), threading.Event(), threading.Event()
+    with simba.testing.Cluster() as cluster:
+        a, b = cluster.client("a", lease=1), cluster.client("b")
+        a.schedule("job", every=0.1, timeout=0.1)(lambda _: (hung.set(), free.wait()))
+        b.schedule("job", every=0.1)(lambda _: took_over.set())
+        a.start()
+        assert hung.wait(PATIENCE)
+        b.start()
+        assert took_over.wait(PATIENCE)
+        until(lambda: "ignores its time limit" in caplog.text)
+        free.set()

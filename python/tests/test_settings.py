@@ -1,0 +1,116 @@
+"""The settings of a client, and the URLs that applications have."""
+
+import os
+import re
+import uuid
+import warnings
+
+import pydantic
+import pytest
+import sqlalchemy
+from conftest import PATIENCE
+
+import simba_lease as simba
+
+
+def remaining(client):
+    with client, client.lock("a") as term:
+        return term.remaining
+
+
+def test_the_environment_counts_only_on_request_and_an_argument_wins(monkeypatch):
+    monkeypatch.setenv("SIMBA_SESSION__LEASE_DURATION", "10h")
+    monkeypatch.setenv("SIMBA_SESSION__DRIFT", "0.25")
+    monkeypatch.setenv("SIMBA_SESSION__MARGIN", "")
+    monkeypatch.setenv("SIMBA_NODE", "from-env")
+    assert remaining(simba.Client("memory:")) < 15
+    assert 7 < remaining(simba.Client("memory:", env=True)) / 3600 < 7.5
+    assert 12 < remaining(simba.Client("memory:", env=True, lease=20 * 3600, margin=7200)) / 3600 < 13
+    with simba.Client("memory:", env=True) as client, client.lock("a"):
+        assert client.leader("a").node == "from-env"
+
+
+@pytest.mark.parametrize(
+    "variable", ["SIMBA_SESSION__MARGIN", "SIMBA_SESSION__LEASE", "SIMBA_CONNECT_TIMEOUT"]
+)
+def test_a_wrong_environment_variable_is_named(monkeypatch, variable):
+    monkeypatch.setenv(variable, "soon")
+    with pytest.raises(ValueError, match=variable):
+        simba.Client("memory:", env=True)
+
+
+@pytest.mark.parametrize(
+    ("setting", "value", "text"),
+    [
+        ("drift", 0.5, "drift"),
+        ("margin", 15, "margin"),
+        ("retry_jitter", 10**9, "retry jitter"),
+        ("min_backoff", 0, "min backoff"),
+        ("spread", 10**9, "spread"),
+        ("store_id", "main", "32 hexadecimal digits"),
+        ("connect_timeout", -1, "-1 is not a duration"),
+        ("url_file", "url", "both"),
+    ],
+)
+def test_a_setting_is_checked(setting, value, text):
+    with pytest.raises(ValueError, match=text):
+        simba.Client("memory:", **{setting: value})
+
+
+def test_a_pinned_client_rejects_another_store(url, command):
+    command("run", "first", "--", "true")
+    [own] = re.findall(r"\b[0-9a-f]{32}\b", command("config", "show", "--json"))
+    with simba.Client(url, store_id=own, connect_timeout=PATIENCE) as client:
+        client.ready()
+    other = simba.Client(url, store_id=uuid.uuid4().hex, connect_timeout=0.2)
+    with other, pytest.raises(simba.StoreDown, match="within 200ms"):
+        other.ready()
+    with other, pytest.raises(simba.StoreDown):
+        other.lock("a", wait=0.2).__enter__()
+
+
+def test_the_url_may_be_in_a_file(tmp_path, monkeypatch):
+    file = tmp_path / "url"
+    with pytest.raises(ValueError, match="cannot read"):
+        simba.Client(url_file=file)
+    for text, fault in ("\n", "first line"), ("sqlite:simba.db", "absolute"):
+        file.write_text(text)
+        with pytest.raises(ValueError, match=fault):
+            simba.Client(url_file=file)
+    file.write_text(f"sqlite:{tmp_path}/simba.db\r\n# a comment")
+    monkeypatch.delenv("SIMBA_URL", raising=False)
+    monkeypatch.setenv("SIMBA_URL_FILE", str(file))
+    with pytest.raises(ValueError, match="no store"):
+        simba.Client()
+    assert remaining(simba.Client(env=True)) and (tmp_path / "simba.db").exists()
+
+
+def test_the_urls_of_an_application_lead_to_the_same_store(url, connect, command, name):
+    kind, rest = url.split(":", 1)
+    drivers = {"sqlite": "sqlite+aiosqlite:///", "postgres": "postgresql+asyncpg:", "mysql": "mysql+pymysql:"}
+    written = drivers[kind] + rest
+    objects = [sqlalchemy.make_url(written), pydantic.AnyUrl(written), pydantic.SecretStr(written)]
+    with connect("plain").lock(name):
+        assert command("who", name, "--field", "node", "--url", written) == "plain"
+        for one in written, *objects:
+            with simba.Client(one, connect_timeout=PATIENCE) as client:
+                assert client.leader(name).node == "plain"
+
+
+def test_the_password_of_a_url_object_is_not_lost():
+    url = sqlalchemy.make_url("postgresql+psycopg://app:p%40ss@127.0.0.1/app")
+    assert ":p%40ss@" in simba._settings._text(url)
+    with pytest.warns(RuntimeWarning, match="pass the URL object"):
+        simba.Client(str(url))
+
+
+@pytest.mark.parametrize(
+    "form", ["sqlite:///{}", "sqlite:///./{}", "sqlite+aiosqlite:///{}", "sqlite:///:memory:"]
+)
+def test_a_new_file_in_the_root_directory_warns_before_it_exists(form, name, tmp_path):
+    # A client opens nothing before its first use.
+    with pytest.warns(RuntimeWarning, match="root directory") as caught:
+        simba.Client(form.format(name))
+    assert caught[0].filename == __file__ and not os.path.exists(f"/{name}")
+    with warnings.catch_warnings(action="error"):
+        simba.Client(f"sqlite:///{tmp_path}/{name}")
