@@ -1,12 +1,15 @@
-"""What every client does in a process that uses Django. It never imports Django itself.
+"""What the package does in a process that uses Django, even without `simba_lease.django`.
 
-Django opens a connection for each thread, and closes it at the end of a request. Work is no request, so
-its connections would stay open, and drain Django's pool.
+* Django opens a connection for each thread, and closes it at the end of a request. Work is no request, so
+  its connections would stay open, and drain Django's pool.
+* `save()` writes back every column that it has loaded, also a token that has risen since.
 """
 
 from __future__ import annotations
 
+import importlib
 import sys
+import warnings
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import Any
@@ -17,6 +20,12 @@ def django_db() -> Any:
     db = sys.modules.get("django.db")
     # Another thread may be in the middle of the import.
     return db if hasattr(db, "connections") and sys.modules["django.conf"].settings.configured else None
+
+
+def is_in_transaction() -> bool:
+    connections = db.connections.all(initialized_only=True) if (db := django_db()) else ()
+    # Django's own test cases run in a transaction.
+    return any(not block._from_testcase for connection in connections for block in connection.atomic_blocks)
 
 
 def _close_connections() -> None:
@@ -51,3 +60,47 @@ async def closing_connections_async() -> AsyncIterator[None]:
             # While the interpreter exits, executors refuse work.
             with suppress(RuntimeError):
                 await asgiref.sync_to_async(_close_connections)()
+
+
+def model_field(table: str, column: str) -> Any:
+    """Returns the field of an installed model that is stored in this column, or `None`."""
+    apps = importlib.import_module("django.apps").apps
+    models = apps.get_models() if apps.models_ready else ()
+    fields = (field for model in models for field in model._meta.local_concrete_fields)
+    return next((field for field in fields if _place(field) == (table, column)), None)
+
+
+def table_name(field: Any) -> str:
+    # Django has no schemas, so people write them into the name: '"billing"."account"'.
+    return str(field.model._meta.db_table).replace('"', "").replace("`", "")
+
+
+def _place(field: Any) -> tuple[str, str]:
+    return table_name(field), field.column
+
+
+_token_columns: set[tuple[str, str]] = set()
+
+
+def watch_token_column(table: str, column: str) -> None:
+    """From now on, `save()` in this process does not write an old token back to the column."""
+    if (table, column) not in _token_columns:
+        importlib.import_module("django.db.models.signals").pre_save.connect(_keep_token)
+        _token_columns.add((table, column))
+
+
+def _keep_token(instance: Any, using: str, update_fields: frozenset[str] | None, **_: object) -> None:
+    for field in instance._meta.concrete_fields:
+        is_plain = _place(field) in _token_columns and not hasattr(field, "get_placeholder")
+        if not is_plain or instance.pk is None or (update_fields and field.name not in update_fields):
+            continue
+        loaded = getattr(instance, field.attname) or 0
+        rows = type(instance)._base_manager.using(using).filter(pk=instance.pk)
+        if higher := rows.filter(**{f"{field.name}__gt": loaded}).values_list(field.name).first():
+            setattr(instance, field.attname, higher[0])
+            warnings.warn(
+                f"save() would have lowered {field} from {higher[0]} to {loaded}, so that a stale owner is "
+                "accepted; other processes still can; make it a simba_lease.django.TokenField",
+                RuntimeWarning,
+                stacklevel=5,
+            )

@@ -33,7 +33,7 @@ impl Statements {
     const NEW_ROW_REJECTED: [u16; 11] = mysql::NEW_ROW_REJECTED;
 
     #[new]
-    fn new(dialect: &str, table: &str, key: &str, token: String) -> PyResult<Self> {
+    fn new(dialect: &str, schema: Option<String>, table: &str, key: &str, token: String) -> PyResult<Self> {
         let dialect = match dialect {
             "postgresql" => Dialect::Postgres,
             "mysql" => Dialect::MySql,
@@ -45,6 +45,7 @@ impl Statements {
             }
         };
         let mut names = Names::new(table, key);
+        names.schema = schema;
         names.token = token;
         Ok(Self { dialect, names })
     }

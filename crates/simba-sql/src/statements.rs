@@ -13,6 +13,8 @@ use crate::fence::{FenceError, Written};
 pub struct Names {
     /// The table.
     pub table: String,
+    /// The table's schema, which MySQL and SQLite call a database. Without one, the connection finds the table.
+    pub schema: Option<String>,
     /// The column that identifies a row.
     pub key: String,
     /// The column that records the token.
@@ -24,7 +26,12 @@ impl Names {
     /// any characters.
     #[must_use]
     pub fn new(table: &str, key: &str) -> Self {
-        Self { table: table.to_owned(), key: key.to_owned(), token: "fencing_token".to_owned() }
+        Self { table: table.to_owned(), schema: None, key: key.to_owned(), token: "fencing_token".to_owned() }
+    }
+
+    fn qualified(&self, quoted: fn(&str) -> String) -> String {
+        let schema = self.schema.as_deref().map(|schema| quoted(schema) + ".");
+        schema.unwrap_or_default() + &quoted(&self.table)
     }
 
     /// The row with the key, out of the first two.
@@ -115,7 +122,7 @@ pub mod postgres {
     /// two leases.
     fn row_hash(names: &Names, row: &str) -> String {
         let text = |text: &str| format!("e'{}'", text.replace('\\', "\\\\").replace('\'', "''"));
-        let (table, key) = (text(&quoted(&names.table)), quoted(&names.key));
+        let (table, key) = (text(&names.qualified(quoted)), quoted(&names.key));
         let columns = text(&format!("{key}{}", quoted(&names.token)));
         format!("hashtext({table}::regclass::oid::text || {columns} || {row}.{key}::text)")
     }
@@ -124,7 +131,7 @@ pub mod postgres {
     /// exists.
     #[must_use]
     pub fn ensure(names: &Names) -> String {
-        let (table, column) = (quoted(&names.table), quoted(&names.key));
+        let (table, column) = (names.qualified(quoted), quoted(&names.key));
         format!("insert into {table} ({column}) values ($1) on conflict do nothing")
     }
 
@@ -137,7 +144,7 @@ pub mod postgres {
         names: &Names,
         columns: impl IntoIterator<Item = &'a str>,
     ) -> Result<String, FenceError<E>> {
-        let (table, key, token) = (quoted(&names.table), quoted(&names.key), quoted(&names.token));
+        let (table, key, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));
         let mut sql = format!("update {table} as fenced set {token} = $1::bigint");
         for (index, column) in columns.into_iter().enumerate() {
             names.check(column, |one, other| one == other)?;
@@ -164,7 +171,7 @@ pub mod postgres {
     /// Selects the kind of the token column, and the token as text, of the first two rows of the key `$1`.
     #[must_use]
     pub fn look(names: &Names) -> String {
-        let (table, column, token) = (quoted(&names.table), quoted(&names.key), quoted(&names.token));
+        let (table, column, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));
         format!(
             "select pg_typeof(fenced.{token})::text, fenced.{token}::text from {table} as fenced \
              where fenced.{column} = $1 limit 2"
@@ -238,7 +245,7 @@ pub mod mysql {
     /// Creates the row of the key `?` if it is missing. See [`NEW_ROW_REJECTED`].
     #[must_use]
     pub fn ensure(names: &Names) -> String {
-        let (table, column) = (quoted(&names.table), quoted(&names.key));
+        let (table, column) = (names.qualified(quoted), quoted(&names.key));
         format!("insert into {table} ({column}) values (?) on duplicate key update {column} = {column}")
     }
 
@@ -275,7 +282,7 @@ pub mod mysql {
         value: &str,
         columns: impl IntoIterator<Item = &'a str>,
     ) -> Result<String, FenceError<E>> {
-        let (table, key, token) = (quoted(&names.table), quoted(&names.key), quoted(&names.token));
+        let (table, key, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));
         let mut sql = format!("update {table} set {token} = {value}");
         for column in columns {
             names.check(column, str::eq_ignore_ascii_case)?;
@@ -299,14 +306,16 @@ pub mod mysql {
     }
 
     /// Selects the token as text, and the kind of its column, of the first two rows with a key. The values are the table, the token column
-    /// and the key. Without a lock, a transaction would read the row as of its start, and accept a stale token.
+    /// and the key, after the schema if there is one. Without a lock, a transaction would read the row as of its start, and accept a stale
+    /// token.
     #[must_use]
     pub fn look(names: &Names, with_lock: bool) -> String {
-        let (table, column, token) = (quoted(&names.table), quoted(&names.key), quoted(&names.token));
+        let (table, column, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));
         let lock = if with_lock { "for update" } else { "" };
+        let schema = if names.schema.is_some() { "?" } else { "database()" };
         format!(
             "select cast({token} as char), (select data_type from information_schema.columns where table_schema = \
-             database() and table_name = ? and column_name = ?) from {table} where {column} = ? limit 2 {lock}"
+             {schema} and table_name = ? and column_name = ?) from {table} where {column} = ? limit 2 {lock}"
         )
     }
 
@@ -351,7 +360,7 @@ pub mod sqlite {
     /// Creates the row of the key `?1` if it is missing.
     #[must_use]
     pub fn ensure(names: &Names) -> String {
-        let (table, column) = (quoted(&names.table), quoted(&names.key));
+        let (table, column) = (names.qualified(quoted), quoted(&names.key));
         format!(
             "insert into {table} ({column}) \
              select ?1 where not exists (select 1 from {table} as fenced where fenced.{column} = ?1)"
@@ -367,7 +376,7 @@ pub mod sqlite {
         names: &Names,
         columns: impl IntoIterator<Item = &'a str>,
     ) -> Result<String, FenceError<E>> {
-        let (table, key, token) = (quoted(&names.table), quoted(&names.key), quoted(&names.token));
+        let (table, key, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));
         let mut sql = format!("update {table} as fenced set {token} = ?1");
         for (index, column) in columns.into_iter().enumerate() {
             names.check(column, str::eq_ignore_ascii_case)?;
@@ -392,10 +401,11 @@ pub mod sqlite {
         let text = |name: &str| format!("'{}'", name.replace('\'', "''"));
         // SQLite's rules of type affinity.
         format!(
-            "select type from pragma_table_info({}) where lower(name) = lower({}) and lower(type) not glob '*int*' \
+            "select type from pragma_table_info({}{}) where lower(name) = lower({}) and lower(type) not glob '*int*' \
              and (lower(type) glob '*char*' or lower(type) glob '*clob*' or lower(type) glob '*text*' \
              or lower(type) glob '*real*' or lower(type) glob '*floa*' or lower(type) glob '*doub*')",
             text(&names.table),
+            names.schema.as_deref().map(|schema| format!(", {}", text(schema))).unwrap_or_default(),
             text(&names.token)
         )
     }
@@ -403,7 +413,7 @@ pub mod sqlite {
     /// Selects the kind of the token and the token, if it is a whole number, of the first two rows of the key `?1`.
     #[must_use]
     pub fn look(names: &Names) -> String {
-        let (table, column, token) = (quoted(&names.table), quoted(&names.key), quoted(&names.token));
+        let (table, column, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));
         format!(
             "select typeof(fenced.{token}), case typeof(fenced.{token}) when 'integer' then fenced.{token} end \
              from {table} as fenced where fenced.{column} = ?1 limit 2"
