@@ -30,6 +30,12 @@ pub(crate) fn invalid(error: impl Display) -> PyErr {
 
 pub(crate) fn of_client(error: Error) -> PyErr {
     let class = match error {
+        Error::Url(_) if error.to_string().contains("is not compiled into") => {
+            return invalid(format!(
+                "{error}; to add the store, run `pip install --force-reinstall --no-cache-dir` on Simba's source, with the \
+                 store's feature in the environment variable MATURIN_PEP517_ARGS, or without that for all stores"
+            ));
+        }
         Error::Name(_)
         | Error::GroupName(_)
         | Error::Partitions { .. }
