@@ -14,6 +14,7 @@ from types import FrameType, TracebackType
 from typing import Any, Generic, NoReturn, TypeVar, cast
 
 from . import _native
+from ._django import is_in_transaction
 from ._hold import Hold, Lease, ended_by
 from ._keys import key_of_call
 from ._process import Session
@@ -121,6 +122,7 @@ class Lock(Generic[TermT]):
         """
         self._release(self._acquired(term, sys._getframe(1)), None)
         warn_if_loop_runs()
+        _warn_in_django_transaction()
 
     def holders(self) -> list[Owner]:
         """Asks the store who holds the lock, its keys or its slots. The answer may be outdated at once."""
@@ -164,7 +166,8 @@ class Lock(Generic[TermT]):
         suspect = hold.check_wait(self._slots or 1, is_blocking) if limit is None else None
         if is_blocking:
             warn_if_loop_runs()
-            _warn_in_django_transaction()
+            if hold.is_block:
+                _warn_in_django_transaction()
         return self._native.acquire(hold.client, limit, suspect)
 
     def _acquire(self, frame: FrameType, limit: float | None, is_block: bool) -> TermT:
@@ -288,13 +291,8 @@ def _raise_or_note(lost: Lost, error: BaseException | None) -> None:
 
 
 def _warn_in_django_transaction() -> None:
-    django = sys.modules.get("django.db")
-    if django is None or not sys.modules["django.conf"].settings.configured:
-        return
-    for connection in django.connections.all(initialized_only=True):
-        # Django's own test cases run in a transaction.
-        if any(not block._from_testcase for block in connection.atomic_blocks):
-            warn(
-                "this lock is released before the enclosing transaction commits, so its next owner may read "
-                "old data; acquire it outside of atomic()"
-            )
+    if is_in_transaction():
+        warn(
+            "this lock is released before the enclosing transaction commits, so its next owner may read old "
+            "data; acquire and release it outside of atomic()"
+        )

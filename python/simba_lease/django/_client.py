@@ -1,0 +1,45 @@
+"""The client of a project, from `settings.SIMBA` and `settings.DATABASES`."""
+
+from __future__ import annotations
+
+import sys
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from django.conf import settings
+
+from .._client import Client
+from ._url import refusal, store_url
+
+_OPTIONS: dict[str, Any] = {name.lower(): value for name, value in getattr(settings, "SIMBA", {}).items()}
+_DATABASE = _OPTIONS.pop("database", "default")
+_STORE = {name: _OPTIONS.pop(name, None) for name in ("url", "url_file", "store_id")}
+
+
+def _is_testing() -> bool:
+    """Environment variables do not count: a server that a test starts inherits them."""
+    program = Path(sys.argv[0] if sys.argv else "")
+    is_django = program.name in ("manage.py", "django-admin") or program.match("django/__main__.py")
+    if (is_django and sys.argv[1:2] == ["test"]) or "pytest_django" in sys.modules:
+        return True
+    # Every test runner sets this, but only after it has loaded the apps.
+    return hasattr(getattr(sys.modules.get("django.test.utils"), "_TestState", None), "saved_data")
+
+
+@cache
+def _client_of_store(is_testing: bool) -> Client:
+    if is_testing:
+        # Not the test database: if no test needs one, the settings still name the real database.
+        return Client("memory:", lease=3600, node=_OPTIONS.get("node"), advertise=_OPTIONS.get("advertise"))
+    if _STORE["url"] or _STORE["url_file"]:
+        return Client(**_STORE, **_OPTIONS)
+    try:
+        return Client(store_url(_DATABASE), store_id=_STORE["store_id"], **_OPTIONS)
+    except ValueError as error:
+        raise refusal(_DATABASE, error) from None
+
+
+# It finds its store at its first use: `collectstatic` needs none, and a test runner may yet start.
+client = Client("memory:", **_OPTIONS)
+client._connect = lambda: _client_of_store(_is_testing())._connect()

@@ -1,0 +1,33 @@
+import uuid
+
+from django.db import models
+
+from simba_lease.django import TokenField
+
+
+class Account(models.Model):
+    balance = models.IntegerField(default=0)
+    token = TokenField(db_column="highest token")
+
+
+class Savings(Account):
+    rate = models.IntegerField(default=0)
+
+
+class Label(models.Model):
+    label_id = models.AutoField(primary_key=True)
+
+
+class Labelled(Label, Account):
+    pass
+
+
+class Document(models.Model):
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4)
+    data = models.JSONField(null=True)
+    fencing_token = TokenField(null=True)
+
+
+class Plain(models.Model):
+    balance = models.IntegerField(default=0)
+    fencing_token = models.BigIntegerField(default=0)
