@@ -112,6 +112,33 @@ fn fencing_on_mariadb() {
     with_mariadb(&["test_fencing.py"]);
 }
 
+#[test]
+fn django_on_sqlite() {
+    with_sqlite(&["test_django.py"]);
+}
+
+const DJANGO_STORE: &[&str] = &["test_django.py", "-k", "of_a_project or of_the_settings"];
+
+#[test]
+fn django_on_postgres() {
+    with_postgres(DJANGO_STORE);
+}
+
+#[test]
+fn django_on_mariadb() {
+    with_mariadb(DJANGO_STORE);
+}
+
+#[test]
+fn examples_on_sqlite() {
+    with_sqlite(&["test_examples.py"]);
+}
+
+#[test]
+fn examples_on_postgres() {
+    with_postgres(&["test_examples.py"]);
+}
+
 const KIT: &[&str] = &["test_fencing.py", "-m", "thorough"];
 
 #[test]

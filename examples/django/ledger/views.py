@@ -1,0 +1,69 @@
+import time
+
+from django.db import transaction
+from django.http import HttpRequest, HttpResponse, JsonResponse
+from django.shortcuts import get_object_or_404
+from django.urls import path
+from django.utils.deprecation import MiddlewareMixin
+from django.views.decorators.http import require_POST
+
+import simba_lease as simba
+from simba_lease.django import admit, client
+
+from .models import Account, Statement
+
+
+class TryAgain(MiddlewareMixin):
+    def process_exception(self, request: HttpRequest, error: Exception) -> HttpResponse | None:
+        if not isinstance(error, simba.SimbaError):
+            return None
+        status = 409 if isinstance(error, simba.Busy) else 503
+        return JsonResponse({"detail": type(error).__name__}, status=status)
+
+
+def ask_the_bank(*accounts: Account) -> None:
+    """Stands for a slow call, during which no transaction should stay open. That is why there is a lock."""
+    time.sleep(0.02)
+
+
+@require_POST
+def deposit(request: HttpRequest, name: str, amount: int) -> HttpResponse:
+    # The lock is outside the transaction, so that it is released after the commit.
+    with client.lock("account", key=name, wait=30) as term:
+        account = get_object_or_404(Account, pk=name)
+        ask_the_bank(account)
+        account.balance += amount
+        with transaction.atomic():
+            # If this process was paused and another has written since, this raises Stale.
+            admit(Account, name, term.token)
+            account.save()
+    return JsonResponse({name: account.balance})
+
+
+@require_POST
+def transfer(request: HttpRequest, source: str, target: str, amount: int) -> HttpResponse:
+    if source == target:
+        return JsonResponse({"detail": "a transfer needs two accounts"}, status=400)
+    with client.lock_all("account", [source, target], wait=30) as terms:
+        accounts = {name: get_object_or_404(Account, pk=name) for name in sorted([source, target])}
+        ask_the_bank(*accounts.values())
+        accounts[source].balance -= amount
+        accounts[target].balance += amount
+        with transaction.atomic():
+            for name, account in accounts.items():
+                admit(Account, name, terms[name].token)
+                account.save()
+    return JsonResponse({name: account.balance for name, account in accounts.items()})
+
+
+def overview(request: HttpRequest) -> HttpResponse:
+    balances = {account.name: account.balance for account in Account.objects.all()}
+    statements = Statement.objects.order_by("-id").values("planned", "started", "sent")[:100]
+    return JsonResponse({"balances": balances, "statements": list(statements)})
+
+
+urlpatterns = [
+    path("", overview),
+    path("deposit/<name>/<int:amount>", deposit),
+    path("transfer/<source>/<target>/<int:amount>", transfer),
+]
