@@ -193,8 +193,9 @@ class Lock(Generic[TermT]):
         except BaseException as error:
             _abandon(hold, error)
             raise
-        for term in hold.value.values() if isinstance(value, dict) else [hold.value]:
-            term._loop = asyncio.get_running_loop()
+        loop = asyncio.get_running_loop()
+        for term in hold.value.values() if type(value) is dict else (hold.value,):
+            term._loop = loop
         return value
 
     def _begin(self, hold: Hold, held: _native.Held) -> TermT:
@@ -261,7 +262,7 @@ def _limit(wait: Duration | None) -> float | None:
     """`True` means to wait, not one second. `math.inf` is no limit either."""
     if wait is None or wait is True:
         return None
-    seconds = _native.Lock.seconds(wait)
+    seconds = wait if isinstance(wait, (int, float)) and wait >= 0 else _native.Lock.seconds(wait)
     return seconds if seconds < 1e9 else None
 
 

@@ -41,8 +41,8 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
             )
         # `key=None` is an error: it would silently take another lock than the keys do.
         keys = [] if key is _NO_KEY else spellings(key)
-        lock = self._lock_type(self._session, name, keys, None, wait, lambda held: Term(held.term_of(keys)))
-        return cast(_One, lock)
+        grant = _term if len(keys) < 2 else lambda held: Term(held.term_of(keys))
+        return cast(_One, self._lock_type(self._session, name, keys, None, wait, grant))
 
     def lock_all(
         self, name: str, keys: Iterable[Key] | Callable[..., Iterable[Key]], *, wait: Duration | None = None
@@ -87,6 +87,10 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("a client cannot be pickled; create it in a module that the other process imports")
+
+
+def _term(held: _native.Held) -> Term:
+    return Term(held.term)
 
 
 def _permit(held: _native.Held) -> Permit:

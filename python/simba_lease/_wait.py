@@ -55,16 +55,18 @@ class _Pipes:
                 self.idle.append(notifier)
 
     def _take_private(self, is_brief: bool) -> Notifier | None:
+        if is_brief:
+            try:
+                return self.idle.pop()
+            except IndexError:
+                pass
         thread = threading.get_ident()
         # A finalizer may wait in the middle of the reader's wait, too.
         may_nest = thread == threading.main_thread().ident or thread == self.reader.get(None)
-        if not (may_nest or is_brief):
+        if not (may_nest or (is_brief and self.private < _MOST_PRIVATE)):
             return None
-        try:
+        with suppress(IndexError):
             return self.idle.pop()
-        except IndexError:
-            if not may_nest and self.private >= _MOST_PRIVATE:
-                return None
         self.private += 1
         return Notifier()
 
