@@ -19,7 +19,6 @@ from types import CodeType, FrameType
 from typing import Any, TypeAlias
 
 from . import _native
-from ._threads import Threads
 from ._wait import CancelOnLoss, warn
 from .errors import Deadlock
 
@@ -37,7 +36,6 @@ class Hold:
 
     held: _native.Held | None = None
     watch: CancelOnLoss | None = None
-    threads: Threads | None = None
     value: Any = None
     """What the caller got."""
 
@@ -73,6 +71,16 @@ class Hold:
             if not holds:
                 _held.pop(lease, None)
         return self.held.release()
+
+    def drop(self) -> None:
+        """Ends it without waiting for the store."""
+        if self.held:
+            self.end().cancel()
+        self.peers.discard(self)
+
+    def disown(self) -> None:
+        """It outlasts its block, so the block's thread and task may wait for it."""
+        self.thread, self.task, self.offset = 0, None, -1
 
     def is_with(self) -> bool:
         """Whether a `with` statement entered it. Only that statement will leave it."""

@@ -187,8 +187,6 @@ class Lock(Generic[TermT]):
             if is_block:
                 hold.held = held
                 hold.watch = CancelOnLoss(held.term, hold.block)
-                hold.threads = Threads()
-                hold.threads.follow()
             value = self._begin(hold, held)
         except BaseException as error:
             _abandon(hold, error)
@@ -215,18 +213,13 @@ class Lock(Generic[TermT]):
 
     async def _release_async(self, hold: Hold, error: BaseException | None) -> None:
         self._holds.remove(hold)
-        is_cancelled = isinstance(error, asyncio.CancelledError | TimeoutError)
+        was_cancelled = isinstance(error, (asyncio.CancelledError, TimeoutError))
         if hold.watch and hold.watch.stop() and isinstance(error, asyncio.CancelledError):
             error = None
+        if hold.watch and hold.watch.threads.stop_following(was_cancelled):
+            return _release_after_threads(hold, hold.watch.threads, error)
         try:
-            if hold.threads and hold.held and hold.threads.stop_following(look=is_cancelled):
-                # A thread of the block keeps the lock, until the deadline at most. A close enforces that.
-                term = hold.held.term
-                hold.threads.then(
-                    hold.end().cancel, math.inf if term.end_reason == "stopped" else term.remaining
-                )
-                term.ensure_valid()
-            elif isinstance(error, GeneratorExit):
+            if isinstance(error, GeneratorExit):
                 # A coroutine that is being closed may not wait.
                 hold.end().cancel()
             else:
@@ -267,11 +260,21 @@ def _limit(wait: Duration | None) -> float | None:
 
 
 def _abandon(hold: Hold, error: BaseException) -> None:
-    hold.peers.discard(hold)
-    if hold.held:
-        hold.end().cancel()
-    elif isinstance(error, Busy) and hold.is_nested():
+    hold.drop()
+    if isinstance(error, Busy) and hold.is_nested():
         error.args = (f"{error}; this thread or task has acquired it already, and a lock is not reentrant",)
+
+
+def _release_after_threads(hold: Hold, threads: Threads, error: BaseException | None) -> None:
+    """A cancellation has ended the block, but not the step that it awaited on a thread."""
+    assert hold.held
+    hold.disown()
+    try:
+        hold.held.term.ensure_valid()
+    except Lost as lost:
+        _raise_or_note(lost, error)
+    finally:
+        threads.then(hold.drop, math.inf)
 
 
 def _finished(function: object, result: object) -> object:

@@ -76,6 +76,8 @@ class _Process:
         self.log: _native.Log | None = None
 
     def session(self, client: object, connect: Callable[[], _native.Client]) -> Session:
+        if session := self.sessions.get(client):
+            return session
         with self.lock:
             if client not in self.sessions:
                 _native.Log.set_debug(logger.isEnabledFor(logging.DEBUG))

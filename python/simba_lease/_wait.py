@@ -19,6 +19,7 @@ from typing import TypeVar
 from weakref import WeakKeyDictionary
 
 from ._native import Notifier, Operation, Term
+from ._threads import Threads
 
 T = TypeVar("T")
 
@@ -211,6 +212,8 @@ class CancelOnLoss:
         self._revoked.poll(self._dispatcher.notifier)
         term.ensure_valid()
         self._dispatcher.callbacks[self._revoked.id] = self._check
+        self.threads = Threads()
+        self.threads.follow()
 
     def _check(self) -> None:
         if self._revoked.poll(self._dispatcher.notifier) is not None:
@@ -220,6 +223,7 @@ class CancelOnLoss:
         if self._revoked.id not in self._dispatcher.callbacks or self._task.done():
             return
         if not (self._block and _is_at_yield(self._block)):
+            self.threads.before_cancel()
             self._has_cancelled = self._task.cancel()
         # Looks again right after the task's next step.
         elif awaited := getattr(self._task, "_fut_waiter", None):

@@ -20,7 +20,7 @@ from ._process import Session, logger
 from ._term import Duration, Partition, Term, Tick
 from ._threads import Threads
 from ._time_limit import TIMED_OUT, LimitedTerm
-from ._wait import wait, wait_async
+from ._wait import wait, wait_async, warn_if_loop_runs
 from .errors import Closed, Lost
 
 Work: TypeAlias = Callable[[Any], object]
@@ -209,6 +209,7 @@ class Worker:
         """Waits until it has stopped: by `stop`, with the client, or when a leader's work has returned."""
         # Raises in a forked child, where nothing would end the wait.
         self._native.next().cancel()
+        warn_if_loop_runs()
         self._ended.wait()
 
     def stop(self) -> None:

@@ -88,7 +88,7 @@ def test_every_blocking_call_on_an_event_loop_warns(nodes):
     client = nodes.client()
     lock, term, worker = client.lock("a"), simba.testing.term(), client.lead("b", lambda _: None)
     calls = [client.ready, lambda: client.leader("a"), lock.acquire, lock.locked, lock.release]
-    calls += [lambda: term.sleep(0), lambda: term.wait(0), worker.stop, client.close]
+    calls += [lambda: term.sleep(0), lambda: term.wait(0), worker.wait, worker.stop, client.close]
 
     async def main():
         for call in calls:
@@ -190,6 +190,39 @@ def test_a_close_by_a_signal_handler_keeps_the_lock_until_the_block_ends(script,
     assert "Lost" in process.communicate("\n", timeout=PATIENCE)[1]
     with lock:
         pass
+
+
+@pytest.mark.parametrize("cause", ["close", "close with run_in_executor", "cancel"])
+def test_a_cancelled_block_keeps_its_lock_until_its_thread_returns(nodes, cause):
+    client, other = nodes.async_client(), nodes.async_client().lock("a")
+    started, may_return = threading.Event(), threading.Event()
+
+    def step():
+        started.set()
+        may_return.wait(PATIENCE)
+
+    async def request():
+        async with client.lock("a"):
+            if "executor" in cause:
+                await asyncio.get_running_loop().run_in_executor(None, step)
+            else:
+                await asyncio.to_thread(step)
+
+    async def main():
+        task = asyncio.create_task(request())
+        await asyncio.to_thread(started.wait)
+        closing = task.cancel() if cause == "cancel" else asyncio.create_task(client.close())
+        with pytest.raises(asyncio.CancelledError if closing is True else simba.Lost):
+            await task
+        try:
+            with pytest.raises(simba.Busy):
+                await other.acquire(wait=0)
+        finally:
+            may_return.set()
+        async with other:
+            pass
+
+    asyncio.run(main())
 
 
 def test_a_wrong_password_ends_a_wait_without_a_limit(url):
