@@ -12,6 +12,8 @@ import pytest
 
 import simba_lease as simba
 
+collect_ignore = ["django_project"]
+
 BIN = Path(sys.executable).parent
 PATIENCE = 120
 # No stall of the machine ends a term. The renew interval is also the time limit of a call.
