@@ -68,7 +68,7 @@ class BaseClient(ABC):
             retry_jitter: The largest random delay of a candidate's retry. The default is half of `renew`.
             min_backoff: The shortest wait after a failed renewal. The default is 100 ms.
             spread: Staggers the attempts after a release. The default is 4 ms.
-            connect_timeout: How long `ready`, `leader` and the calls about jobs wait for the store.
+            connect_timeout: How long `ready`, `leader`, `wait=0` and the calls about jobs wait for the store.
             node: The name that operators see. The default is the host name.
             namespace: Separates these leases from others in the same store.
             advertise: The address that `leader` returns while this client leads.
@@ -90,7 +90,7 @@ class BaseClient(ABC):
         self._schedules: dict[str, tuple[_native.Schedule, Work, bool]] = {}
 
     def _session(self) -> Session:
-        return this_process().session(self, self._connect)
+        return this_process().session(self, self._connect, self._arguments["connect_timeout"] is not None)
 
     def schedule(
         self,
@@ -186,6 +186,10 @@ class BaseClient(ABC):
             logger.warning("run() returns at once, because the client was shut down; start() opens it again")
             return False
         return True
+
+    def _leave(self) -> None:
+        if session := this_process().sessions.get(self):
+            session.was_left = True
 
     def shutdown_on_signal(self) -> None:
         """Begins the shutdown on SIGTERM or Ctrl-C. Call it in the main thread, in threaded or async code.
@@ -300,7 +304,7 @@ class Client(BaseClient, Locking, Jobs):
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._session().was_left = True
+        self._leave()
         self.close()
 
 
@@ -405,5 +409,5 @@ class AsyncClient(BaseClient, AsyncLocking, AsyncJobs):
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        self._session().was_left = True
+        self._leave()
         await self.close()

@@ -172,6 +172,8 @@ class Lock(Generic[TermT]):
 
     def _acquire(self, frame: FrameType, limit: float | None, is_block: bool) -> TermT:
         session = self._session()
+        if limit == 0 and session.has_connect_timeout:
+            wait_briefly(session.native.ready(None))
         hold = Hold(session.native, session.holds, self._leases, frame, is_block)
         try:
             return self._begin(hold, wait_briefly(self._start(hold, limit, True)))
@@ -181,6 +183,8 @@ class Lock(Generic[TermT]):
 
     async def _acquire_async(self, frame: FrameType, limit: float | None, is_block: bool) -> TermT:
         session = self._session()
+        if limit == 0 and session.has_connect_timeout:
+            await wait_async(session.native.ready(None))
         hold = Hold(session.native, session.holds, self._leases, frame, is_block)
         try:
             held = await wait_async(self._start(hold, limit, False))

@@ -31,8 +31,10 @@ Started: TypeAlias = tuple[_native.Worker, asyncio.Task[None] | None]
 class Session:
     """What a client has in one process."""
 
-    def __init__(self, native: _native.Client) -> None:
+    def __init__(self, native: _native.Client, has_connect_timeout: bool) -> None:
         self.native = native
+        self.has_connect_timeout = has_connect_timeout
+        """Without one, a single attempt at a lock waits a lease duration for the store."""
         self.holds: set[Hold] = set()
         """The locks and permits in use, from the start of the wait to the end of the release."""
         self.elections: dict[str, _native.Worker] = {}
@@ -75,7 +77,9 @@ class _Process:
         self.sessions: WeakKeyDictionary[object, Session] = WeakKeyDictionary()
         self.log: _native.Log | None = None
 
-    def session(self, client: object, connect: Callable[[], _native.Client]) -> Session:
+    def session(
+        self, client: object, connect: Callable[[], _native.Client], has_connect_timeout: bool
+    ) -> Session:
         if session := self.sessions.get(client):
             return session
         with self.lock:
@@ -86,7 +90,7 @@ class _Process:
                     threading.Thread(
                         target=_write_log, args=[self.log], name="simba-log", daemon=True
                     ).start()
-                self.sessions[client] = Session(connect())
+                self.sessions[client] = Session(connect(), has_connect_timeout)
             return self.sessions[client]
 
 

@@ -6,7 +6,10 @@ import time
 from pathlib import Path
 
 import pytest
+import redis
 from conftest import PATIENCE, until
+
+import simba_lease as simba
 
 
 def succeeds(process):
@@ -175,3 +178,18 @@ def test_an_exit_amid_work_is_clean_and_frees_the_leases(script, connect, name):
     for _ in range(3):
         assert succeeds(script(code, stderr=subprocess.PIPE)) == []
         assert connect("other").leader(f"{name}.0") is None
+
+
+def test_a_rotated_password_is_read_from_the_url_file(url, name, tmp_path):
+    admin, file = redis.Redis.from_url(url), tmp_path / "url"
+
+    def rotate(password):
+        file.write_text(url.replace("://", f"://{name}:{password}@"))
+        admin.execute_command("ACL", "SETUSER", name, "on", "resetpass", f">{password}", "~*", "&*", "+@all")
+        admin.client_kill_filter(user=name)
+
+    rotate("old")
+    with simba.Client(url_file=file, lease=300, renew=1) as client, client.lock(name) as term:
+        rotate("new")
+        with client.lock(name + ".later", wait=PATIENCE):
+            assert term.is_valid

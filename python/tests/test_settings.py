@@ -65,8 +65,8 @@ def test_a_pinned_client_rejects_another_store(url, command):
     other = simba.Client(url, store_id=uuid.uuid4().hex, connect_timeout=0.2)
     with other, pytest.raises(simba.StoreDown, match="within 200ms"):
         other.ready()
-    with other, pytest.raises(simba.StoreDown):
-        other.lock("a", wait=0.2).__enter__()
+    with other, pytest.raises(simba.StoreDown, match="within 200ms"):
+        other.lock("a", wait=0).__enter__()
 
 
 def test_the_url_may_be_in_a_file(tmp_path, monkeypatch):
