@@ -1,4 +1,5 @@
-//! Starts the servers, and runs pytest against the installed wheels, outside the checkout.
+//! Starts the servers, and runs pytest against the installed wheels, outside the checkout. The binding has no store logic, so a file
+//! runs on several stores only if it speaks to the database itself.
 
 use std::{path::Path, process::Command};
 
@@ -8,7 +9,7 @@ use simba_services::{MariaDb, Minio, Postgres, Redis};
 fn pytest(url: &str, selection: &[&str]) {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     let program = package.join("../target/python/bin/pytest");
-    assert!(program.exists(), "the wheels are not installed; run `cargo xtask python`");
+    assert!(program.exists(), "the wheels are not installed; run `cargo xtask test python`");
     let directory = tempfile::tempdir().unwrap();
     let mut command = Command::new(program);
     command.current_dir(&directory).env("STORE_URL", url).env("PYTHONDONTWRITEBYTECODE", "1");
@@ -44,7 +45,7 @@ fn with_sqlite(selection: &[&str]) {
 
 #[test]
 fn without_a_server() {
-    pytest("memory:", &["test_testing.py", "test_arguments.py"]);
+    pytest("memory:", &["test_testing.py", "test_arguments.py", "test_lock_api.py"]);
 }
 
 #[test]
@@ -55,16 +56,6 @@ fn shutdowns() {
 #[test]
 fn jobs_and_settings_on_sqlite() {
     with_sqlite(&["test_jobs.py", "test_settings.py"]);
-}
-
-#[test]
-fn settings_on_postgres() {
-    with_postgres(&["test_settings.py"]);
-}
-
-#[test]
-fn settings_on_mariadb() {
-    with_mariadb(&["test_settings.py"]);
 }
 
 #[test]
@@ -79,22 +70,12 @@ fn beside_the_sqlite_of_python() {
 
 #[test]
 fn on_postgres() {
-    with_postgres(&["test_locks.py", "test_work.py", "test_fencing.py"]);
+    with_postgres(&["test_fencing.py", "test_settings.py"]);
 }
 
 #[test]
 fn on_redis() {
-    pytest(&Redis::start().url(), &["test_locks.py", "test_work.py", "test_process.py"]);
-}
-
-#[test]
-fn lock_api_without_a_server() {
-    pytest("memory:", &["test_lock_api.py"]);
-}
-
-#[test]
-fn waiting_on_redis() {
-    pytest(&Redis::start().url(), &["test_waiting.py"]);
+    pytest(&Redis::start().url(), &["test_process.py", "test_waiting.py"]);
 }
 
 #[test]
@@ -108,8 +89,8 @@ fn recipes_on_redis() {
 }
 
 #[test]
-fn fencing_on_mariadb() {
-    with_mariadb(&["test_fencing.py"]);
+fn on_mariadb() {
+    with_mariadb(&["test_fencing.py", "test_settings.py"]);
 }
 
 #[test]
