@@ -1,28 +1,21 @@
 //! Many clients on one name: from a release to the next owner, and how evenly they get their turns. And all of them closing at once.
 
-use std::{future::poll_fn, time::Duration};
+use std::time::Duration;
 
-use simba::{
-    Lock, LockTerm, Simba,
-    postgres::tokio_postgres::{self, AsyncMessage, NoTls},
-};
+use simba::{Lock, LockTerm, Simba};
 use simba_services::Redis;
-use tokio::{runtime::Runtime, sync::mpsc, task::JoinSet};
+use tokio::{runtime::Runtime, task::JoinSet};
 
 use crate::{
     STORES, Wanted,
-    clock::{median, wall},
+    clock::wall,
     load::{HOLD, Rival, contention, runtime},
     outside::Program,
-    queue_alone,
     stage::Stage,
-    store::Bench,
     table::{Result, Row},
 };
 
 const CLIENTS: [usize; 5] = [2, 10, 40, 200, 1_000];
-/// How often a baseline is measured.
-const TIMES: usize = 101;
 
 impl Rival for Lock {
     type Held = LockTerm;
@@ -48,21 +41,11 @@ pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 
 fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
     let (runtime, url) = (&runtime()?, &stage.url());
-    let mut loads: Vec<(&str, Measure<'_>)> = vec![
-        ("**Simba**", Box::new(|count| take_turns(runtime, url, count))),
-        ("baseline, the store alone", Box::new(|_| two_calls(url))),
-    ];
-    if !matches!(stage, Stage::MariaDb(_)) {
-        loads.push((
-            "baseline, the queue alone",
-            Box::new(|count| queue_alone::take_turns(runtime, url, count)),
-        ));
-    }
+    let mut loads: Vec<(&str, Measure<'_>)> =
+        vec![("**Simba**", Box::new(|count| take_turns(runtime, url, count)))];
     if let Stage::Redis(_) = stage {
         let rslock = Program::rslock(url)?;
         loads.push(("rslock", Box::new(move |count| rslock.run("contention", count))));
-    } else if let Stage::Postgres(_) = stage {
-        loads.push(("baseline, one `NOTIFY`", Box::new(|count| runtime.block_on(notify(url, count)))));
     }
     let mut cells: Vec<Vec<String>> = vec![Vec::new(); loads.len()];
     for count in CLIENTS {
@@ -98,47 +81,6 @@ fn attempts(client: &Simba) -> f64 {
     let metrics: String = client.metrics();
     let counts = metrics.lines().filter(|line| line.starts_with("simba_acquire_duration_seconds_count"));
     counts.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum()
-}
-
-/// An acquire and a release of the store alone, after a pause as long as a turn.
-fn two_calls(url: &str) -> Result<String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let bench = Bench::open("", &runtime, url)?;
-    let pair = bench.once()?;
-    let time = |_| {
-        runtime.block_on(async { tokio::time::sleep(HOLD).await });
-        let begun = wall();
-        pair();
-        begun.elapsed().as_secs_f64() * 1e3
-    };
-    Ok(format!("{:.2} ms", median(&mut (0..TIMES).map(time).collect::<Vec<f64>>())))
-}
-
-/// From a plain `NOTIFY` to its only receiver, while so many connections listen to a channel of their own each.
-async fn notify(url: &str, count: usize) -> Result<String> {
-    let (hears, mut heard) = mpsc::unbounded_channel::<()>();
-    let mut listeners: Vec<tokio_postgres::Client> = Vec::new();
-    for number in 0..count {
-        let ((listener, mut connection), hears) = (tokio_postgres::connect(url, NoTls).await?, hears.clone());
-        tokio::spawn(async move {
-            while let Some(Ok(message)) = poll_fn(|context| connection.poll_message(context)).await {
-                if let AsyncMessage::Notification(_) = message {
-                    hears.send(()).expect("the measurement waits");
-                }
-            }
-        });
-        listener.batch_execute(&format!("listen plain_{number}")).await?;
-        listeners.push(listener);
-    }
-    let mut times: Vec<f64> = Vec::new();
-    for time in 0..TIMES {
-        tokio::time::sleep(HOLD).await;
-        let begun = wall();
-        listeners[0].batch_execute(&format!("notify plain_{}", 1 + time * (count - 1) / TIMES)).await?;
-        heard.recv().await;
-        times.push(begun.elapsed().as_secs_f64() * 1e3);
-    }
-    Ok(format!("{:.2} ms", median(&mut times)))
 }
 
 pub(crate) async fn closed(clients: &[Simba]) {

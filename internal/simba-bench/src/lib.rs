@@ -5,7 +5,6 @@
 //! the charts from that page. With `charts` alone, it measures nothing.
 
 mod alloc;
-mod baselines;
 mod burst;
 mod chart;
 mod client;
@@ -18,7 +17,6 @@ mod load;
 mod outside;
 mod peers;
 mod processes;
-mod queue_alone;
 mod quorum;
 mod rush;
 mod servers;

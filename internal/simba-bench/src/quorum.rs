@@ -6,7 +6,6 @@ use tokio::runtime::Runtime;
 
 use crate::{
     Wanted,
-    baselines::{Done, Put},
     peers::{call, connect},
     store::Bench,
     table::{Result, Row},
@@ -14,6 +13,19 @@ use crate::{
 
 /// Leases of these stores are counted in thousands.
 const MOST: u32 = 10_000;
+
+/// The two fields of a put that matter here.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Put {
+    #[prost(bytes = "vec", tag = "1")]
+    key: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    value: Vec<u8>,
+}
+
+/// A reply that nobody reads.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Done {}
 
 pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -1,18 +1,15 @@
 //! Short locks: tasks of one process that each acquire and release a name of their own, again and again.
 
-use std::{
-    rc::Rc,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
 };
 
 use simba::{Acquire, Lock, Simba};
 use tokio::runtime::Runtime;
 
 use crate::{
-    STORES, Wanted, baselines,
+    STORES, Wanted,
     clock::median,
     load::{pairs, runtime},
     outside::Program,
@@ -62,7 +59,7 @@ fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// The peers and the baselines on a store.
+/// The peers, and other ways to use Simba, on a store.
 fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'static str, Peer)>> {
     let url: String = stage.url();
     let limited = |is_keyed: bool| -> Result<Peer> {
@@ -70,8 +67,8 @@ fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'sta
     };
     let (named, keyed) =
         (("Simba, with a time limit", limited(false)?), ("Simba, keyed, with a time limit", limited(true)?));
-    let mut others: Vec<(&str, Peer)> = match stage {
-        Stage::Memory => return Ok(vec![named, keyed]),
+    Ok(match stage {
+        Stage::Memory => vec![named, keyed],
         Stage::Sqlite(_) => Vec::new(),
         Stage::Redis(_) => vec![
             named,
@@ -79,24 +76,12 @@ fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'sta
             ("Simba, with a time limit, guard dropped", dropped(locks(client, false)?)),
             ("Simba, keyed, with a time limit, guard dropped", dropped(locks(client, true)?)),
             ("rslock", Program::rslock(&url)?.pairs()),
-            ("baseline, plain locks through a thread of their own", baselines::redis_locks(&url)?),
         ],
         Stage::Postgres(_) => vec![("advisory locks, pool of 16", peers::advisory_locks(runtime, &url)?)],
-        Stage::MariaDb(server) => vec![
-            ("`GET_LOCK`, pool of 16", peers::named_locks(runtime, &url)?),
-            ("baseline, plain writes", baselines::mariadb_writes(runtime, server)?),
-        ],
+        Stage::MariaDb(_) => vec![("`GET_LOCK`, pool of 16", peers::named_locks(runtime, &url)?)],
         Stage::ZooKeeper(server) => vec![("kazoo", Program::kazoo(&server.addr().to_string())?.pairs())],
-        Stage::Etcd(server) => vec![
-            ("its Lock API", peers::lock_api(runtime, server)?),
-            ("baseline, plain writes", baselines::etcd_writes(runtime, server)?),
-        ],
-    };
-    let whole: Rc<Peer> = Rc::new(baselines::store_alone(&url)?);
-    let half: Rc<Peer> = Rc::clone(&whole);
-    others.push(("baseline, the store alone", Box::new(move |runtime, tasks| whole(runtime, tasks))));
-    others.push(("baseline, two groups", Box::new(move |runtime, tasks| half(runtime, tasks.div_ceil(2)))));
-    Ok(others)
+        Stage::Etcd(server) => vec![("its Lock API", peers::lock_api(runtime, server)?)],
+    })
 }
 
 fn locks(client: &Simba, is_keyed: bool) -> Result<Arc<[Lock]>> {
