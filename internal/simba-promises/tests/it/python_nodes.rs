@@ -56,7 +56,7 @@ fn a_name_that_is_missing_or_takes_other_arguments_is_seen() {
         "def partition_of(partitions, key)",
         "def partition_of(key, partitions=1)",
         "def partition_of(key, partitions, *, seed=0)",
-        "def Client.ready(self, timeout=11)",
+        "def Client.join(self, name, partitions, work, *, grace=11)",
         "def Client.semaphore(self, name, slots, wait=None)",
     ];
     let shell = Shell::new(today());
