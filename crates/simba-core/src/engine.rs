@@ -250,6 +250,13 @@ impl Engine {
         wanted
     }
 
+    /// The call that leaves the queue of a lease has ended.
+    pub fn handle_left_queue(&mut self, now: Instant, name: &LeaseName) {
+        self.advance(now);
+        self.on_left_queue(name);
+        self.settle();
+    }
+
     /// The work of a term has returned.
     pub fn handle_work_exited(&mut self, now: Instant, term: TermId) {
         self.advance(now);

@@ -317,6 +317,14 @@ impl Engine {
         }
     }
 
+    /// The attempt of a new candidate may have overtaken that call, which then removed its place. So it asks again.
+    pub(crate) fn on_left_queue(&mut self, name: &LeaseName) {
+        let waits = |index: &u32| self.waiting.waiters.get(index).is_none_or(|w| w.wait != Wait::Once);
+        if let Some(index) = self.elections.by_name(name).filter(waits) {
+            self.hint_election(index);
+        }
+    }
+
     /// A notified candidate cannot rely on its place: its watch has just begun, or the store has taken it out of the queue.
     fn doubt_place(&mut self, index: u32) {
         if let Some(waiter) = self.waiting.waiters.get_mut(&index) {

@@ -31,7 +31,7 @@ pub enum Wait {
 pub enum WaitAction {
     /// Watch the store from now on. Comes once, after the first refusal.
     Watch,
-    /// Leave the queue of a lease, if the store keeps queues.
+    /// Leave the queue of a lease, if the store keeps queues. Then call [`Engine::handle_left_queue`](crate::Engine::handle_left_queue).
     LeaveQueue {
         /// The session that may have a place.
         session: SessionId,

@@ -51,6 +51,15 @@ fn an_earlier_attempt_does_not_replace_the_one_after_the_turn() {
     assert_eq!(rig.take(), [Event::Acquire(vec!["job".into()])]);
 }
 
+/// The call of a cancelled candidate can arrive after the attempt of the next one.
+#[test]
+fn a_candidate_joins_the_queue_again_after_its_client_has_left_it() {
+    let mut rig = refused();
+    rig.engine.handle_left_queue(rig.now(), &simba_backend::LeaseName::new("job").unwrap());
+    rig.advance(50);
+    assert_eq!(rig.take(), [Event::Acquire(vec!["job".into()])]);
+}
+
 /// The refusal is on its way while the lease becomes free.
 #[test]
 fn a_call_during_an_attempt_is_not_lost() {

@@ -99,6 +99,10 @@ pub(super) fn leave_queue(
     session: SessionId,
     name: LeaseName,
 ) {
-    let (limit, backend) = (shared.timing.renew(), Arc::clone(backend));
-    tokio::spawn(async move { drop(bounded(limit, backend.leave_queues(session, &[name], limit)).await) });
+    let (limit, shared, backend) = (shared.timing.renew(), Arc::clone(shared), Arc::clone(backend));
+    tokio::spawn(async move {
+        drop(bounded(limit, backend.leave_queues(session, std::slice::from_ref(&name), limit)).await);
+        shared.with_engine(|engine, now| engine.handle_left_queue(now, &name));
+        shared.report(Input::Nudge);
+    });
 }

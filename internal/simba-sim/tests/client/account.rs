@@ -65,6 +65,8 @@ struct Interest {
     since: u64,
     /// When it got its place in the queue or at the turnstile. Zero once its turn has come.
     place: Option<u64>,
+    /// Whether a late call got that place during the faults, after the last caller had left. The node cannot know of it.
+    is_orphan: bool,
     /// When an owner or a live waiter was last in its way.
     refused_at: u64,
     /// Until when it may clean up after a caller.
@@ -158,8 +160,11 @@ impl State {
         self.count("attempt");
         let reserved = self.store.kept_for(self.nanos(), name).map(|session| self.node_of(session));
         let (now, is_dead) = (self.now, reserved.is_some_and(|node| self.nodes[node].is_dead));
-        let Some(lease) = self.account.lease(name) else { return };
+        let Some(at) = self.account.leases.iter().position(|lease| lease.name == *name) else { return };
+        let is_orphan = now < self.calm_at && self.account.callers(node, at).next().is_none();
+        let lease = &mut self.account.leases[at];
         let interest = lease.nodes.entry(node).or_default();
+        interest.is_orphan = is_orphan;
         let event = match outcome {
             Outcome::Won { token } => {
                 interest.place = None;
@@ -291,8 +296,8 @@ impl State {
         let is_dead = |node: usize| {
             self.nodes[node].gone_at.is_some_and(|at| at + LEASE + self.round_trips(0) >= since)
         };
-        let dead = lease.nodes.iter().filter(|&(&node, interest)| interest.place.is_some() && is_dead(node));
-        let dead = dead.count() as u64;
+        let queued = lease.nodes.iter().filter(|(_, interest)| interest.place.is_some());
+        let dead = queued.filter(|&(&node, interest)| interest.is_orphan || is_dead(node)).count() as u64;
         let reservations = match setup.wakes {
             Wakes::Polling | Wakes::Broadcast => 0,
             Wakes::Turnstile => dead * (QUIET + setup.round_trip()),
