@@ -16,11 +16,15 @@ use crate::{
 };
 use pages::{Block, ROOT, blocks_in, blocks_of, pages, read, simba_arguments};
 
-/// Files that other tests compile. The manual quotes them where a block cannot be compiled alone.
+/// Files that other tests compile or run. The manual quotes them where a block cannot be compiled alone.
 const QUOTED: &[&str] = &[
     "crates/simba-axum/examples/keyed_accounts.rs",
     "crates/simba-axum/src/lib.rs",
     "crates/simba-sqlx/tests/page.rs",
+    "examples/django/ledger/jobs.py",
+    "examples/django/ledger/models.py",
+    "examples/django/ledger/settings.py",
+    "examples/django/ledger/views.py",
     "internal/xtask/programs/Cargo.toml",
     "internal/xtask/programs/no-sqlite/Cargo.toml",
 ];
@@ -43,7 +47,7 @@ fn every_block_is_checked() {
             "sh" | "console" | "crontab" | "dockerfile" => check_script(&stage, &block),
             "ini" => check_unit(&block),
             "toml" => check_toml(&stage, &block),
-            "rs" => check_quote(&block),
+            "rs" | "py" => check_quote(&block),
             "rust" | "rust,no_run" | "rust,test_harness" => {
                 let compiled = read("internal/simba-docs/src/lib.rs");
                 assert!(
@@ -169,7 +173,8 @@ fn every_url_is_accepted() {
         let after_flag = words.windows(2).filter(|pair| pair[0] == "--url").map(|pair| pair[1].as_str());
         let assigned =
             words.iter().filter_map(|word| word.strip_prefix("SIMBA_URL=").or(word.strip_prefix("--url=")));
-        for url in after_flag.chain(assigned) {
+        // That is what is left of a command substitution.
+        for url in after_flag.chain(assigned).filter(|url| *url != "$") {
             let checked = stage.run(&["config", "check", "--url", url]);
             assert_ne!(checked.code, Some(64), "{block}: {checked:?}");
         }
