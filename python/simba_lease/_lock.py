@@ -18,7 +18,7 @@ from ._django import is_in_transaction
 from ._hold import Hold, Lease, ended_by
 from ._keys import key_of_call
 from ._process import Session
-from ._term import Duration
+from ._term import Duration, Term
 from ._threads import Threads
 from ._wait import CancelOnLoss, wait, wait_async, wait_briefly, warn, warn_if_loop_runs
 from .errors import Busy, Lost, Owner
@@ -113,7 +113,10 @@ class Lock(Generic[TermT]):
     def acquire(self, *, wait: Duration | None = _AS_CREATED) -> TermT:
         """Like entering a block, for a lock that outlives one. It is renewed until you call `release`."""
         with self._attempt(wait) as limit:
-            return self._acquire(sys._getframe(1), limit, False)
+            term = self._acquire(sys._getframe(1), limit, False)
+        if isinstance(term, Term):
+            term._release = lambda error: self._release(self._acquired(term, sys._getframe()), error)
+        return term
 
     def release(self, term: object = None) -> None:
         """Ends an `acquire`, on any thread. Raises `Lost` if the term ended before.

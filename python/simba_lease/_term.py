@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import math
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import NoReturn, TypeAlias
+from typing import NoReturn, Self, TypeAlias
 
 from . import _native
 from ._keys import Key, partition_key
@@ -32,6 +33,17 @@ class Term(_native.Term):
 
     _loop: asyncio.AbstractEventLoop | None = None
     """The event loop of the task that a loss cancels."""
+    _release: Callable[[BaseException | None], None] | None = None
+
+    def __enter__(self) -> Self:
+        """`with lock.acquire():` releases at its end. An error here would leave the lock held for ever."""
+        if self._release is None:
+            raise TypeError("only the term of a blocking acquire() works in `with`; use the lock itself")
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        assert self._release
+        self._release(error)
 
     def sleep(self, duration: Duration) -> None:
         """Blocks the thread for this time, and raises `Lost` as soon as the term ends."""

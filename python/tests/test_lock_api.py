@@ -355,3 +355,10 @@ def test_pickling_says_what_to_do(nodes):
     for value in client, client.lock("a"), simba.testing.term():
         with pytest.raises(TypeError, match=r"cannot be pickled.*; "):
             pickle.dumps(value)
+
+
+def test_with_releases_what_acquire_has_returned(connect, name):
+    lock = connect("a").lock(name)
+    with lock.acquire(wait=PATIENCE) as term:
+        assert term.is_valid and lock.locked()
+    assert not term.is_valid and not lock.locked()
