@@ -116,7 +116,7 @@ fn examples_on_sqlite() {
 }
 
 #[test]
-fn examples_on_postgres() {
+fn thorough_examples_on_postgres() {
     with_postgres(&["test_examples.py"]);
 }
 
