@@ -73,6 +73,13 @@ pub fn location(url: &str) -> String {
 }
 
 #[cfg(test)]
+#[cfg(all(
+    feature = "postgres",
+    feature = "mysql",
+    feature = "redis",
+    feature = "etcd",
+    feature = "zookeeper"
+))]
 mod tests {
     use super::*;
 

@@ -39,6 +39,13 @@ impl StoreLocation {
 }
 
 #[cfg(test)]
+#[cfg(all(
+    feature = "postgres",
+    feature = "mysql",
+    feature = "redis",
+    feature = "etcd",
+    feature = "zookeeper"
+))]
 mod tests {
     use super::*;
 
