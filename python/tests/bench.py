@@ -46,7 +46,7 @@ def show(what: str, rounds: list[tuple[float, float]]) -> None:
     print(f"{what}: {ours:.0f} against {theirs:.0f}, ratio {statistics.median(ratios):.2f} ({spread})")
 
 
-async def main(url: str) -> None:
+def main(url: str) -> None:
     client, blocking, asynchronous = simba.Client(url), redis.from_url(url), redis.asyncio.from_url(url)
 
     def ours(name: str) -> simba.Lock[simba.Term]:
@@ -55,10 +55,11 @@ async def main(url: str) -> None:
     limits = {"timeout": 15, "blocking_timeout": 5}
     rounds = [(one_thread(ours), one_thread(lambda n: blocking.lock(n, **limits))) for _ in range(ROUNDS)]
     show("pairs a second, one thread", rounds)
-    rounds = [
-        (await many_tasks(ours), await many_tasks(lambda n: asynchronous.lock(n, **limits)))
-        for _ in range(ROUNDS)
-    ]
+    with asyncio.Runner() as loop:
+        rounds = [
+            (loop.run(many_tasks(ours)), loop.run(many_tasks(lambda n: asynchronous.lock(n, **limits))))
+            for _ in range(ROUNDS)
+        ]
     show(f"pairs a second, {TASKS} tasks", rounds)
     with ours("bench") as term:
 
@@ -69,4 +70,4 @@ async def main(url: str) -> None:
     show("ns of term.is_valid and time.monotonic()", rounds)
 
 
-asyncio.run(main(sys.argv[1]))
+main(sys.argv[1])
