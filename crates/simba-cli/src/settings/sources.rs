@@ -141,7 +141,7 @@ impl Sources {
         self.add(source);
         let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
         names.filter_map(|name| misspelled(&name)).for_each(|stray| self.refuse(stray));
-        // A user who wants another lease time sets it. Simba sets it for a command too, and SIMBA_TOKEN with it.
+        // A user who wants another lease duration sets it. Simba sets it for a command too, and SIMBA_TOKEN with it.
         if let Ok(text) = env::var("SIMBA_LEASE")
             && duration::parse(&text).is_ok()
             && env::var_os("SIMBA_TOKEN").is_none()

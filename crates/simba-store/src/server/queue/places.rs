@@ -39,7 +39,7 @@ pub struct Position {
     pub ahead: Option<Place>,
 }
 
-/// When a session may take a free lease, whoever else waits for it.
+/// When a session may take a free lease, even if others wait for it.
 #[derive(Clone, Copy, Debug)]
 pub struct Reservation {
     /// The version at which the lease was free. The next term voids the reservation.
