@@ -71,7 +71,7 @@ pub struct Policy {
 }
 
 /// The former name of [`Policy`].
-#[deprecated(since = "0.1.1", note = "use `Policy`")]
+#[deprecated(since = "0.1.2", note = "use `Policy`")]
 pub type Manner = Policy;
 
 /// What a leader does next.

@@ -11,26 +11,26 @@ use tokio::{sync::watch, time::sleep};
 use super::{Kept, KeptGuard, Pool, STALLED, ServerIdentity};
 
 /// The former name of [`Pool`].
-#[deprecated(since = "0.1.1", note = "use `Pool`")]
+#[deprecated(since = "0.1.2", note = "use `Pool`")]
 pub type Slot<C> = Pool<C>;
 
 /// The former name of [`ServerIdentity`].
-#[deprecated(since = "0.1.1", note = "use `ServerIdentity`")]
+#[deprecated(since = "0.1.2", note = "use `ServerIdentity`")]
 pub type Sighting = ServerIdentity;
 
 /// The former name of [`KeptGuard`].
-#[deprecated(since = "0.1.1", note = "use `KeptGuard`")]
+#[deprecated(since = "0.1.2", note = "use `KeptGuard`")]
 pub type Turn<C> = KeptGuard<C>;
 
 impl<C: Send + 'static> Kept<C> {
     /// The former name of [`lock`](Self::lock).
-    #[deprecated(since = "0.1.1", note = "use `lock`")]
+    #[deprecated(since = "0.1.2", note = "use `lock`")]
     pub async fn turn(&self) -> KeptGuard<C> {
         self.lock().await
     }
 
     /// The former name of [`try_lock`](Self::try_lock).
-    #[deprecated(since = "0.1.1", note = "use `try_lock`")]
+    #[deprecated(since = "0.1.2", note = "use `try_lock`")]
     #[must_use]
     pub fn try_turn(&self) -> Option<KeptGuard<C>> {
         self.try_lock()
