@@ -8,7 +8,9 @@ use simba_backend::{
     Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released,
     Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
 };
-use simba_store::{Deadline, Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
+use simba_store::{
+    Connector, Deadline, Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
+};
 
 use super::{
     additions, admin,
@@ -139,7 +141,9 @@ impl Backend for MysqlBackend {
         let text = &text;
         let renew = |pool, limit| async move { run(&pool, text.clone(), Access::Write, limit).await };
         let holders = |limit| locks::holders(&self.0.connector, limit);
-        let mut results = explained(limit, self.0.pool.hedged(limit, renew), holders).await?;
+        let mut results =
+            explained(&self.0.connector.link().line, limit, self.0.pool.hedged(limit, renew), holders)
+                .await?;
         if has_owned {
             locks::follow_signs(&self.0.pool, self.0.searches.log.clone(), &mut results, limit);
         }

@@ -2,6 +2,9 @@
 //!
 //! An attempt is a transaction that locks rows, so a standby makes one only every few seconds. In between, one plain read on the node's
 //! connection covers all leases for which it waits. That needs no session state, so it works behind proxies, and with owners of any version.
+//!
+//! A lease that has changed owners between two attempts is left out until the next attempt. Its candidate retries soon, or waits at the
+//! turnstile. Otherwise each handover of a contended lock would make all its waiters try, however slow the server has become.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -10,15 +13,19 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Acquired, Failure, Hint, HintSink, LeaseName, Outcome};
+use simba_backend::{Acquired, Failure, FencingToken, Hint, HintSink, LeaseName, Outcome};
 use simba_store::{Deadline, again_if_cut};
 use tokio::{sync::mpsc, time::sleep};
 
 use super::connection::{ConnectionPool, MysqlConnector};
 use crate::{blockers::Dialect, names::StoredNames};
 
-/// The pause between two polls. After a slower poll it is as long as that was, so that the other calls keep half of the connection's time.
+/// The shortest pause between two polls.
 const INTERVAL: Duration = Duration::from_millis(200);
+
+/// A read that takes this much longer than a few round trips indicates overload. The next one waits so many times the excess.
+const SLOW: Duration = Duration::from_millis(50);
+const RELIEF: u32 = 8;
 
 /// The limit of a read, and its most names.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -27,8 +34,14 @@ const PART: usize = 1_000;
 /// By default a candidate repeats its attempt within the limit of a call. After so many limits without one it has stopped waiting.
 const LIMITS_AWAITED: u32 = 3;
 
-/// A lease, and until when it is awaited; `None` if it is not.
-type Change = (LeaseName, Option<Deadline>);
+/// A lease, and `None` if it was won.
+type Change = (LeaseName, Option<Refusal>);
+
+/// The term that was in an attempt's way, and until when the lease counts as awaited.
+struct Refusal {
+    token: Option<FencingToken>,
+    until: Deadline,
+}
 
 /// The running watches. Clients that share a backend have one each.
 #[derive(Default)]
@@ -48,7 +61,11 @@ impl Watches {
             let until = Deadline::after(limit.max(LIMIT).saturating_mul(LIMITS_AWAITED));
             let mut awaited = names.iter().zip(outcomes).filter(|(name, _)| !once.contains(name));
             awaited.all(|(name, outcome)| {
-                watch.send((name.clone(), matches!(outcome, Outcome::Held(_)).then_some(until))).is_ok()
+                let refusal = match outcome {
+                    Outcome::Held(held) => Some(Refusal { token: held.token, until }),
+                    Outcome::Won { .. } => None,
+                };
+                watch.send((name.clone(), refusal)).is_ok()
             })
         });
     }
@@ -63,25 +80,61 @@ impl Watches {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(sender);
         // Every candidate tries again, which tells this watch what is awaited.
         sink.send(Hint::Missed);
-        let (mut awaited, mut pause) = (HashMap::new(), INTERVAL);
+        // A poll is not worth the login of a spare connection.
+        let pool = &pool.urgent();
+        let (mut awaited, mut pause, mut fastest) = (Awaited::default(), INTERVAL, INTERVAL / 2);
         loop {
-            if awaited.is_empty() {
-                awaited.extend(changes.recv().await);
+            if awaited.0.is_empty() {
+                awaited.update(changes.recv().await);
             }
             sleep(pause).await;
-            awaited.extend(std::iter::from_fn(|| changes.try_recv().ok()));
-            awaited.retain(|_, until| until.is_some_and(|until| !until.left().is_zero()));
-            let (all, begun): (Vec<LeaseName>, _) =
-                (awaited.keys().cloned().collect(), Deadline::after(LIMIT));
-            for part in all.chunks(PART) {
+            awaited.update(std::iter::from_fn(|| changes.try_recv().ok()));
+            pause = Duration::ZERO;
+            for part in awaited.polled().chunks(PART) {
+                let begun = Deadline::after(LIMIT);
                 let held = held(pool, part.iter().map(|name| names.key(name)).collect()).await?;
                 for name in part.iter().filter(|name| !held.contains(&names.key(name))) {
-                    awaited.remove(name);
+                    awaited.freed(name);
                     sink.send(Hint::Freed(name.clone()));
                 }
+                let took = LIMIT.saturating_sub(begun.left());
+                fastest = fastest.min(took);
+                pause += pause_after(took, fastest);
             }
-            pause = INTERVAL.max(LIMIT.saturating_sub(begun.left()));
+            pause = pause.max(INTERVAL);
         }
+    }
+}
+
+/// At least as long as the read took, so that the other calls keep half of the connection's time. Longer if the server seems overloaded.
+fn pause_after(took: Duration, fastest: Duration) -> Duration {
+    took.max(took.saturating_sub(fastest * 4 + SLOW) * RELIEF).min(LIMIT)
+}
+
+/// The last refusal of each awaited lease, and whether the lease is polled.
+#[derive(Default)]
+struct Awaited(HashMap<LeaseName, (Refusal, bool)>);
+
+impl Awaited {
+    fn update(&mut self, changes: impl IntoIterator<Item = Change>) {
+        for (name, refusal) in changes {
+            let before = self.0.remove(&name);
+            if let Some(refusal) = refusal {
+                let is_same_term = before.is_none_or(|(before, _)| before.token == refusal.token);
+                self.0.insert(name, (refusal, is_same_term));
+            }
+        }
+        self.0.retain(|_, (refusal, _)| !refusal.until.left().is_zero());
+    }
+
+    fn freed(&mut self, name: &LeaseName) {
+        if let Some((_, is_polled)) = self.0.get_mut(name) {
+            *is_polled = false;
+        }
+    }
+
+    fn polled(&self) -> Vec<LeaseName> {
+        self.0.iter().filter(|(_, (_, is_polled))| *is_polled).map(|(name, _)| name.clone()).collect()
     }
 }
 
@@ -93,4 +146,29 @@ async fn held(pool: &ConnectionPool, keys: Vec<String>) -> Result<HashSet<String
     );
     let rows = again_if_cut(LIMIT, |limit| MysqlConnector::query(pool, sql.clone(), limit)).await?;
     Ok(rows.into_iter().flatten().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lease_is_not_polled_while_it_changes_owners() {
+        let (name, mut awaited) = (LeaseName::new("job").unwrap(), Awaited::default());
+        let is_polled = [1, 2, 3, 3, 3, 4].map(|token| {
+            let refusal = Refusal { token: FencingToken::new(token), until: Deadline::after(LIMIT * 100) };
+            awaited.freed(&name);
+            awaited.update([(name.clone(), Some(refusal))]);
+            awaited.polled().contains(&name)
+        });
+        assert_eq!(is_polled, [true, false, false, true, true, false]);
+    }
+
+    #[test]
+    fn polls_back_off_on_an_overloaded_server_and_not_on_a_slow_link() {
+        let ms = Duration::from_millis;
+        assert_eq!(pause_after(ms(200), ms(100)), ms(200));
+        assert!(pause_after(ms(200), ms(1)) > ms(1_000));
+        assert_eq!(pause_after(ms(4_000), ms(1)), LIMIT);
+    }
 }

@@ -92,11 +92,15 @@ impl<C: Send + 'static> Kept<C> {
 
     /// Takes over the connection that another one keeps, unless a call is running here.
     pub fn inherit(&self, from: &Self) {
-        if let Some(connection) = from.try_lock().and_then(|mut guard| guard.state.idle.take())
-            && let Some(mut guard) = self.try_lock()
-        {
-            guard.put(connection.0);
-        }
+        drop(self.try_inherit(from));
+    }
+
+    /// Like [`inherit`](Self::inherit), and returns the connection if a call is running here.
+    pub(super) fn try_inherit(&self, from: &Self) -> Option<C> {
+        let (connection, _) = from.try_lock()?.state.idle.take()?;
+        let Some(mut guard) = self.try_lock() else { return Some(connection) };
+        guard.put(connection);
+        None
     }
 }
 

@@ -91,10 +91,18 @@ impl<C: Send + 'static> LateLogin<C> {
         first
     }
 
+    /// Gives an open connection to a call that needs one within this time, in place of a login.
+    pub(crate) fn offer(&self, connection: C, waits: Duration) {
+        let mut task: JoinSet<()> = JoinSet::new();
+        task.spawn(self.arrival.offer(connection, waits));
+        *lock(&self.task) = task;
+        *lock(&self.start) = None;
+    }
+
     fn adopt(&self, login: Login<C>, start: (LoginStart, Deadline), runtime: &Handle) {
         let mut task: MutexGuard<'_, JoinSet<()>> = lock(&self.task);
         if task.is_empty() || task.try_join_next().is_some() {
-            task.spawn_on(Arc::clone(&self.arrival).offer(login), runtime);
+            task.spawn_on(Arc::clone(&self.arrival).finish(login), runtime);
             *lock(&self.start) = Some(start);
         }
     }
@@ -126,13 +134,21 @@ struct Arrival<C> {
 }
 
 impl<C> Arrival<C> {
-    async fn offer(self: Arc<Self>, login: Login<C>) {
+    async fn finish(self: Arc<Self>, login: Login<C>) {
         // The next call learns of a failure from its own login.
         let Ok(Ok(connection)) = timeout(GOES_ON, login).await else { return };
+        self.offer(connection, WAITS).await;
+    }
+
+    /// The offer begins at once, and ends with the future.
+    fn offer(&self, connection: C, waits: Duration) -> impl Future<Output = ()> + use<C> {
         let offered: Arc<Offered<C>> = Arc::new(Mutex::new(Some(connection)));
         *lock(&self.offered) = Arc::downgrade(&offered);
         self.came.notify_one();
-        sleep(WAITS).await;
+        async move {
+            sleep(waits).await;
+            drop(offered);
+        }
     }
 
     async fn next(&self) -> C {

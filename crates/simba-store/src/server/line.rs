@@ -148,7 +148,9 @@ impl Line {
         Ok(connection)
     }
 
-    pub(crate) fn is_logging_in(&self) -> bool {
+    /// Whether a login waits for the server. Another one would add to its load.
+    #[must_use]
+    pub fn is_logging_in(&self) -> bool {
         Arc::strong_count(&self.logins) > 1
     }
 

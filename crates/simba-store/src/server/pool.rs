@@ -270,7 +270,10 @@ impl<C: Connector> Pool<C> {
         let another = Self::new(&self.main.connector, Stays::Long);
         let (first, again) = (|limit| call(self.urgent(), limit), |limit| call(another.clone(), limit));
         let answer = self.main.connector.link().line.renew(limit, first, again).await?;
-        self.main.kept.inherit(&another.main.kept);
+        // The late keep-alive has closed its connection, and the call that waited behind it would log in once more.
+        if let Some(open) = self.main.kept.try_inherit(&another.main.kept) {
+            self.main.late_login.offer(open, limit);
+        }
         Ok(answer)
     }
 
@@ -505,5 +508,17 @@ mod tests {
         let calls = [(0, 3_000), (1_000, 1), (4_000, 1)];
         assert_eq!(pipelined(9, calls).await, [Some(0), Some(1), Some(0)]);
         assert_eq!(pipelined(1, calls).await, [Some(0); 3]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_call_behind_a_late_keep_alive_gets_the_connection_of_the_hedge() {
+        let pool = Pool::new(&Arc::new(Sql(Link::default(), 0.into(), 2)), Stays::Long);
+        let call = |pool: Pool<Sql>, limit| async move {
+            let open = pool.checkout(Deadline::after(limit)).await?;
+            let number @ 1.. = *open.lock().await else { return pending().await };
+            open.finish(Ok(Ok(number)))
+        };
+        let (renewed, behind) = tokio::join!(pool.hedged(LIMIT, call), call(pool.clone(), LIMIT));
+        assert_eq!((renewed.ok(), behind.ok()), (Some(1), Some(1)));
     }
 }
