@@ -23,7 +23,9 @@ def django_db() -> Any:
 
 
 def is_in_transaction() -> bool:
-    connections = db.connections.all(initialized_only=True) if (db := django_db()) else ()
+    if not (db := django_db()):
+        return False
+    connections = db.connections.all(initialized_only=True)
     # Django's own test cases run in a transaction.
     return any(not block._from_testcase for connection in connections for block in connection.atomic_blocks)
 

@@ -34,14 +34,13 @@ _DECORATORS = _GeneratorContextManager.__enter__.__code__, _AsyncGeneratorContex
 class Hold:
     """One use of a lock or a semaphore, from the start of the wait to the end of the release."""
 
-    held: _native.Held | None = None
-    watch: CancelOnLoss | None = None
-    value: Any = None
-    """What the caller got."""
-
     def __init__(
         self, client: _native.Client, peers: set[Hold], leases: list[Lease], frame: FrameType, is_block: bool
     ) -> None:
+        self.held: _native.Held | None = None
+        self.watch: CancelOnLoss | None = None
+        self.value: Any = None
+        """What the caller got."""
         self.client = client
         self.peers = peers
         """The holds of the same client."""
@@ -144,7 +143,8 @@ def caller() -> tuple[int, asyncio.Task[Any] | None]:
 
 def ended_by(holds: list[Hold], frame: FrameType) -> Hold:
     """Finds the hold that a call of `__exit__` from this frame ends. Threads and tasks may share a lock."""
-    for hold in reversed(holds):
+    holds = holds[::-1]
+    for hold in holds:
         if hold.frame is frame and hold.is_block:
             return hold
     holds = [hold for hold in holds if hold.is_block and not hold.is_with()]
@@ -154,7 +154,14 @@ def ended_by(holds: list[Hold], frame: FrameType) -> Hold:
     owner = frame.f_locals.get("self", frame)
     holds = [hold for hold in holds if hold.frame.f_locals.get("self") is owner] or holds
     # If nothing tells them apart, at least the number of permits stays right.
-    return next((hold for hold in reversed(holds) if hold.is_own()), holds[0])
+    return next((hold for hold in holds if hold.is_own()), holds[-1])
+
+
+@lru_cache(maxsize=1024)
+def is_awaited(code: CodeType, offset: int) -> bool:
+    """Whether the result of the call at this instruction is awaited at once."""
+    rest = (step.opname for step in dis.get_instructions(code) if step.offset > offset)
+    return next(rest, None) == "GET_AWAITABLE"
 
 
 @lru_cache(maxsize=1024)

@@ -7,7 +7,7 @@ import functools
 import inspect
 import math
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from types import FrameType, TracebackType
@@ -15,7 +15,7 @@ from typing import Any, Generic, NoReturn, TypeVar, cast
 
 from . import _native
 from ._django import is_in_transaction
-from ._hold import Hold, Lease, ended_by
+from ._hold import Hold, Lease, ended_by, is_awaited
 from ._keys import key_of_call
 from ._process import Session
 from ._term import Duration, Term
@@ -67,15 +67,15 @@ class Lock(Generic[TermT]):
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        self._release(ended_by(self._holds[:], sys._getframe(1)), error)
+        self._release(ended_by(self._holds, sys._getframe(1)), error)
 
-    async def __aenter__(self) -> TermT:
-        return await self._acquire_async(sys._getframe(1), self._wait, True)
+    def __aenter__(self) -> Coroutine[Any, Any, TermT]:
+        return self._acquire_async(sys._getframe(1), self._wait, True)
 
-    async def __aexit__(
+    def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
-    ) -> None:
-        await self._release_async(ended_by(self._holds[:], sys._getframe(1)), error)
+    ) -> Coroutine[Any, Any, None]:
+        return self._release_async(ended_by(self._holds, sys._getframe(1)), error)
 
     def __call__(self, function: _Function) -> _Function:
         """Decorates a `def` or an `async def`, so that each call holds the lock. See `term` for its token."""
@@ -112,8 +112,12 @@ class Lock(Generic[TermT]):
 
     def acquire(self, *, wait: Duration | None = _AS_CREATED) -> TermT:
         """Like entering a block, for a lock that outlives one. It is renewed until you call `release`."""
+        frame = sys._getframe(1)
         with self._attempt(wait) as limit:
-            term = self._acquire(sys._getframe(1), limit, False)
+            # The `await` would fail only after the acquire, and leave the lock held for ever.
+            if is_awaited(frame.f_code, frame.f_lasti):
+                raise TypeError("cannot await acquire() of a Client; use `async with`, or an AsyncClient")
+            term = self._acquire(frame, limit, False)
         if isinstance(term, Term):
             term._release = lambda error: self._release(self._acquired(term, sys._getframe()), error)
         return term
@@ -193,14 +197,13 @@ class Lock(Generic[TermT]):
             held = await wait_async(self._start(hold, limit, False))
             if is_block:
                 hold.held = held
-                hold.watch = CancelOnLoss(held.term, hold.block)
+                hold.watch = CancelOnLoss(held.term, hold.task, hold.block)
             value = self._begin(hold, held)
         except BaseException as error:
             _abandon(hold, error)
             raise
-        loop = asyncio.get_running_loop()
         for term in hold.value.values() if type(value) is dict else (hold.value,):
-            term._loop = loop
+            term._loop = hold.task and hold.task.get_loop()
         return value
 
     def _begin(self, hold: Hold, held: _native.Held) -> TermT:
@@ -220,13 +223,14 @@ class Lock(Generic[TermT]):
 
     async def _release_async(self, hold: Hold, error: BaseException | None) -> None:
         self._holds.remove(hold)
-        was_cancelled = isinstance(error, (asyncio.CancelledError, TimeoutError))
-        if hold.watch and hold.watch.stop() and isinstance(error, asyncio.CancelledError):
-            error = None
-        if hold.watch and hold.watch.threads.stop_following(was_cancelled):
-            return _release_after_threads(hold, hold.watch.threads, error)
+        if watch := hold.watch:
+            was_cancelled = error is not None and isinstance(error, (asyncio.CancelledError, TimeoutError))
+            if watch.stop() and isinstance(error, asyncio.CancelledError):
+                error = None
+            if watch.threads.stop_following(was_cancelled):
+                return _release_after_threads(hold, watch.threads, error)
         try:
-            if isinstance(error, GeneratorExit):
+            if error is not None and isinstance(error, GeneratorExit):
                 # A coroutine that is being closed may not wait.
                 hold.end().cancel()
             else:

@@ -35,8 +35,12 @@ class Threads:
 
     def follow(self) -> None:
         """Counts the threads that the current task starts from now on."""
+        followers: tuple[Threads, ...] = (self,)
+        for other in _followers.get():
+            if other._is_following:
+                followers += (other,)
         self._is_following = True
-        _followers.set((*(other for other in _followers.get() if other._is_following), self))
+        _followers.set(followers)
 
     def before_cancel(self) -> None:
         """`run_in_executor` passes no context on, and a cancellation removes the only other trace."""

@@ -15,8 +15,8 @@ import warnings
 from collections.abc import Callable
 from contextlib import suppress
 from types import FrameType
-from typing import TypeVar
-from weakref import WeakKeyDictionary
+from typing import Any, TypeVar
+from weakref import finalize
 
 from ._native import Notifier, Operation, Term
 from ._threads import Threads
@@ -106,9 +106,10 @@ def _read(notifier: Notifier) -> list[int]:
     poll.register(notifier.fileno(), select.POLLIN)
     # A signal interrupts no `poll` if it arrives just before it, or on another thread. Its handler then
     # runs only when the main thread returns to the interpreter.
-    timeout = _SIGNAL_CHECK_MS if threading.get_ident() == threading.main_thread().ident else None
+    timeout: int | None = _SIGNAL_CHECK_MS
     while not poll.poll(timeout):
-        pass
+        if threading.get_ident() != threading.main_thread().ident:
+            timeout = None
     return notifier.take()
 
 
@@ -155,64 +156,56 @@ def warn(text: str) -> None:
 class _Dispatcher:
     """Calls back when operations of one event loop should be polled again."""
 
-    def __init__(self) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.notifier = Notifier()
+        self.futures: dict[int, asyncio.Future[None]] = {}
         self.callbacks: dict[int, Callable[[], object]] = {}
+        loop.add_reader(self.notifier.fileno(), self.dispatch)
+        finalize(loop, _dispatchers.pop, id(loop), None).atexit = False
+        _dispatchers[id(loop)] = self
 
     def dispatch(self) -> None:
         for woken in self.notifier.take():
-            if callback := self.callbacks.get(woken):
+            if (future := self.futures.get(woken)) and not future.done():
+                future.set_result(None)
+            elif callback := self.callbacks.get(woken):
                 callback()
 
 
-_dispatchers: WeakKeyDictionary[asyncio.AbstractEventLoop, _Dispatcher] = WeakKeyDictionary()
-
-
-def _dispatcher(loop: asyncio.AbstractEventLoop) -> _Dispatcher:
-    dispatcher = _dispatchers.get(loop)
-    if dispatcher is None:
-        dispatcher = _dispatchers[loop] = _Dispatcher()
-        loop.add_reader(dispatcher.notifier.fileno(), dispatcher.dispatch)
-    return dispatcher
+_dispatchers: dict[int, _Dispatcher] = {}
+"""By the `id` of their event loop. Each lock looks here three times, and a `WeakKeyDictionary` is slow."""
 
 
 async def wait_async(operation: Operation[T]) -> T:
     """The operation runs only in this task, so a cancelled wait never leaves a result behind."""
     loop = asyncio.get_running_loop()
-    dispatcher = _dispatcher(loop)
-    woken: asyncio.Future[None]
-
-    def wake() -> None:
-        if not woken.done():
-            woken.set_result(None)
-
+    dispatcher = _dispatchers.get(id(loop)) or _Dispatcher(loop)
+    key = operation.id
     try:
-        dispatcher.callbacks[operation.id] = wake
         while (ready := operation.poll(dispatcher.notifier)) is None:
-            woken = loop.create_future()
+            woken = dispatcher.futures[key] = loop.create_future()
             await woken
         return ready[0]
     finally:
-        del dispatcher.callbacks[operation.id]
+        dispatcher.futures.pop(key, None)
         operation.cancel()
 
 
 class CancelOnLoss:
-    """Cancels the current task when the term ends. Raises `Lost` if it has ended already.
+    """Cancels the task that has awaited a term when that ends. Raises `Lost` if it has ended already.
 
     If `block` is the frame of an async generator, the task runs its consumer in between. A cancellation
     there would never become `Lost`, so it waits until the generator itself awaits.
     """
 
-    def __init__(self, term: Term, block: FrameType | None = None) -> None:
-        task = asyncio.current_task()
+    def __init__(self, term: Term, task: asyncio.Task[Any] | None, block: FrameType) -> None:
         if task is None:
             raise RuntimeError("a term needs an asyncio task, so that its loss can cancel the work")
         self._task = task
         self._block = block
         self._cancelling = task.cancelling()
         self._has_cancelled = False
-        self._dispatcher = _dispatcher(task.get_loop())
+        self._dispatcher = _dispatchers[id(task.get_loop())]
         self._revoked = term._revoked()
         self._revoked.poll(self._dispatcher.notifier)
         term.ensure_valid()
@@ -227,7 +220,7 @@ class CancelOnLoss:
     def _cancel(self, _: object = None) -> None:
         if self._revoked.id not in self._dispatcher.callbacks or self._task.done():
             return
-        if not (self._block and _is_at_yield(self._block)):
+        if not _is_at_yield(self._block):
             self.threads.before_cancel()
             self._has_cancelled = self._task.cancel()
         # Looks again right after the task's next step.

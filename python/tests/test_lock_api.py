@@ -362,3 +362,22 @@ def test_with_releases_what_acquire_has_returned(connect, name):
     with lock.acquire(wait=PATIENCE) as term:
         assert term.is_valid and lock.locked()
     assert not term.is_valid and not lock.locked()
+
+
+@pytest.mark.filterwarnings("ignore:this call blocks")
+def test_an_awaited_acquire_of_a_blocking_client_takes_no_lock(nodes):
+    client = nodes.client("a")
+
+    async def mistaken(lock):
+        await lock.acquire(wait=PATIENCE)
+
+    async def blocking(lock):
+        await asyncio.sleep(0, lock.acquire())
+
+    for lock in client.lock("job"), client.lock_all("account", [1, 2]), client.semaphore("api", 1):
+        with pytest.raises(TypeError) as raised:
+            asyncio.run(mistaken(lock))
+        assert not lock.locked() and "AsyncClient" in str(raised.value)
+        asyncio.run(blocking(lock))
+        assert lock.locked()
+        lock.release()
