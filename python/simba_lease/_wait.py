@@ -25,6 +25,8 @@ T = TypeVar("T")
 
 _MOST_PRIVATE = 8
 _SIGNAL_CHECK_MS = 250
+_ONLY_ENTERING = frozenset({"enter_async_context", "__aenter__", "_acquire_async"})
+"""Coroutines that end before the block begins."""
 
 
 class _Pipes:
@@ -146,9 +148,11 @@ def warn_if_loop_runs() -> None:
 
 
 def warn(text: str) -> None:
-    """Attributes the warning to the first caller outside this package."""
+    """Attributes the warning to the first caller outside this package and `contextlib`."""
     level, frame = 1, sys._getframe()
-    while frame.f_back and frame.f_globals.get("__package__") == __package__:
+    while frame.f_back and (
+        frame.f_globals.get("__package__") == __package__ or frame.f_globals.get("__name__") == "contextlib"
+    ):
         level, frame = level + 1, frame.f_back
     warnings.warn(text, RuntimeWarning, stacklevel=level)
 
@@ -201,6 +205,11 @@ class CancelOnLoss:
     def __init__(self, term: Term, task: asyncio.Task[Any] | None, block: FrameType) -> None:
         if task is None:
             raise RuntimeError("a term needs an asyncio task, so that its loss can cancel the work")
+        if getattr(task.get_coro(), "__name__", None) in _ONLY_ENTERING:
+            warn(
+                "this lock is entered in a task of its own, as by gather() or wait_for(), so its loss cannot "
+                "cancel your block; enter it directly, and use lock_all() or wait= instead"
+            )
         self._task = task
         self._block = block
         self._cancelling = task.cancelling()

@@ -42,7 +42,10 @@ pub(crate) fn of_client(error: Error) -> PyErr {
         | Error::Url(_)
         | Error::Address(_)
         | Error::Slots { .. } => return invalid(error),
-        Error::Closed | Error::ShuttingDown | Error::Forked { .. } => "Closed",
+        Error::Closed => {
+            return raise("Closed", ("this client is closed; open it again with start() or `with`",));
+        }
+        Error::ShuttingDown | Error::Forked { .. } => "Closed",
         Error::NotReady { .. } | Error::Store(_) => "StoreDown",
         _ => "SimbaError",
     };

@@ -13,6 +13,7 @@ use crate::{
     client::Client,
     errors::{OwnerFields, of_client, of_lock, owner, raise},
     local::Local,
+    lock::first_attempt,
     operation::Operation,
     seconds::Seconds,
 };
@@ -97,8 +98,12 @@ impl Jobs {
         F: Future<Output = Result<T, Error>> + Send + 'static,
         T: for<'py> IntoPyObject<'py>,
     {
-        let call = call(self.0.get()?.1.clone());
-        Ok(Operation::new(async move { call.await.map_err(of_client) }))
+        let (simba, store) = self.0.get()?.clone();
+        let call = call(store);
+        Ok(Operation::new(async move {
+            first_attempt(&simba).await;
+            call.await.map_err(of_client)
+        }))
     }
 }
 

@@ -95,6 +95,7 @@ impl Lock {
         let (simba, leases) = (client.get()?.clone(), self.leases().map_err(of_client)?);
         let semaphore = self.slots.map(|_| self.name.clone());
         Ok(Operation::new(async move {
+            first_attempt(&simba).await;
             let Some(name) = semaphore else { return holders(&simba, &leases).await.map_err(of_client) };
             let record = inspector(&simba).semaphore(name.as_str()).await.map_err(of_client)?;
             Ok(record.iter().flat_map(|record| record.holders.values()).filter_map(holder).collect())
@@ -188,6 +189,13 @@ fn inspector(simba: &Simba) -> Inspector {
 
 fn holder(record: &LeaseRecord) -> Option<OwnerFields> {
     Some(owner(&record.held.as_ref()?.owner, Some(record.token), None))
+}
+
+/// Waits until a new client has a session, or has failed to open one. That creates the store's file or tables, which a read does not.
+pub(crate) async fn first_attempt(simba: &Simba) {
+    while simba.status() == SessionStatus::Opening
+        && let Err(Error::NotReady { last: None, .. }) = simba.ready(Duration::from_millis(100)).await
+    {}
 }
 
 /// Resolves if the store keeps refusing a session, as for a wrong password. One refusal may be part of a failover.

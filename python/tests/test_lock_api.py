@@ -381,3 +381,12 @@ def test_an_awaited_acquire_of_a_blocking_client_takes_no_lock(nodes):
         asyncio.run(blocking(lock))
         assert lock.locked()
         lock.release()
+
+
+@pytest.mark.parametrize("read", [lambda client: client.lock("job").holders(), simba.Client.jobs])
+def test_the_first_call_on_a_new_store_may_be_a_read(tmp_path, read):
+    # The read races with the first session, which creates the file.
+    for number in range(20):
+        client = simba.Client(f"sqlite:{tmp_path}/{number}.db")
+        assert read(client) == []
+        client.close()

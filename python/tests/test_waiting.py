@@ -6,7 +6,7 @@ import subprocess
 import threading
 import warnings
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 
 import pytest
 from conftest import PATIENCE, until
@@ -230,3 +230,19 @@ def test_a_wrong_password_ends_a_wait_without_a_limit(url):
     with client, pytest.raises(simba.StoreDown, match="password") as raised, client.lock("a"):
         pass
     assert "hunter2" not in str(raised.value)
+
+
+def test_a_lock_that_another_task_enters_warns(nodes):
+    async def main():
+        client = nodes.async_client("a")
+        async with AsyncExitStack() as stack:
+            await stack.enter_async_context(client.lock("direct"))
+            with pytest.warns(RuntimeWarning, match="cannot cancel your block"):
+                await asyncio.gather(stack.enter_async_context(client.lock("gathered")))
+        lock = client.lock("by-hand")
+        with pytest.raises(RuntimeWarning, match="cannot cancel your block"):
+            await asyncio.gather(lock.__aenter__())
+        await asyncio.gather(lock.acquire(wait=PATIENCE))
+        await lock.release()
+
+    asyncio.run(main())
