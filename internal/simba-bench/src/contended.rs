@@ -60,11 +60,9 @@ fn measure(rows: &mut Vec<Row>, store: &str, port: u16, url: impl Fn(u16) -> Str
     let (before, from) = (proxy.counts(), wall());
     thread::sleep(SPAN);
     let (passed, span) = (proxy.counts().since(&before), from.elapsed().as_secs_f64());
-    let what =
-        format!("{store}: {NAMES} names held by another node, lease duration {LEASE:?}: calls a second");
     let calls = format!("{:.1}", passed.calls as f64 / span);
     let bytes = (passed.to_server + passed.to_client) as f64 / span / 1024.0;
-    rows.push(Row::value(&what, calls).noted(format!("{bytes:.0} KiB a second, keep-alives included")));
+    rows.push(Row::new(store, [calls, format!("{bytes:.0}")]));
     drop((wanted, held));
     for client in [candidate, holder] {
         let closed = client.close();

@@ -146,12 +146,10 @@ fn measure(rows: &mut Vec<Row>, name: &str, url: &str) -> Result<()> {
         leader = next;
     }
     let handover = format!("{:.2} ms", median(&mut gaps[0]));
-    rows.push(Row::value(&format!("{name}: clean handover between two processes"), handover));
     let worst = gaps[1].iter().copied().fold(0.0, f64::max);
-    let row = Row::value(
-        &format!("{name}: failover after kill -9, lease duration {LEASE:?}"),
-        format!("{:.0} ms", median(&mut gaps[1])),
-    );
-    rows.push(row.noted(format!("worst of {CRASHES}: {worst:.0} ms")));
+    rows.push(Row::new(
+        name,
+        [handover, format!("{:.0} ms", median(&mut gaps[1])), format!("{worst:.0} ms")],
+    ));
     Ok(())
 }

@@ -51,7 +51,7 @@ impl<'a> Bench<'a> {
         };
         let (ratio, baseline) = paired(PAIRS, baseline, self.once()?);
         let note = format!("baseline {:.0} us", baseline / 1e3);
-        rows.push(Row::ratio(&format!("{} acquire + release / {what}", self.name), ratio, &note));
+        rows.push(Row::ratio(&format!("{} pair / {what}", self.name), ratio, &note));
         Ok(())
     }
 
@@ -83,7 +83,7 @@ impl<'a> Bench<'a> {
         let start = wall();
         self.runtime.block_on(self.store.acquire(self.session, &fresh, LIMIT))?;
         let rate = 10_000.0 / start.elapsed().as_secs_f64() / 1e3;
-        let what = format!("{} mass acquire of 10,000 names, one call", self.name);
+        let what = format!("{} mass acquire", self.name);
         rows.push(Row::value(&what, format!("{rate:.0} k/s")));
 
         let one = self.holding(1)?;
@@ -94,7 +94,7 @@ impl<'a> Bench<'a> {
         };
         let many = self.holding(most)?;
         let (ratio, baseline) = paired(PAIRS, || keep_alive(one), || keep_alive(many));
-        let what = format!("{} keep-alive with {most} leases / with 1", self.name);
+        let what = format!("{} keep-alive, {most} leases / 1", self.name);
         rows.push(Row::ratio(&what, ratio, &format!("baseline {:.0} us", baseline / 1e3)));
         Ok(())
     }

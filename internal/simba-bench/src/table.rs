@@ -23,13 +23,6 @@ impl Row {
     pub(crate) fn value(what: &str, measured: String) -> Self {
         Self::new(what, [measured, String::new()])
     }
-
-    /// Replaces the last cell.
-    pub(crate) fn noted(mut self, note: String) -> Self {
-        self.0.pop();
-        self.0.push(note);
-        self
-    }
 }
 
 impl fmt::Display for Row {

@@ -1,5 +1,5 @@
-//! Measures handovers and the request rate on a real `kube-apiserver`, and handovers on MinIO. Arguments select parts: `handover`,
-//! `client-go`, `failover`, `load`.
+//! Measures handovers and the request rate on a real `kube-apiserver`, and handovers and failovers on MinIO. Arguments select parts:
+//! `handover`, `client-go`, `failover`, `load`.
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
@@ -60,16 +60,15 @@ fn handovers(url: &str, rounds: u32, waited: Duration) -> Vec<Duration> {
 
 /// From the moment at which the leader is cut off to the term of a waiting candidate, with the default timing. The elections run side by
 /// side, and are cut off at different points of the renew interval.
-fn failovers(server: &Kubernetes) -> Vec<Duration> {
-    let url: String = server.url("default", "admin");
+fn failovers(url: &str, port: u16) -> Vec<Duration> {
     let round = |round: u32| {
         sleep(Duration::from_millis(300) * round);
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, server.port()));
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let (name, proxy) = (format!("failover-{round}"), Proxy::start(address).expect("a proxy"));
         let leader: Election =
             start(&node(&url.replace(&address.to_string(), &proxy.addr().to_string())), &name);
         let term = wait(leader.elected()).expect("no runtime");
-        let candidate: Election = start(&node(&url), &name);
+        let candidate: Election = start(&node(url), &name);
         sleep(Duration::from_secs(5) + Duration::from_millis(500) * round);
         proxy.mute();
         proxy.freeze();
@@ -166,7 +165,9 @@ fn main() {
         report("client-go", client_go(&server));
     }
     if wants("failover") {
-        report("failover", failovers(&server));
+        report("failover on Kubernetes", failovers(&server.url("default", "admin"), server.port()));
+        let minio = Minio::start();
+        report("failover on MinIO", failovers(&minio.url("failover"), minio.port()));
     }
     if wants("load") {
         load(&server);
