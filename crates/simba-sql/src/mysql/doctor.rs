@@ -66,7 +66,7 @@ pub(super) async fn may_create(pool: &ConnectionPool, deadline: Deadline) -> boo
 const ASK: &str = "\
 show global variables where variable_name in ('version', 'innodb_flush_log_at_trx_commit', 'sync_binlog', 'log_bin', \
     'read_only', 'super_read_only', 'innodb_doublewrite', 'rpl_semi_sync_master_enabled', \
-    'rpl_semi_sync_source_enabled', 'binlog_format', 'wsrep_on'); \
+    'rpl_semi_sync_source_enabled', 'binlog_format', 'wsrep_on', 'thread_handling', 'max_connections'); \
 show session status where variable_name = 'ssl_cipher'; \
 select 'clock_us', cast(unix_timestamp(sysdate(6)) * 1000000 as signed)";
 
@@ -112,8 +112,19 @@ fn judge(facts: &Facts, config: &MysqlConfig) -> Vec<Finding> {
     }
     findings.extend(clock_findings(facts.number("clock_us")));
     findings.push(Finding::new(Level::Note, "waiting nodes find released leases by polling", ""));
+    findings.extend(judge_threads(facts));
     findings.extend(judge_encryption(facts, config));
     findings
+}
+
+/// On MariaDB every read spins while another thread registers a transaction. If that one is preempted, hundreds of readers starve it.
+fn judge_threads(facts: &Facts) -> Option<Finding> {
+    let may_stall = facts.get("version").contains("MariaDB")
+        && facts.is("thread_handling", "one-thread-per-connection")
+        && facts.number("max_connections") > Some(500);
+    let text = "the server has no thread pool, so it can stall until sessions expire if hundreds of nodes call at the same instant";
+    may_stall
+        .then(|| Finding::new(Level::Note, text, "with so many nodes, set thread_handling = pool-of-threads"))
 }
 
 fn judge_encryption(facts: &Facts, config: &MysqlConfig) -> Option<Finding> {
@@ -172,6 +183,19 @@ mod tests {
         };
         assert!(warns(&[("wsrep_on", "ON")]));
         assert!(!warns(&[("wsrep_on", "OFF")]) && !warns(&[]), "MySQL has no such setting");
+    }
+
+    #[test]
+    fn a_large_server_without_a_thread_pool_gets_advice() {
+        let advises = |version, threads, most| {
+            let pairs = [("version", version), ("thread_handling", threads), ("max_connections", most)];
+            let found = judge(&facts(&pairs), &MysqlConfig::from_url("mysql://a@h/x").unwrap());
+            found.iter().any(|finding| finding.advice.contains("pool-of-threads"))
+        };
+        assert!(advises("10.11.6-MariaDB", "one-thread-per-connection", "5000"));
+        assert!(!advises("10.11.6-MariaDB", "one-thread-per-connection", "151"));
+        assert!(!advises("10.11.6-MariaDB", "pool-of-threads", "5000"));
+        assert!(!advises("8.4.0", "one-thread-per-connection", "5000"));
     }
 
     #[test]
