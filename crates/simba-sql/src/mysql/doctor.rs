@@ -121,7 +121,7 @@ fn judge(facts: &Facts, config: &MysqlConfig) -> Vec<Finding> {
 fn judge_threads(facts: &Facts) -> Option<Finding> {
     let may_stall = facts.get("version").contains("MariaDB")
         && facts.is("thread_handling", "one-thread-per-connection")
-        && facts.number("max_connections") > Some(500);
+        && facts.number("max_connections") > 500;
     let text = "the server has no thread pool, so it can stall until sessions expire if hundreds of nodes call at the same instant";
     may_stall
         .then(|| Finding::new(Level::Note, text, "with so many nodes, set thread_handling = pool-of-threads"))
