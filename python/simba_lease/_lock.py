@@ -75,7 +75,9 @@ class Lock(Generic[TermT]):
     def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> Coroutine[Any, Any, None]:
-        return self._release_async(ended_by(self._holds, sys._getframe(1)), error)
+        # At once, so that a second call finds another hold.
+        self._holds.remove(hold := ended_by(self._holds, sys._getframe(1)))
+        return self._release_async(hold, error)
 
     def __call__(self, function: _Function) -> _Function:
         """Decorates a `def` or an `async def`, so that each call holds the lock. See `term` for its token."""
@@ -222,7 +224,6 @@ class Lock(Generic[TermT]):
             hold.peers.discard(hold)
 
     async def _release_async(self, hold: Hold, error: BaseException | None) -> None:
-        self._holds.remove(hold)
         if watch := hold.watch:
             was_cancelled = error is not None and isinstance(error, (asyncio.CancelledError, TimeoutError))
             if watch.stop() and isinstance(error, asyncio.CancelledError):
@@ -250,7 +251,8 @@ class AsyncLock(Lock[TermT]):
             return await self._acquire_async(sys._getframe(1), limit, False)
 
     async def release(self, term: object = None) -> None:  # type: ignore[override]
-        await self._release_async(self._acquired(term, sys._getframe(1)), None)
+        self._holds.remove(hold := self._acquired(term, sys._getframe(1)))
+        await self._release_async(hold, None)
 
     async def holders(self) -> list[Owner]:  # type: ignore[override]
         return self._owners(await wait_async(self._native.holders(self._session().native)))

@@ -14,9 +14,10 @@ import threading
 import warnings
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from types import FrameType
 from typing import Any, TypeVar
-from weakref import finalize
+from weakref import ref
 
 from ._native import Notifier, Operation, Term
 from ._threads import Threads
@@ -165,7 +166,7 @@ class _Dispatcher:
         self.futures: dict[int, asyncio.Future[None]] = {}
         self.callbacks: dict[int, Callable[[], object]] = {}
         loop.add_reader(self.notifier.fileno(), self.dispatch)
-        finalize(loop, _dispatchers.pop, id(loop), None).atexit = False
+        self.loop = ref(loop, partial(_dispatchers.pop, id(loop)))
         _dispatchers[id(loop)] = self
 
     def dispatch(self) -> None:

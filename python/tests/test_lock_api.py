@@ -390,3 +390,15 @@ def test_the_first_call_on_a_new_store_may_be_a_read(tmp_path, read):
         client = simba.Client(f"sqlite:{tmp_path}/{number}.db")
         assert read(client) == []
         client.close()
+
+
+def test_permits_may_be_left_together_in_one_event_loop_after_another(nodes):
+    api = nodes.client("a").semaphore("api", 2, wait=PATIENCE)
+
+    async def main():
+        permits = [await api.__aenter__(), await api.__aenter__()]
+        await asyncio.gather(*(api.__aexit__(None, None, None) for _ in permits))
+        assert not any(permit.is_valid for permit in permits)
+
+    for _ in range(5):
+        asyncio.run(main())
