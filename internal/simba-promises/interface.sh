@@ -32,8 +32,9 @@ describe() {
         # An interrupted run may have left its files.
         rm -f "$work"/build/doc/simba*.json
         # The JSON format is unstable, and the checker reads that of this compiler.
+        # Without the private fields, it would think that programs can construct every struct.
         export RUSTC_BOOTSTRAP=1 RUSTDOCFLAGS="-Zunstable-options --output-format=json --document-hidden-items --cap-lints=allow"
-        cargo doc --quiet --lib --no-deps --target-dir "$work/build" "${@:3}"
+        cargo doc --quiet --lib --no-deps --document-private-items --target-dir "$work/build" "${@:3}"
     )
     rm -rf "$2" && mkdir -p "$2" && mv "$work"/build/doc/simba*.json "$2"
 }

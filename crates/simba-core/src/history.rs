@@ -30,10 +30,11 @@ pub enum RunOutcome {
     /// It was interrupted, and has reached the limit on restarts.
     Abandoned,
     /// A pause skipped these scheduled times.
-    Paused,
+    // Programs may cast an outcome to its number, so `Ended` keeps its own. Serde needs it last.
+    Paused = 8,
     /// It is over, and its result is unknown.
     #[cfg_attr(feature = "serde", serde(other))]
-    Ended,
+    Ended = 7,
 }
 
 impl RunOutcome {

@@ -33,9 +33,10 @@ pub enum State {
     /// A run is over a minute late, or takes unusually long.
     Overdue,
     /// Each of its last three runs took longer than the time to the next, so it misses runs or falls behind.
-    Overrunning,
+    // Programs may cast a state to its number, so the earlier ones keep theirs.
+    Overrunning = 6,
     /// A run is in progress.
-    Running,
+    Running = 4,
     /// It waits for its next run.
     Ok,
 }
