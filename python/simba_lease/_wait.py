@@ -167,6 +167,7 @@ class _Dispatcher:
         self.callbacks: dict[int, Callable[[], object]] = {}
         loop.add_reader(self.notifier.fileno(), self.dispatch)
         self.loop = ref(loop, partial(_dispatchers.pop, id(loop)))
+        """Kept for its callback, which removes the entry before another loop can get the same `id`."""
         _dispatchers[id(loop)] = self
 
     def dispatch(self) -> None:
