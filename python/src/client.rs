@@ -192,7 +192,8 @@ fn store_options(_share_sqlite_file: bool) -> StoreOptions {
     StoreOptions::default()
 }
 
-/// Runs the library's side of elections, schedules and groups. The last of them may drop it on its own thread.
+/// Runs the library's side of elections, schedules and groups. The last of them may drop it on its own
+/// thread.
 struct Executor(Option<Runtime>);
 
 impl Executor {
@@ -253,7 +254,8 @@ impl Client {
         Ok(Operation::until(self.get()?.begin_shutdown()))
     }
 
-    /// The close starts with the call. Until the workers in `after` have stopped, it only hands over, so that their work keeps its locks.
+    /// The close starts with the call. Until the workers in `after` have stopped, it only hands over, so that
+    /// their work keeps its locks.
     #[pyo3(signature = (after = Vec::new()))]
     fn close(&self, after: Vec<PyRef<'_, Worker>>) -> PyResult<Operation> {
         let simba = self.get()?.clone();

@@ -1,4 +1,5 @@
-//! The statements of the fenced writers, and what their results mean. Python executes them on the program's own connection.
+//! The statements of the fenced writers, and what their results mean. Python executes them on the program's
+//! own connection.
 
 use std::convert::Infallible;
 
@@ -95,7 +96,8 @@ impl Statements {
         Ok(highest.map_err(failed)?.map(FencingToken::get))
     }
 
-    /// Raises why a write changed nothing, unless it has only repeated the same values. `lossy` is the type of a token column that would change tokens.
+    /// Raises why a write changed nothing, unless it has only repeated the same values. `lossy` is the type
+    /// of a token column that would change tokens.
     fn refuse(&self, highest: Option<u64>, token: u64, lossy: Option<String>) -> PyResult<()> {
         let given =
             FencingToken::new(token).ok_or_else(|| invalid(format!("{token} is not a fencing token")))?;

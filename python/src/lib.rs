@@ -1,7 +1,8 @@
 //! `simba_lease._native`, the private module under the Python package. It holds no rules of its own.
 //!
-//! No Rust thread ever enters the interpreter, and no Rust value owns a Python object. Python threads poll operations, and
-//! wait on a pipe in between. So the GIL cannot deadlock with the client, and the interpreter can shut down at any time.
+//! No Rust thread ever enters the interpreter, and no Rust value owns a Python object. Python threads poll
+//! operations, and wait on a pipe in between. So the GIL cannot deadlock with the client, and the interpreter
+//! can shut down at any time.
 
 mod client;
 mod errors;

@@ -5,7 +5,8 @@ use pyo3::prelude::*;
 
 use crate::errors::raise;
 
-/// A value that a forked child neither uses nor drops: the threads behind it are gone there, and may have held its mutexes.
+/// A value that a forked child neither uses nor drops: the threads behind it are gone there, and may have
+/// held its mutexes.
 pub(crate) struct Local<T> {
     /// `None` only during the drop.
     value: Option<T>,

@@ -27,7 +27,8 @@ use crate::{
     term::Term,
 };
 
-/// How long a wait without a limit bears what may never end: a holder in its own process, or one refusal of the store.
+/// How long a wait without a limit bears what may never end: a holder in its own process, or one refusal of
+/// the store.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// What to acquire. It belongs to no client, so it survives a fork.
@@ -191,14 +192,16 @@ fn holder(record: &LeaseRecord) -> Option<OwnerFields> {
     Some(owner(&record.held.as_ref()?.owner, Some(record.token), None))
 }
 
-/// Waits until a new client has a session, or has failed to open one. That creates the store's file or tables, which a read does not.
+/// Waits until a new client has a session, or has failed to open one. That creates the store's file or
+/// tables, which a read does not.
 pub(crate) async fn first_attempt(simba: &Simba) {
     while simba.status() == SessionStatus::Opening
         && let Err(Error::NotReady { last: None, .. }) = simba.ready(Duration::from_millis(100)).await
     {}
 }
 
-/// Resolves if the store keeps refusing a session, as for a wrong password. One refusal may be part of a failover.
+/// Resolves if the store keeps refusing a session, as for a wrong password. One refusal may be part of a
+/// failover.
 async fn refusal(simba: &Simba) -> PyErr {
     let mut was_refused = false;
     while simba.status() == SessionStatus::Opening {
@@ -254,8 +257,8 @@ impl Held {
         Term::new(&self.term)
     }
 
-    /// Returns the term of one key. A family has one counter, so the highest token among the key's spellings is above that of
-    /// every earlier holder of any spelling, and below that of every later one.
+    /// Returns the term of one key. A family has one counter, so the highest token among the key's spellings
+    /// is above that of every earlier holder of any spelling, and below that of every later one.
     fn term_of(&self, spellings: Vec<Vec<u8>>) -> PyResult<Term> {
         let Some(all) = self.term.joined() else { return self.term() };
         let family = self.term.name.family().unwrap_or_default();

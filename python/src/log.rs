@@ -29,7 +29,8 @@ const CAPACITY: usize = 4096;
 /// A level of `logging`, and the message.
 type Record = (u8, String);
 
-/// The queue of one process, and a link to that of its forked child. It has no mutex that a fork could leave locked.
+/// The queue of one process, and a link to that of its forked child. It has no mutex that a fork could leave
+/// locked.
 struct Queue {
     records: Local<mpsc::Sender<Record>>,
     child: OnceLock<Box<Self>>,

@@ -117,7 +117,8 @@ impl Operation {
 
 #[pymethods]
 impl Operation {
-    /// Returns the result in a tuple, or `None` if the notifier will report this operation. Every poll passes the same notifier.
+    /// Returns the result in a tuple, or `None` if the notifier will report this operation. Every poll passes
+    /// the same notifier.
     fn poll(&self, notifier: &Notifier) -> PyResult<Option<(Py<PyAny>,)>> {
         let (state, pipe) = (self.state.get()?, notifier.0.get()?);
         // Taken out, because building an exception runs Python code, which may switch threads.

@@ -18,7 +18,8 @@ const FORKED: &str = "forked";
 #[pyclass(frozen, subclass, module = "simba_lease._native")]
 pub(crate) struct Term {
     term: Local<simba::Term>,
-    /// The terms of all leases that one lock took, if it took several. This term lasts only while all of them do.
+    /// The terms of all leases that one lock took, if it took several. This term lasts only while all of them
+    /// do.
     joint: Option<Local<Arc<[simba::Term]>>>,
     pub(crate) name: LeaseName,
     pub(crate) token: FencingToken,
@@ -92,7 +93,8 @@ impl Term {
         self.token.get()
     }
 
-    /// Whether the term has not ended and its deadline lies ahead. It is right on the first read after a pause.
+    /// Whether the term has not ended and its deadline lies ahead. It is right on the first read after a
+    /// pause.
     #[getter]
     fn is_valid(&self) -> bool {
         self.weakest_here().is_some_and(simba::Term::is_valid)

@@ -1,4 +1,5 @@
-//! Elections, schedules and groups. The library runs them as for Rust work, and that work is to wait until Python has made a [`Call`].
+//! Elections, schedules and groups. The library runs them as for Rust work, and that work is to wait until
+//! Python has made a [`Call`].
 
 use std::{
     future::{pending, poll_fn},
@@ -22,7 +23,8 @@ use crate::{
     term::Term,
 };
 
-/// Python cannot be interrupted from here. So the library keeps the lease until the function has returned or the deadline has passed.
+/// Python cannot be interrupted from here. So the library keeps the lease until the function has returned or
+/// the deadline has passed.
 const INTERRUPT: Interrupt = Interrupt::Cooperative;
 
 /// One call of the user's function.
@@ -43,7 +45,8 @@ impl Call {
         Ok(self.term.get()?.into())
     }
 
-    /// The scheduled time in Unix milliseconds, the number of missed times, whether the run is manual, and the retry.
+    /// The scheduled time in Unix milliseconds, the number of missed times, whether the run is manual, and
+    /// the retry.
     #[getter]
     fn tick(&self) -> PyResult<Option<(u64, u32, bool, u32)>> {
         Ok(self
@@ -53,7 +56,8 @@ impl Call {
             .map(|tick| (tick.planned_millis(), tick.missed(), tick.is_by_hand(), tick.retry())))
     }
 
-    /// Whether this node gave the term up, and not for lack of progress. The lease then stays held for the work.
+    /// Whether this node gave the term up, and not for lack of progress. The lease then stays held for the
+    /// work.
     #[getter]
     fn is_handed_over(&self) -> PyResult<bool> {
         let term = self.term.get()?;

@@ -1,5 +1,5 @@
-//! Starts the servers, and runs pytest against the installed wheels, outside the checkout. The binding has no store logic, so a file
-//! runs on several stores only if it speaks to the database itself.
+//! Starts the servers, and runs pytest against the installed wheels, outside the checkout. The binding has no
+//! store logic, so a file runs on several stores only if it speaks to the database itself.
 
 use std::{path::Path, process::Command};
 

@@ -1,4 +1,5 @@
-//! A web service that takes a keyed lock in each request. Neither the store nor the process grows with the number of accounts.
+//! A web service that takes a keyed lock in each request. Neither the store nor the process grows with the
+//! number of accounts.
 //!
 //! ```sh
 //! SIMBA_URL=redis://localhost cargo run -p simba-axum --example keyed_accounts

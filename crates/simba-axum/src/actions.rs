@@ -21,9 +21,11 @@ use crate::{
 /// How long "run now" waits for the leader, which looks for requests once per renew interval.
 const START: Duration = Duration::from_secs(30);
 
-/// Lets a request run, pause and resume jobs. Without this extension those endpoints return 403, and the web UI has no buttons.
+/// Lets a request run, pause and resume jobs. Without this extension those endpoints return 403, and the web
+/// UI has no buttons.
 ///
-/// Add it in your authentication layer, once the user is authenticated. Simba rejects cross-site requests itself.
+/// Add it in your authentication layer, once the user is authenticated. Simba rejects cross-site requests
+/// itself.
 ///
 /// ```
 /// use axum::{extract::Request, middleware::Next, response::Response};

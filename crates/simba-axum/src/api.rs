@@ -149,7 +149,8 @@ pub(crate) async fn events(State(app): State<App>, headers: HeaderMap) -> Respon
 
 async fn feed(journal: &Arc<Journal>, mut from: u64, to: &mpsc::Sender<Event>) -> Option<()> {
     let mut updates = journal.updates();
-    // Without data it is no event. But a reader that loses the connection before the first event resumes from here.
+    // Without data it is no event. But a reader that loses the connection before the first event resumes from
+    // here.
     to.send(Event::default().retry(Duration::from_secs(1)).id(journal.id_before(from))).await.ok()?;
     loop {
         updates.borrow_and_update();

@@ -1,7 +1,8 @@
 //! What has changed between two scans of the store, and why.
 //!
-//! A store keeps no history. But a session that is gone before it could run out was closed, and one that was not renewed has run out. So two
-//! scans say why a term has ended, also for a process that died and reports nothing.
+//! A store keeps no history. But a session that is gone before it could run out was closed, and one that was
+//! not renewed has run out. So two scans say why a term has ended, also for a process that died and reports
+//! nothing.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -48,7 +49,8 @@ pub(crate) fn changes(before: &Scan, now: &Scan, own: Option<&NodeLabel>) -> Vec
     ended.chain(begun).collect()
 }
 
-/// Runs that have failed or were missed since the earlier scan, except the failures that this process reports itself.
+/// Runs that have failed or were missed since the earlier scan, except the failures that this process reports
+/// itself.
 pub(crate) fn failed_runs(before: &Scan, now: &Scan, own: Option<&NodeLabel>) -> Vec<Note> {
     let key = |run: &Run| (run.scheduled, run.attempt, run.outcome.as_str());
     let known: BTreeSet<_> =

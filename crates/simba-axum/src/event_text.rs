@@ -11,7 +11,8 @@ use crate::{
 };
 
 impl Note {
-    /// Describes an event of a client. Returns `None` for one that happens all the time, or that another one reports too.
+    /// Describes an event of a client. Returns `None` for one that happens all the time, or that another one
+    /// reports too.
     #[must_use]
     pub fn from_event(event: &Event) -> Option<Self> {
         let [info, warning, error] = [Level::Info, Level::Warning, Level::Error]

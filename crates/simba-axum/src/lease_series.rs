@@ -1,8 +1,9 @@
 //! Which leases get a series in the metrics of a store.
 //!
-//! Alerts need the series of an election that has lost its leader. But the store cannot tell it from a released lock, and programs may
-//! lock ever new names, such as `order.4711`. So a free lease keeps its series if this process has seen it as an election. Of the others,
-//! only a limited number do: those with the rarest names.
+//! Alerts need the series of an election that has lost its leader. But the store cannot tell it from a
+//! released lock, and programs may lock ever new names, such as `order.4711`. So a free lease keeps its
+//! series if this process has seen it as an election. Of the others, only a limited number do: those with the
+//! rarest names.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +34,8 @@ pub(crate) fn lease_series<'a>(scan: &'a Scan, terms: &Terms) -> (Vec<&'a LeaseR
     (shown, free.len() - rarest.len())
 }
 
-/// The indices of the names to keep: first those that no other name resembles except in numbers, then those with a rare first word.
+/// The indices of the names to keep: first those that no other name resembles except in numbers, then those
+/// with a rare first word.
 fn rarest(names: &[&str]) -> Vec<usize> {
     let words = |name| str::split(name, ['.', ':', '-', '_']);
     let shape =

@@ -16,8 +16,9 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! **The endpoints have no authentication.** They are read-only unless you add an [`Operator`], but they expose lease names, hosts and
-//! error messages. If others can reach your service, add your own authentication layer to this router.
+//! **The endpoints have no authentication.** They are read-only unless you add an [`Operator`], but they
+//! expose lease names, hosts and error messages. If others can reach your service, add your own
+//! authentication layer to this router.
 //!
 //! | endpoint | response |
 //! |---|---|
@@ -33,13 +34,14 @@
 //! | `POST /api/v1/jobs/NAME/run`, `pause`, `resume` | actions; 403 without an [`Operator`] |
 //! | `/api/v1/events` | the events as a stream ([server-sent events](https://html.spec.whatwg.org/multipage/server-sent-events.html)) |
 //!
-//! The three probes also answer OPTIONS, and `OPTIONS /` is `/readyz`: that is HAProxy's default health check.
+//! The three probes also answer OPTIONS, and `OPTIONS /` is `/readyz`: that is HAProxy's default health
+//! check.
 //!
-//! The web UI polls, and an event stream closes after 15 seconds, so neither delays a graceful shutdown of your server. An `EventSource`
-//! reconnects automatically and resumes from its last event ID.
+//! The web UI polls, and an event stream closes after 15 seconds, so neither delays a graceful shutdown of
+//! your server. An `EventSource` reconnects automatically and resumes from its last event ID.
 //!
-//! All links are relative, so the router works under any path, including behind a proxy that adds a prefix. If it is nested at `/simba`,
-//! the web UI is at `/simba`, without a trailing slash.
+//! All links are relative, so the router works under any path, including behind a proxy that adds a prefix.
+//! If it is nested at `/simba`, the web UI is at `/simba`, without a trailing slash.
 
 mod actions;
 mod api;
@@ -84,8 +86,8 @@ struct App {
     journal: Arc<Journal>,
 }
 
-/// Returns a router for this node and its store; see the [list of endpoints](self). The router keeps the client open until you
-/// [close](Simba::close) the client or drop the router.
+/// Returns a router for this node and its store; see the [list of endpoints](self). The router keeps the
+/// client open until you [close](Simba::close) the client or drop the router.
 pub fn router<S: Clone + Send + Sync + 'static>(simba: &Simba) -> Router<S> {
     let journal = Arc::new(Journal::default());
     record(simba.events(), Arc::downgrade(&journal));
@@ -93,13 +95,15 @@ pub fn router<S: Clone + Send + Sync + 'static>(simba: &Simba) -> Router<S> {
     routes(App { node: Some(simba.clone()), place: "".into(), store, journal })
 }
 
-/// Returns a router that monitors a store without being a node, as `simba serve` does. `place` is the store's display name. The web UI
-/// shows it, so it must not contain a password.
+/// Returns a router that monitors a store without being a node, as `simba serve` does. `place` is the store's
+/// display name. The web UI shows it, so it must not contain a password.
 ///
-/// `/leader/NAME` and `/api/v1/snapshot` return 404, because there is no node. `/readyz` and `/metrics` report whether the store is reachable.
+/// `/leader/NAME` and `/api/v1/snapshot` return 404, because there is no node. `/readyz` and `/metrics`
+/// report whether the store is reachable.
 ///
 /// # Panics
-/// Panics outside a tokio runtime. It spawns a task that polls the store, so that the web UI can show changes from before it was opened.
+/// Panics outside a tokio runtime. It spawns a task that polls the store, so that the web UI can show changes
+/// from before it was opened.
 pub fn store_router<S: Clone + Send + Sync + 'static>(inspector: &Inspector, place: &str) -> Router<S> {
     let journal = Arc::new(Journal::default());
     let store = Store::new(inspector.clone(), Arc::clone(&journal), None);

@@ -44,7 +44,8 @@ fn of_store(scan: Option<&Scan>, is_up: bool, terms: &Terms) -> String {
     let name = |name: &dyn Display| format!("{{name=\"{name}\"}}");
     let one = |value: usize| vec![(String::new(), value as f64)];
     gauge("simba_store_up", "Whether the store is reachable: 1 or 0.", one((is_up && scan.is_some()).into()));
-    // The series of groups and jobs keep their last values while the store is down, so that their alerts do not resolve.
+    // The series of groups and jobs keep their last values while the store is down, so that their alerts do
+    // not resolve.
     let Some(scan) = scan else { return text };
     let partitions = scan.groups.iter().map(|group| (name(&group.name), f64::from(group.partitions)));
     gauge("simba_store_group_partitions", "Number of partitions in the group.", partitions.collect());

@@ -36,7 +36,8 @@ async fn health(State(app): State<App>) -> Response {
     }
 }
 
-/// Whether the store has answered recently. With a `store_id`, only that store opens a session or passes a scan.
+/// Whether the store has answered recently. With a `store_id`, only that store opens a session or passes a
+/// scan.
 async fn readiness(State(app): State<App>) -> Response {
     let trouble = match app.node.as_ref().map(Simba::snapshot) {
         Some(node) if !has_session(&node) => Some("no session with the store"),
@@ -75,7 +76,8 @@ fn leads(simba: &Simba, path: &str) -> Option<bool> {
     Some(leads.or_else(|| simba.permits().contains_key(&name).then_some(false))? && has_session(&snapshot))
 }
 
-/// Whether the session's deadline lies ahead, by the clock. After a freeze the engine may not have seen yet that it has passed.
+/// Whether the session's deadline lies ahead, by the clock. After a freeze the engine may not have seen yet
+/// that it has passed.
 pub(crate) fn has_session(snapshot: &Snapshot) -> bool {
     snapshot.session.deadline.is_some_and(|deadline| snapshot.at < deadline)
 }

@@ -89,7 +89,8 @@ impl Scan {
             .max()
     }
 
-    /// Whether a lease stands for itself: it is not internal, not a partition and not a free slot of a semaphore.
+    /// Whether a lease stands for itself: it is not internal, not a partition and not a free slot of a
+    /// semaphore.
     pub(crate) fn is_plain(&self, LeaseRecord { name, held, .. }: &LeaseRecord) -> bool {
         let is_partition = name.as_str().rsplit_once('.').is_some_and(|(group, text)| {
             let index = text.parse::<u32>().ok().filter(|index| index.to_string() == text);
@@ -106,8 +107,8 @@ impl Scan {
         self.leases.iter().filter(|lease| self.is_plain(lease)).collect()
     }
 
-    /// Tells elections from locks, which look alike in the store. A service such as `simba lead` holds the lease, or its owner advertises
-    /// an address, or it is held for long.
+    /// Tells elections from locks, which look alike in the store. A service such as `simba lead` holds the
+    /// lease, or its owner advertises an address, or it is held for long.
     pub(crate) fn is_election(&self) -> impl Fn(&LeaseRecord) -> bool {
         let places = self.leases.iter().filter(|lease| lease.name.as_str().starts_with(PLACES));
         let services: BTreeSet<_> = places.filter_map(|lease| Some(lease.held.as_ref()?.session)).collect();

@@ -1,7 +1,8 @@
 //! What the store holds, read at most once a second for all who ask.
 //!
-//! Each scan reads every lease, and a store may have a million. So the pause after a scan is at least four times as long as the scan. A scan
-//! that is under way serves all requests that wait for it, and its changes go to the journal.
+//! Each scan reads every lease, and a store may have a million. So the pause after a scan is at least four
+//! times as long as the scan. A scan that is under way serves all requests that wait for it, and its changes
+//! go to the journal.
 
 use std::{sync::Arc, time::Duration};
 
@@ -70,7 +71,8 @@ impl Store {
         &self.inspector
     }
 
-    /// Scans the store as long as anybody has it, also while nobody asks, so that its changes are known afterwards.
+    /// Scans the store as long as anybody has it, also while nobody asks, so that its changes are known
+    /// afterwards.
     pub(crate) fn keep_looking(self: &Arc<Self>) {
         let store = Arc::downgrade(self);
         tokio::spawn(async move {

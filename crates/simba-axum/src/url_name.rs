@@ -1,12 +1,14 @@
 //! Lease names in URLs.
 //!
-//! The name of a keyed lock contains percent signs of its own. A program encodes them again, and a person pastes the name as it is.
+//! The name of a keyed lock contains percent signs of its own. A program encodes them again, and a person
+//! pastes the name as it is.
 
 use simba::{LeaseName, backend::NameError};
 
 use crate::view::listed_name;
 
-/// Parses a part of a URL. It is decoded, unless only the text as it stands is a name, or a name that `exists`.
+/// Parses a part of a URL. It is decoded, unless only the text as it stands is a name, or a name that
+/// `exists`.
 pub(crate) fn parse(text: &str, exists: impl Fn(&str) -> bool) -> Result<LeaseName, NameError> {
     match listed_name(&decode(text)) {
         Ok(name) if exists(name.as_str()) || !exists(text) => Ok(name),

@@ -1,6 +1,7 @@
 //! The JSON types and display formats shared by the HTTP endpoints and the `simba` command.
 //!
-//! Tokens and session IDs are strings, because many JSON parsers round numbers above 2^53. Fields are only ever added.
+//! Tokens and session IDs are strings, because many JSON parsers round numbers above 2^53. Fields are only
+//! ever added.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -13,11 +14,12 @@ use simba::{
     schedule::{self, LastRun, OtherPattern, Pause, RunEnd, RunOutcome, ScheduleRecord, When, is_note},
 };
 
-/// Each service that runs `simba lead`, `every` or `join` holds one of the leases `simba.node:1`, `simba.node:2` and so on, so that it is
-/// listed even as a standby.
+/// Each service that runs `simba lead`, `every` or `join` holds one of the leases `simba.node:1`,
+/// `simba.node:2` and so on, so that it is listed even as a standby.
 pub const PLACES: &str = simba::presence::PREFIX;
 
-/// Whether this lease is internal bookkeeping: schedule or semaphore metadata, or a [node registration](PLACES).
+/// Whether this lease is internal bookkeeping: schedule or semaphore metadata, or a [node
+/// registration](PLACES).
 #[must_use]
 pub fn is_idle(lease: &LeaseName) -> bool {
     let place = lease.as_str().strip_prefix(PLACES);
@@ -59,7 +61,8 @@ pub fn instant(planned: PlannedInstant) -> String {
         .map_or_else(|_| format!("{planned:?}"), |instant| instant.to_string())
 }
 
-/// Formats a scheduled time in the schedule's time zone, with its offset; in UTC if the schedule has no time zone.
+/// Formats a scheduled time in the schedule's time zone, with its offset; in UTC if the schedule has no time
+/// zone.
 #[must_use]
 pub fn local(when: &When, planned: PlannedInstant) -> String {
     let local = when.local(planned).filter(|local| !local.ends_with("+00:00"));
@@ -108,7 +111,8 @@ pub struct Lease {
     pub v: u8,
     /// Its name.
     pub name: String,
-    /// `held`, `free` or [`expiring`](Self::expiring). It is also `held` if a slot of the [semaphore](Self::semaphore) is.
+    /// `held`, `free` or [`expiring`](Self::expiring). It is also `held` if a slot of the
+    /// [semaphore](Self::semaphore) is.
     pub state: &'static str,
     /// The token of the current term, or of the last one. `None` if the lease was never held.
     pub token: Option<String>,
@@ -120,7 +124,8 @@ pub struct Lease {
     pub renewed_ms_ago: Option<u64>,
     /// The time until the lease expires unless it is renewed.
     pub remaining_ms: Option<u64>,
-    /// The transactions of former owners that block the lease or a fenced write. Only `simba who` looks for them.
+    /// The transactions of former owners that block the lease or a fenced write. Only `simba who` looks for
+    /// them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub blockers: Vec<String>,
     /// The address that the owner advertises. Only `simba who` and the endpoint of one lease read it.
@@ -129,7 +134,8 @@ pub struct Lease {
     /// The semaphore with the same name. Listings omit it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub semaphore: Option<Semaphore>,
-    /// The keyed locks that are held in the family with the same name. Only `simba who` and the endpoint of one lease read them.
+    /// The keyed locks that are held in the family with the same name. Only `simba who` and the endpoint of
+    /// one lease read them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<Self>,
 }

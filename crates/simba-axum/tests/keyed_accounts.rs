@@ -1,4 +1,5 @@
-//! The example with a keyed lock per request: neither the store nor the process grows with the number of keys.
+//! The example with a keyed lock per request: neither the store nor the process grows with the number of
+//! keys.
 #![expect(clippy::print_stdout, reason = "the sizes are the result of the long runs")]
 
 #[expect(dead_code, reason = "the tests call the routes without the server of `main`")]
@@ -72,7 +73,8 @@ fn stays_flat(url: &str, keys: u64, size: impl Fn() -> (u64, u64)) {
         unreachable!()
     };
     assert_eq!(last_records, records, "{sizes:?}");
-    // A record of each key would take more than 100 bytes. Buffers and caches are full only after some thousand keys.
+    // A record of each key would take more than 100 bytes. Buffers and caches are full only after some
+    // thousand keys.
     let most = 10 * keys;
     assert!(keys < 50_000 || last_bytes <= bytes + most && last_memory <= memory + most / 1_000, "{sizes:?}");
 }

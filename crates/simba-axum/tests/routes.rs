@@ -43,8 +43,8 @@ fn node(cluster: &Cluster, label: &str) -> Result<Simba, simba::Error> {
     cluster.node(label).ambient_runtime().build()
 }
 
-/// Moves the cluster's clock in steps until the condition holds. The nodes finish each step first, because a sleep in paused time
-/// returns only when no task can run.
+/// Moves the cluster's clock in steps until the condition holds. The nodes finish each step first, because a
+/// sleep in paused time returns only when no task can run.
 async fn until(cluster: &Cluster, what: &str, holds: impl Fn() -> bool) {
     for _ in 0..10_000 {
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -151,7 +151,8 @@ async fn the_json_and_the_page_show_the_whole_store() -> Tested {
 
 /// The events that a reader gets who has seen this one last, up to the one that contains the text.
 async fn events_until(app: &Router, last: Option<&str>, text: &str) -> Vec<(String, Value)> {
-    // A thread writes the journal. A blocking task freezes virtual time meanwhile, so the stream does not reach its time limit first.
+    // A thread writes the journal. A blocking task freezes virtual time meanwhile, so the stream does not
+    // reach its time limit first.
     let (_reading, finished) = std::sync::mpsc::channel::<()>();
     tokio::task::spawn_blocking(move || finished.recv_timeout(Duration::from_secs(60)));
     let mut request = Request::get("/ops/simba/api/v1/events");

@@ -15,8 +15,9 @@ pub type Blockers = alloc::vec::Vec<crate::Finding>;
 
 /// A store for leases. The [crate's page](crate) lists the clauses that every implementation must keep.
 ///
-/// Each call has a `limit`, after which the caller drops the future. An implementation also limits the work on the
-/// store with it, through a statement or lock timeout. It discards a connection whose call did not finish.
+/// Each call has a `limit`, after which the caller drops the future. An implementation also limits the work
+/// on the store with it, through a statement or lock timeout. It discards a connection whose call did not
+/// finish.
 ///
 /// # Cancel safety
 /// The caller may drop each future at any await point. The call then counts as failed with
@@ -25,8 +26,9 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// What this store can do. The value never changes.
     fn capabilities(&self) -> Capabilities;
 
-    /// All that this store can do, and its limits. Simba reads only this. The default collects [`capabilities`](Self::capabilities),
-    /// [`keeps_queues`](Self::keeps_queues), [`overlaps_from`](Self::overlaps_from) and [`raises_tokens`](Self::raises_tokens).
+    /// All that this store can do, and its limits. Simba reads only this. The default collects
+    /// [`capabilities`](Self::capabilities), [`keeps_queues`](Self::keeps_queues),
+    /// [`overlaps_from`](Self::overlaps_from) and [`raises_tokens`](Self::raises_tokens).
     fn profile(&self) -> Profile {
         Profile::collected(
             self.capabilities(),
@@ -69,8 +71,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         limit: Duration,
     ) -> impl Future<Output = Result<Acquired, Failure>> + Send;
 
-    /// The size from which a batch does not wait for the call before it. With `None`, the default, every batch waits and grows meanwhile.
-    /// That suits a store that commits each call to a disk.
+    /// The size from which a batch does not wait for the call before it. With `None`, the default, every
+    /// batch waits and grows meanwhile. That suits a store that commits each call to a disk.
     fn overlaps_from(&self) -> Option<usize> {
         None
     }
@@ -80,8 +82,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         false
     }
 
-    /// Like [`acquire`](Self::acquire). The session also joins the queue of each lease that it is refused (C17), except those
-    /// in `once`, for which it does not wait. A store without queues keeps this default.
+    /// Like [`acquire`](Self::acquire). The session also joins the queue of each lease that it is refused
+    /// (C17), except those in `once`, for which it does not wait. A store without queues keeps this default.
     ///
     /// # Errors
     /// As for [`acquire`](Self::acquire).
@@ -99,7 +101,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// Takes a session out of the queues of `names`. If it was its turn, the store notifies the next waiter.
     ///
     /// # Errors
-    /// A [`Failure`]. Then the session keeps its places, and the queue moves on without it when its turn has passed.
+    /// A [`Failure`]. Then the session keeps its places, and the queue moves on without it when its turn has
+    /// passed.
     fn leave_queues(
         &self,
         session: SessionId,
@@ -144,9 +147,9 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
 
     /// Frees a lease of any owner, for an operator. Needs no session.
     ///
-    /// It frees only the term with this `token`, never a later one. In the same atomic step it raises the record's
-    /// token by one. The next term gets a higher one, and the former owner's next keep-alive shows that the lease is
-    /// gone.
+    /// It frees only the term with this `token`, never a later one. In the same atomic step it raises the
+    /// record's token by one. The next term gets a higher one, and the former owner's next keep-alive shows
+    /// that the lease is gone.
     ///
     /// # Errors
     /// A [`Failure`]. A lease that is free or has another token is a reply, not a failure.
@@ -157,8 +160,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         limit: Duration,
     ) -> impl Future<Output = Result<Forced, Failure>> + Send;
 
-    /// Ends any session and frees all its leases at once, for an operator. Needs no session of its own. The owner's
-    /// next keep-alive returns `Expired`. Returns whether the session was alive.
+    /// Ends any session and frees all its leases at once, for an operator. Needs no session of its own. The
+    /// owner's next keep-alive returns `Expired`. Returns whether the session was alive.
     ///
     /// # Errors
     /// A [`Failure`].
@@ -173,11 +176,11 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         false
     }
 
-    /// Raises the token of a lease, after the store has lost data. Each later term gets a token above `above`. Returns
-    /// the record's token after that. Needs no session.
+    /// Raises the token of a lease, after the store has lost data. Each later term gets a token above
+    /// `above`. Returns the record's token after that. Needs no session.
     ///
-    /// If the record's token is already `above` or higher, nothing changes. If the lease has an owner, the record gets a
-    /// token above `above`, and the same session keeps the lease under that token (C15).
+    /// If the record's token is already `above` or higher, nothing changes. If the lease has an owner, the
+    /// record gets a token above `above`, and the same session keeps the lease under that token (C15).
     ///
     /// # Errors
     /// A [`Failure`]. The caller may repeat the call. The default implementation fails, and changes nothing.
@@ -192,7 +195,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     }
 
     /// As [`inspect`](Self::inspect), with the leases that are [expiring](Listing::expiring). A store with
-    /// [observed expiry](crate::Expiry::Observed) must implement it: semaphores and groups rely on it after a resize.
+    /// [observed expiry](crate::Expiry::Observed) must implement it: semaphores and groups rely on it after a
+    /// resize.
     ///
     /// # Errors
     /// A [`Failure`]. The default implementation calls `inspect`.
@@ -205,8 +209,9 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         async { page.await.map(Listing::from) }
     }
 
-    /// Describes the transactions of former owners that keep anybody from acquiring `lease`. Without a lease, describes those that keep
-    /// a later owner from writing a fenced row. Needs no session, and changes nothing.
+    /// Describes the transactions of former owners that keep anybody from acquiring `lease`. Without a lease,
+    /// describes those that keep a later owner from writing a fenced row. Needs no session, and changes
+    /// nothing.
     ///
     /// # Errors
     /// A [`Failure`]. The default implementation finds none.
@@ -221,8 +226,9 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
 
     /// Deletes the last tokens of names that are used once, for an operator. Needs no session.
     ///
-    /// A name keeps its token if it was acquired within the given time, if somebody holds it or waits for it, and if it has a claim
-    /// (C14). Each later token of a name is higher all the same (C6). A store that cannot promise that refuses the call.
+    /// A name keeps its token if it was acquired within the given time, if somebody holds it or waits for it,
+    /// and if it has a claim (C14). Each later token of a name is higher all the same (C6). A store that
+    /// cannot promise that refuses the call.
     ///
     /// # Errors
     /// A [`Failure`]. The caller may repeat the call. The default implementation fails, and changes nothing.
@@ -235,12 +241,13 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         core::future::ready(Err(cannot_forget()))
     }
 
-    /// Claims a scheduled time of a schedule before its run, so that no other term runs it too. The schedule has the name of the lease in
-    /// `grant`. The store checks the ownership of the lease and the last claim in one atomic step (C14).
+    /// Claims a scheduled time of a schedule before its run, so that no other term runs it too. The schedule
+    /// has the name of the lease in `grant`. The store checks the ownership of the lease and the last claim
+    /// in one atomic step (C14).
     ///
     /// # Errors
-    /// A [`Failure`]. If its effect is unknown, the caller may repeat the claim. The store grants it again if it had
-    /// granted it.
+    /// A [`Failure`]. If its effect is unknown, the caller may repeat the claim. The store grants it again if
+    /// it had granted it.
     fn claim(
         &self,
         session: SessionId,
@@ -250,8 +257,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         limit: Duration,
     ) -> impl Future<Output = Result<Claimed, Failure>> + Send;
 
-    /// Records the end of a run, if its scheduled time is still the last one claimed, and by this token. Returns whether the record now
-    /// says so. Needs no session, because a run stays finished after its term.
+    /// Records the end of a run, if its scheduled time is still the last one claimed, and by this token.
+    /// Returns whether the record now says so. Needs no session, because a run stays finished after its term.
     ///
     /// # Errors
     /// A [`Failure`]. The caller may repeat the call.
@@ -272,8 +279,9 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         limit: Duration,
     ) -> impl Future<Output = Result<Option<Claim>, Failure>> + Send;
 
-    /// Returns a page of records in the order of their names (C19). Only the last page is shorter than the query's limit. Needs no
-    /// session. A store without records keeps this default, and those of the next two calls.
+    /// Returns a page of records in the order of their names (C19). Only the last page is shorter than the
+    /// query's limit. Needs no session. A store without records keeps this default, and those of the next two
+    /// calls.
     ///
     /// # Errors
     /// A [`Failure`].
@@ -286,8 +294,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         core::future::ready(Ok(unsupported()))
     }
 
-    /// Replaces a record, and returns its new version. Returns `None` and changes nothing if the record has another version than the
-    /// write names. Needs no session.
+    /// Replaces a record, and returns its new version. Returns `None` and changes nothing if the record has
+    /// another version than the write names. Needs no session.
     ///
     /// # Errors
     /// A [`Failure`]. If its effect is unknown, read the record again.
@@ -300,7 +308,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         core::future::ready(Ok(unsupported()))
     }
 
-    /// Like [`claim`](Self::claim), unless the record has another version than the claim names. Then it returns `None`, and claims nothing.
+    /// Like [`claim`](Self::claim), unless the record has another version than the claim names. Then it
+    /// returns `None`, and claims nothing.
     ///
     /// # Errors
     /// As for [`claim`](Self::claim).
@@ -314,8 +323,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         core::future::ready(Ok(unsupported()))
     }
 
-    /// Measures the store, and looks for settings that weaken its promises. If it cannot find something out, it
-    /// reports that too. It leaves no trace on the store.
+    /// Measures the store, and looks for settings that weaken its promises. If it cannot find something out,
+    /// it reports that too. It leaves no trace on the store.
     fn examine(&self, limit: Duration) -> impl Future<Output = Examination> + Send;
 
     /// The store's tables; `None` if it needs none.
@@ -332,7 +341,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         core::future::ready(Ok(SchemaState::NotNeeded))
     }
 
-    /// Checks whether this user can use the optional parts of a schema that is [present](SchemaState::Present). Changes nothing.
+    /// Checks whether this user can use the optional parts of a schema that is
+    /// [present](SchemaState::Present). Changes nothing.
     ///
     /// # Errors
     /// A [`Failure`].
@@ -355,11 +365,12 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
 
     /// Returns which store this is (C16). Needs no session. A backend without identities keeps this default.
     ///
-    /// With `new`, the call creates a missing store as [`open`](Self::open) does, and gives this identity to a store that has
-    /// none. Without it, the call changes nothing.
+    /// With `new`, the call creates a missing store as [`open`](Self::open) does, and gives this identity to
+    /// a store that has none. Without it, the call changes nothing.
     ///
     /// # Errors
-    /// A [`Failure`]. If its effect is unknown, the store may have the new identity. Then repeat the call with the same `new`.
+    /// A [`Failure`]. If its effect is unknown, the store may have the new identity. Then repeat the call
+    /// with the same `new`.
     fn identify(
         &self,
         new: Option<StoreId>,
@@ -369,9 +380,9 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         core::future::ready(Ok(Identity::default()))
     }
 
-    /// Reports releases until the caller drops the future. It returns only if it cannot continue. Then the caller
-    /// starts it again, and may have missed releases. Called only if the backend claims [`Capabilities::broadcast`] or
-    /// [`Profile::polls_awaited`].
+    /// Reports releases until the caller drops the future. It returns only if it cannot continue. Then the
+    /// caller starts it again, and may have missed releases. Called only if the backend claims
+    /// [`Capabilities::broadcast`] or [`Profile::polls_awaited`].
     fn watch(&self, sink: HintSink) -> impl Future<Output = Failure> + Send;
 }
 

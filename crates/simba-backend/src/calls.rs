@@ -1,8 +1,11 @@
-//! The one list of the contract's calls, from which [`DynBackend`](crate::DynBackend) and all wrappers are generated.
+//! The one list of the contract's calls, from which [`DynBackend`](crate::DynBackend) and all wrappers are
+//! generated.
 //!
-//! A new call is a method of [`Backend`](crate::Backend) and a line here. A new option is a field of [`Profile`](crate::Profile).
+//! A new call is a method of [`Backend`](crate::Backend) and a line here. A new option is a field of
+//! [`Profile`](crate::Profile).
 
-/// Passes the calls to a macro. Each has a last argument `limit`, and may fail. `= ..` is its default in `DynBackend`.
+/// Passes the calls to a macro. Each has a last argument `limit`, and may fail. `= ..` is its default in
+/// `DynBackend`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! with_calls {
@@ -42,7 +45,8 @@ macro_rules! with_calls {
     };
 }
 
-/// Implements the methods that need no call to the store, by those of another backend, which implements `$contract`.
+/// Implements the methods that need no call to the store, by those of another backend, which implements
+/// `$contract`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! forward_properties {
@@ -60,11 +64,11 @@ macro_rules! forward_properties {
     )*};
 }
 
-/// Implements all of [`Backend`](crate::Backend) except `examine` and `watch` for a wrapper around another backend, so that it
-/// cannot omit a call that a later version adds.
+/// Implements all of [`Backend`](crate::Backend) except `examine` and `watch` for a wrapper around another
+/// backend, so that it cannot omit a call that a later version adds.
 ///
-/// The wrapper needs two methods. `inner` returns the backend. `around` makes a call: it gets the limit, and a function of a backend
-/// and a limit, which it may call any number of times.
+/// The wrapper needs two methods. `inner` returns the backend. `around` makes a call: it gets the limit, and
+/// a function of a backend and a limit, which it may call any number of times.
 ///
 /// ```
 /// use simba_backend::{Backend, Examination, Failure, HintSink};

@@ -1,5 +1,5 @@
-//! What a store can do beyond the contract's core. The conformance suite tests the capabilities that a backend
-//! claims, and lists the cases that it leaves out.
+//! What a store can do beyond the contract's core. The conformance suite tests the capabilities that a
+//! backend claims, and lists the cases that it leaves out.
 
 use core::time::Duration;
 
@@ -17,11 +17,13 @@ pub struct Capabilities {
     pub broadcast: bool,
     /// Each new token is the last one plus one.
     pub consecutive_tokens: bool,
-    /// A change of a lease record that bypasses this contract, such as a manual edit, raises the owner's [`Version`](crate::Version) too.
+    /// A change of a lease record that bypasses this contract, such as a manual edit, raises the owner's
+    /// [`Version`](crate::Version) too.
     pub sees_foreign_changes: bool,
 }
 
-/// All that a store can do, and its limits. Later versions add fields, with defaults that suit every existing store.
+/// All that a store can do, and its limits. Later versions add fields, with defaults that suit every existing
+/// store.
 ///
 /// ```
 /// let mut profile = simba_backend::Profile::default();
@@ -35,23 +37,26 @@ pub struct Profile {
     pub capabilities: Capabilities,
     /// The store keeps queues (C17). This may change when a connection finds that the store was upgraded.
     pub keeps_queues: bool,
-    /// The size from which a batch does not wait for the call before it. With `None` every batch waits, and grows meanwhile.
+    /// The size from which a batch does not wait for the call before it. With `None` every batch waits, and
+    /// grows meanwhile.
     pub overlaps_from: Option<usize>,
     /// The store can [raise tokens](crate::Backend::raise_token) (C15).
     pub raises_tokens: bool,
-    /// The most leases in one acquire or release. With `None` it is 10,000. Below that limit, batch sizes follow the measured latency.
+    /// The most leases in one acquire or release. With `None` it is 10,000. Below that limit, batch sizes
+    /// follow the measured latency.
     pub max_batch: Option<usize>,
-    /// The least time from a refused or failed attempt to the next one for that lease, unless the store sends a notification. Set it if
-    /// requests cost money or are rate-limited.
+    /// The least time from a refused or failed attempt to the next one for that lease, unless the store sends
+    /// a notification. Set it if requests cost money or are rate-limited.
     pub min_poll_interval: Duration,
     /// Who measures the lease duration (C1).
     pub expiry: Expiry,
     /// The store keeps [keyed locks](crate::LeaseName::keyed) (C18).
     pub keyed_locks: bool,
-    /// The backend sends a call without waiting for the replies to earlier ones, and keeps the order of the calls for one name. Acquires
-    /// and releases then wait for a batch only while the store falls behind.
+    /// The backend sends a call without waiting for the replies to earlier ones, and keeps the order of the
+    /// calls for one name. Acquires and releases then wait for a batch only while the store falls behind.
     pub pipelines: bool,
-    /// Concurrent releases of keyed locks would conflict, so they wait for a batch although the backend pipelines.
+    /// Concurrent releases of keyed locks would conflict, so they wait for a batch although the backend
+    /// pipelines.
     pub batches_key_releases: bool,
     /// The store announces no releases, but [`Backend::watch`] polls the leases for which this client waits.
     pub polls_awaited: bool,

@@ -1,4 +1,5 @@
-//! The types of this crate in JSON and other formats, with the words of `simba status --json`. Only with the feature `serde`.
+//! The types of this crate in JSON and other formats, with the words of `simba status --json`. Only with the
+//! feature `serde`.
 //!
 //! Tokens and session ids are text, since many readers round numbers above 2^53.
 

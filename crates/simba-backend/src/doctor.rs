@@ -20,7 +20,8 @@ pub enum Level {
 /// ```
 /// use simba_backend::{Finding, Level};
 ///
-/// let finding = Finding::new(Level::Warn, "the server may evict keys", "set maxmemory-policy to noeviction");
+/// let finding =
+///     Finding::new(Level::Warn, "the server may evict keys", "set maxmemory-policy to noeviction");
 /// assert!(finding.level > Level::Note);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]

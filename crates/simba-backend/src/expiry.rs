@@ -11,17 +11,20 @@ pub enum Expiry {
     /// The server, by its own clock. A crashed owner's lease becomes free by itself.
     #[default]
     Server,
-    /// Each candidate, by its own clock: it takes a lease after it has seen no renewal for a whole lease duration.
+    /// Each candidate, by its own clock: it takes a lease after it has seen no renewal for a whole lease
+    /// duration.
     ///
-    /// A refusal has no [`Held::remaining`] while the owner looks alive. A list of leases judges owners by timestamps, which prove
-    /// nothing.
+    /// A refusal has no [`Held::remaining`] while the owner looks alive. A list of leases judges owners by
+    /// timestamps, which prove nothing.
     Observed,
 }
 
 impl Expiry {
-    /// How long a caller that tries only once must wait before it tries again; `None` if the refusal is final.
+    /// How long a caller that tries only once must wait before it tries again; `None` if the refusal is
+    /// final.
     ///
-    /// With observed expiry a crashed owner would keep its lease forever if every caller left after one refusal.
+    /// With observed expiry a crashed owner would keep its lease forever if every caller left after one
+    /// refusal.
     ///
     /// ```
     /// use core::time::Duration;

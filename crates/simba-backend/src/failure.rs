@@ -23,8 +23,8 @@ pub enum FailureKind {
     Busy,
     /// The store refuses: a missing right, a wrong password, a read-only file or replica.
     Denied,
-    /// The store does not fit: the schema is missing or of another version, a file is damaged, or a setting makes
-    /// leases unsafe.
+    /// The store does not fit: the schema is missing or of another version, a file is damaged, or a setting
+    /// makes leases unsafe.
     Unsuitable,
 }
 

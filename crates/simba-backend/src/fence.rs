@@ -9,8 +9,8 @@ use core::fmt;
 pub enum Written {
     /// The resource has done the write and recorded the token.
     Accepted,
-    /// A later term has already written, so the resource changed nothing. The caller no longer owns the lease and
-    /// must stop.
+    /// A later term has already written, so the resource changed nothing. The caller no longer owns the lease
+    /// and must stop.
     Stale {
         /// The highest token that the resource has accepted.
         highest: FencingToken,

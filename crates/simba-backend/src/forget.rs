@@ -4,7 +4,8 @@ use core::time::Duration;
 
 use crate::{InspectQuery, LeaseName};
 
-/// Which last tokens to forget, one page of names at a time; see [`Backend::forget_tokens`](crate::Backend::forget_tokens).
+/// Which last tokens to forget, one page of names at a time; see
+/// [`Backend::forget_tokens`](crate::Backend::forget_tokens).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForgetQuery {
     /// The names to look at, in their order.

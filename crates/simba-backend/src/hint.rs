@@ -20,8 +20,8 @@ pub struct Turn {
     pub session: SessionId,
     /// The lease.
     pub name: LeaseName,
-    /// Zero if it is this session's turn. Otherwise it is the turn of the one before it, which may be paused or gone: this session
-    /// tries after that time, unless it is called before.
+    /// Zero if it is this session's turn. Otherwise it is the turn of the one before it, which may be paused
+    /// or gone: this session tries after that time, unless it is called before.
     pub after: Duration,
 }
 

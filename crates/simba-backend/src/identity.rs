@@ -1,11 +1,11 @@
 //! Which store this is.
 //!
-//! Two processes may use two stores where people believe in one: a file on each host, another schema in the search path, a
-//! server that lost its disk, two clusters in one URL. Then both own the same lease, and no other call of the contract can
-//! show it. So each store has an identity, which is made with it.
+//! Two processes may use two stores where people believe in one: a file on each host, another schema in the
+//! search path, a server that lost its disk, two clusters in one URL. Then both own the same lease, and no
+//! other call of the contract can show it. So each store has an identity, which is made with it.
 //!
-//! The writer of an identity chooses it, so it recognises its own after a lost reply. A crash after the write leaves a store
-//! with an identity whose birth nobody has reported.
+//! The writer of an identity chooses it, so it recognises its own after a lost reply. A crash after the write
+//! leaves a store with an identity whose birth nobody has reported.
 
 use alloc::{format, string::String};
 use core::{fmt, str::FromStr};
@@ -72,8 +72,8 @@ impl FromStr for StoreId {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Identity {
-    /// Where the store is, for operators: its servers, and its place on them. It never contains a secret. It is empty if the backend has no
-    /// identities.
+    /// Where the store is, for operators: its servers, and its place on them. It never contains a secret. It
+    /// is empty if the backend has no identities.
     pub place: String,
     /// The identity, and how the store got it.
     pub state: IdentityState,
@@ -95,7 +95,8 @@ impl Identity {
     /// Whether a client may use this store, if `wanted` is the only one that its user allows.
     ///
     /// # Errors
-    /// [`FailureKind::Unsuitable`] if the servers of the URL are different stores, or if this is not the wanted one.
+    /// [`FailureKind::Unsuitable`] if the servers of the URL are different stores, or if this is not the
+    /// wanted one.
     pub fn check(&self, wanted: Option<StoreId>) -> Result<(), Failure> {
         let place = if self.place.is_empty() { "this kind of store" } else { &self.place };
         let text = match (&self.state, wanted) {
@@ -162,8 +163,8 @@ impl IdentityState {
         }
     }
 
-    /// The state of a store whose identity was read after the caller offered `new`. `was_empty` says whether the store had no
-    /// lease.
+    /// The state of a store whose identity was read after the caller offered `new`. `was_empty` says whether
+    /// the store had no lease.
     ///
     /// ```
     /// use simba_backend::{IdentityState, StoreId};

@@ -1,7 +1,8 @@
 //! The reserved names of keyed locks (C18).
 //!
-//! `~FAMILY=KEY` is a lock, and `~FAMILY` is the record of its family. [`LeaseName::new`] accepts neither, so neither users nor older
-//! versions can name them. Both sort after all other names, and are no longer than those.
+//! `~FAMILY=KEY` is a lock, and `~FAMILY` is the record of its family. [`LeaseName::new`] accepts neither, so
+//! neither users nor older versions can name them. Both sort after all other names, and are no longer than
+//! those.
 
 use core::str;
 
@@ -26,8 +27,8 @@ impl LeaseName {
     /// The longest key, in bytes.
     pub const MAX_KEY: usize = 4_096;
 
-    /// The name of a keyed lock. Bytes other than `A-Z a-z 0-9 . _ : - @ +` are percent-encoded. If the name would be too long, `#`
-    /// and the key's `sha256` replace the key.
+    /// The name of a keyed lock. Bytes other than `A-Z a-z 0-9 . _ : - @ +` are percent-encoded. If the name
+    /// would be too long, `#` and the key's `sha256` replace the key.
     ///
     /// ```
     /// use simba_backend::LeaseName;
@@ -75,12 +76,14 @@ impl LeaseName {
     /// The name of a family's record.
     ///
     /// # Errors
-    /// [`NameError`] unless the family is a lease name of at most [`MAX_FAMILY`](Self::MAX_FAMILY) characters.
+    /// [`NameError`] unless the family is a lease name of at most [`MAX_FAMILY`](Self::MAX_FAMILY)
+    /// characters.
     pub fn of_family(family: &str) -> Result<Self, NameError> {
         check(family, NameKind::Family).map(|()| Self([Self::KEYED, family].concat().into()))
     }
 
-    /// Parses a name that a store has returned. Unlike [`new`](Self::new) it accepts those of keyed locks and families.
+    /// Parses a name that a store has returned. Unlike [`new`](Self::new) it accepts those of keyed locks and
+    /// families.
     ///
     /// # Errors
     /// As for [`new`](Self::new).

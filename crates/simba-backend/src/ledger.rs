@@ -16,7 +16,8 @@ use core::fmt;
 pub struct PlannedInstant(u64);
 
 impl PlannedInstant {
-    /// The last one: the end of the year 9999. Numbers in the scripts of some stores are exact only up to 2^53.
+    /// The last one: the end of the year 9999. Numbers in the scripts of some stores are exact only up to
+    /// 2^53.
     pub const MAX: Self = Self(253_402_300_799_999);
 
     /// Creates a scheduled time from its milliseconds, up to [`MAX`](Self::MAX).
@@ -62,8 +63,8 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// Whether a new claim of `planned` by the term `token` may replace this record. The rule is the same on every
-    /// store. The caller has checked that the term owns the lease.
+    /// Whether a new claim of `planned` by the term `token` may replace this record. The rule is the same on
+    /// every store. The caller has checked that the term owns the lease.
     ///
     /// ```
     /// use simba_backend::{Claim, FencingToken, PlannedInstant, Repeat};

@@ -12,7 +12,8 @@ pub struct LeaseQuery {
     pub names: InspectQuery,
     /// The only lease that the caller needs. A store for which a listing is expensive may read just that one.
     pub only: Option<LeaseName>,
-    /// Whether the store observes expiring leases as a candidate does, and frees them once that has proved their expiry.
+    /// Whether the store observes expiring leases as a candidate does, and frees them once that has proved
+    /// their expiry.
     pub confirms: bool,
 }
 
@@ -37,8 +38,9 @@ impl LeaseQuery {
 pub struct Listing {
     /// All of them. An expiring lease has no owner here.
     pub leases: Vec<LeaseRecord>,
-    /// The expiring leases again, each with its last owner. That owner seems to have stopped renewing, but no candidate has
-    /// [observed](crate::Expiry::Observed) it for a whole lease duration. So it may still work, and the next owner must wait.
+    /// The expiring leases again, each with its last owner. That owner seems to have stopped renewing, but no
+    /// candidate has [observed](crate::Expiry::Observed) it for a whole lease duration. So it may still work,
+    /// and the next owner must wait.
     pub expiring: Vec<LeaseRecord>,
     /// Whether more follow.
     pub more: bool,

@@ -8,8 +8,8 @@ pub const MAX_NAME: usize = 128;
 
 /// The name of a lease: 1 to 128 characters of `[A-Za-z0-9._:-]`, other than `.` and `..`.
 ///
-/// The same characters are allowed on every store, so a name fits into a key, a path and a column. Two names are the
-/// same lease exactly if their bytes are equal.
+/// The same characters are allowed on every store, so a name fits into a key, a path and a column. Two names
+/// are the same lease exactly if their bytes are equal.
 ///
 /// ```
 /// use simba_backend::LeaseName;
@@ -41,8 +41,8 @@ impl LeaseName {
 
 /// A prefix that separates the leases of several environments in a shared store.
 ///
-/// It has the same characters as a [`LeaseName`]. The store writes `namespace/name`. No name contains `/`, so two
-/// namespaces never overlap.
+/// It has the same characters as a [`LeaseName`]. The store writes `namespace/name`. No name contains `/`, so
+/// two namespaces never overlap.
 ///
 /// ```
 /// use simba_backend::Namespace;
@@ -94,8 +94,8 @@ impl NodeLabel {
         check(text, NameKind::Node).map(|()| Self(text.into()))
     }
 
-    /// Creates a label from any text, for example the name of a host. Other characters become `-`, a long text is
-    /// cut, and an empty one becomes `node`.
+    /// Creates a label from any text, for example the name of a host. Other characters become `-`, a long
+    /// text is cut, and an empty one becomes `node`.
     #[must_use]
     pub fn sanitized(text: &str) -> Self {
         let label: String = text

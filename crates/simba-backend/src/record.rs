@@ -1,7 +1,8 @@
 //! Records: small versioned texts beside a lease (C19).
 //!
-//! A store only compares and sets a version. [`RecordWrite::new`] checks the writer's token against the record that it replaces, and the
-//! version makes that check atomic with the write. So a store needs nothing but conditional writes.
+//! A store only compares and sets a version. [`RecordWrite::new`] checks the writer's token against the
+//! record that it replaces, and the version makes that check atomic with the write. So a store needs nothing
+//! but conditional writes.
 
 use alloc::{format, string::String};
 use core::fmt;
@@ -87,7 +88,8 @@ impl Record {
         Self { name, version, token, text }
     }
 
-    /// Creates a record from a [packed](RecordWrite::packed) value. Returns `None` if the value has another format.
+    /// Creates a record from a [packed](RecordWrite::packed) value. Returns `None` if the value has another
+    /// format.
     #[must_use]
     pub fn unpack(name: LeaseName, version: RecordVersion, packed: &str) -> Option<Self> {
         let (token, text) = packed.split_once(' ')?;
@@ -124,7 +126,8 @@ impl RecordQuery {
         Self { kind, names, only: Some(name.clone()) }
     }
 
-    /// The only record that the caller needs. A store for which a listing is expensive may read just that one.
+    /// The only record that the caller needs. A store for which a listing is expensive may read just that
+    /// one.
     #[must_use]
     pub const fn only(&self) -> Option<&LeaseName> {
         self.only.as_ref()
@@ -148,11 +151,12 @@ pub struct RecordWrite {
 }
 
 impl RecordWrite {
-    /// Prepares a write that replaces the record `replaced`, or creates one. `writer` is the token of the writer's term, or `None` for an
-    /// operator.
+    /// Prepares a write that replaces the record `replaced`, or creates one. `writer` is the token of the
+    /// writer's term, or `None` for an operator.
     ///
     /// ```
-    /// use simba_backend::{FencingToken, LeaseName, Record, RecordError, RecordKind, RecordVersion, RecordWrite};
+    /// use simba_backend::{FencingToken, LeaseName};
+    /// use simba_backend::{Record, RecordError, RecordKind, RecordVersion, RecordWrite};
     ///
     /// let (kind, name) = (RecordKind::new("offset"), LeaseName::new("import")?);
     /// let (earlier, later) = (FencingToken::FIRST, FencingToken::new(2).ok_or("no token")?);
@@ -251,7 +255,8 @@ impl GuardedClaim {
 
 /// The store keeps no records, or this user may not use them. Nothing has changed.
 ///
-/// This is a reply, not a [`Failure`](crate::Failure): a schedule runs without records, but must not ignore a pause because a call failed.
+/// This is a reply, not a [`Failure`](crate::Failure): a schedule runs without records, but must not ignore a
+/// pause because a call failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoRecords {
     /// What is missing, and what to do.

@@ -6,8 +6,9 @@ use core::time::Duration;
 
 /// How often the leases of a session have changed.
 ///
-/// It starts at zero. Each lease that the session gains or loses raises it by one, in the same atomic step. Equal
-/// versions of a session mean equal sets of leases. So a keep-alive needs no list to show that nothing has changed.
+/// It starts at zero. Each lease that the session gains or loses raises it by one, in the same atomic step.
+/// Equal versions of a session mean equal sets of leases. So a keep-alive needs no list to show that nothing
+/// has changed.
 ///
 /// ```
 /// use simba_backend::Version;
@@ -42,8 +43,8 @@ pub struct Opened {
     pub session: SessionId,
     /// How long the session lives after each keep-alive. It may be less than requested.
     pub granted: Duration,
-    /// How long the session lives, counted from some instant within this call. The store measures it and rounds it
-    /// down.
+    /// How long the session lives, counted from some instant within this call. The store measures it and
+    /// rounds it down.
     pub remaining: Duration,
 }
 
@@ -52,7 +53,8 @@ pub struct Opened {
 pub enum KeepAlive {
     /// The session lives on.
     Alive {
-        /// How long it lives, counted from some instant within this call. The store measures it and rounds it down.
+        /// How long it lives, counted from some instant within this call. The store measures it and rounds it
+        /// down.
         remaining: Duration,
         /// Its leases, as of the instant of the renewal.
         owned: Owned,
@@ -124,7 +126,8 @@ pub struct Released {
 pub enum Forced {
     /// The lease is free now.
     Freed {
-        /// The record's new token, one above the given one. No term has it. A keyed lock has no record any more.
+        /// The record's new token, one above the given one. No term has it. A keyed lock has no record any
+        /// more.
         token: FencingToken,
     },
     /// Another term owns the lease. Nothing has changed.
@@ -158,7 +161,8 @@ pub struct Inspection {
 
 /// A lease, for operators.
 ///
-/// With the feature `serde` it has the form of `simba status --json`: its token is text, and its times are whole milliseconds.
+/// With the feature `serde` it has the form of `simba status --json`: its token is text, and its times are
+/// whole milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(into = "crate::data::LeaseForm", try_from = "crate::data::LeaseForm"))]

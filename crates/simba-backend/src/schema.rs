@@ -11,7 +11,8 @@ pub struct Schema {
     pub version: u32,
     /// The statements that create the tables. They run unchanged in the store's own command-line client.
     pub sql: String,
-    /// The statements that grant a user exactly the privileges that leases need; `None` on a store without users.
+    /// The statements that grant a user exactly the privileges that leases need; `None` on a store without
+    /// users.
     pub grants: Option<String>,
 }
 

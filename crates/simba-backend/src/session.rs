@@ -6,7 +6,8 @@ use core::{fmt, str::FromStr};
 
 /// The id of a session. No other session ever gets it, and a session that has ended never returns.
 ///
-/// It is a random number of 128 bits on SQL, Redis and memory, and the server's own number on `ZooKeeper` and etcd.
+/// It is a random number of 128 bits on SQL, Redis and memory, and the server's own number on `ZooKeeper` and
+/// etcd.
 ///
 /// ```
 /// use simba_backend::SessionId;

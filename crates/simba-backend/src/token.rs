@@ -4,9 +4,9 @@ use core::{fmt, num::NonZeroU64, str::FromStr};
 
 /// A fencing token: constant within a term, and higher in each later term of the name.
 ///
-/// Pass it to the protected resource with every write. The resource refuses a write whose token is below the highest
-/// one that it has accepted. The text form is decimal. Keep it as text in JSON and scripts, which round numbers above
-/// 2^53.
+/// Pass it to the protected resource with every write. The resource refuses a write whose token is below the
+/// highest one that it has accepted. The text form is decimal. Keep it as text in JSON and scripts, which
+/// round numbers above 2^53.
 ///
 /// Tokens lie between 1 and `i64::MAX`, so that every store can keep them in a signed column.
 ///

@@ -6,10 +6,11 @@ use crate::{BoxFuture, Failure, LeaseName};
 
 /// Admits one client at a time for each name, in the order in which they came.
 ///
-/// A turnstile grants no lease, and the store judges an acquire without looking at it. Like a [hint](crate::Hint), it only changes when a
-/// client tries.
+/// A turnstile grants no lease, and the store judges an acquire without looking at it. Like a
+/// [hint](crate::Hint), it only changes when a client tries.
 pub trait Turnstile: fmt::Debug + Send + Sync + 'static {
-    /// Waits until the earlier clients have left. Returns `None` if that takes longer than `wait`, or if this client cannot wait now.
+    /// Waits until the earlier clients have left. Returns `None` if that takes longer than `wait`, or if this
+    /// client cannot wait now.
     ///
     /// # Errors
     /// A [`Failure`] if the store refuses the call or does not reply.

@@ -1,7 +1,7 @@
 //! The text of a store's URL, as people paste it.
 //!
-//! A file from Windows, a secret of Kubernetes or a text processor adds characters that nobody sees. With them a URL can name another
-//! store, and then a lease has two owners.
+//! A file from Windows, a secret of Kubernetes or a text processor adds characters that nobody sees. With
+//! them a URL can name another store, and then a lease has two owners.
 
 use core::fmt;
 

@@ -32,7 +32,8 @@ pub struct Bucket {
     config: BucketConfig,
     clients: Clients,
     http: Http,
-    /// For the directories that were listed whole: each object as it was last read. While its ETag stays, a listing need not read it.
+    /// For the directories that were listed whole: each object as it was last read. While its ETag stays, a
+    /// listing need not read it.
     listed: Mutex<BTreeMap<String, Option<Object>>>,
 }
 
@@ -48,7 +49,8 @@ fn revision(e_tag: Option<&str>, version: Option<&str>) -> Revision {
     Revision::new(format!("{}\n{}", e_tag.unwrap_or_default(), version.unwrap_or_default()))
 }
 
-/// The permissions for a KMS key appear only if one is named, because other servers than Amazon's refuse them.
+/// The permissions for a KMS key appear only if one is named, because other servers than Amazon's refuse
+/// them.
 fn policy(key: Option<&String>) -> String {
     let statement = |key: &String| {
         let arn = if key.starts_with("arn:") { key.clone() } else { format!("arn:aws:kms:*:*:key/{key}") };
@@ -59,7 +61,8 @@ fn policy(key: Option<&String>) -> String {
 }
 
 impl Bucket {
-    /// Creates the store, without a request. It reads the environment and the cloud's files of credentials now.
+    /// Creates the store, without a request. It reads the environment and the cloud's files of credentials
+    /// now.
     ///
     /// # Errors
     /// Those settings are incomplete or malformed.

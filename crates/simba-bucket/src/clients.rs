@@ -1,4 +1,5 @@
-//! A client for each set of credentials. `object_store` alone fetches them in the middle of a request, and fails it if the fetch fails.
+//! A client for each set of credentials. `object_store` alone fetches them in the middle of a request, and
+//! fails it if the fetch fails.
 
 use std::{
     fmt::Debug,
@@ -34,7 +35,8 @@ impl<C: Debug + Send + Sync> CredentialProvider for Fixed<C> {
     }
 }
 
-/// `find` reads the files of credentials, at first and after each refusal. `build` keeps the endpoint, whatever they say by then.
+/// `find` reads the files of credentials, at first and after each refusal. `build` keeps the endpoint,
+/// whatever they say by then.
 pub(crate) fn refreshed<C: Debug + Send + Sync + 'static, S: Client>(
     http: Http,
     is_anonymous: bool,

@@ -59,7 +59,8 @@ pub(crate) fn open(config: &BucketConfig, env: &Settings) -> Result<(Clients, Ht
     }
 }
 
-/// The bucket's own URL works as an endpoint, but leads to other objects. It is not refused, because leases may be stored there.
+/// The bucket's own URL works as an endpoint, but leads to other objects. It is not refused, because leases
+/// may be stored there.
 fn warn_of_bucket_in(server: &Url, config: &BucketConfig) {
     static ONCE: Once = Once::new();
     let host = server.domain().and_then(|host| host.strip_prefix(&config.bucket)?.strip_prefix('.'));

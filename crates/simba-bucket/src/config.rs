@@ -1,4 +1,5 @@
-//! The URL: `s3://[KEY:SECRET@]BUCKET[/PREFIX][?endpoint=URL&region=NAME&ca=FILE]`, and the same with `gs` and `az`.
+//! The URL: `s3://[KEY:SECRET@]BUCKET[/PREFIX][?endpoint=URL&region=NAME&ca=FILE]`, and the same with `gs`
+//! and `az`.
 
 use std::{fmt, path::PathBuf};
 

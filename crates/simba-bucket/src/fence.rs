@@ -1,7 +1,8 @@
 //! A fenced writer: it replaces an object of your own, and refuses stale owners.
 //!
-//! The object's first line is the highest accepted token, and your value follows. The token cannot be metadata: an ETag covers only the
-//! content, so a stale write would pass after a later term had written the same value.
+//! The object's first line is the highest accepted token, and your value follows. The token cannot be
+//! metadata: an ETag covers only the content, so a stale write would pass after a later term had written the
+//! same value.
 //!
 //! ```no_run
 //! # async fn example(token: simba_backend::FencingToken) -> Result<(), Box<dyn std::error::Error>> {
@@ -9,14 +10,16 @@
 //!
 //! let bucket = Bucket::new(BucketConfig::from_url("s3://reports")?)?;
 //! let limit = std::time::Duration::from_secs(5);
-//! if let fence::Written::Stale { highest } = fence::write(&bucket, "ledger/eu", token, b"batch 42", limit).await? {
+//! let written = fence::write(&bucket, "ledger/eu", token, b"batch 42", limit).await?;
+//! if let fence::Written::Stale { highest } = written {
 //!     eprintln!("term {highest} has taken over");
 //! }
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! Any other client can do the same: read the object, stop if its token is above yours, and write on condition of the version that you read.
+//! Any other client can do the same: read the object, stop if its token is above yours, and write on
+//! condition of the version that you read.
 
 use std::time::Duration;
 
@@ -35,8 +38,8 @@ const FIRST_LINE: u64 = 20;
 /// Writes the object `key`, without the store's own prefix, if `token` is at least the highest accepted one.
 ///
 /// # Errors
-/// A [`Failure`] leaves open whether the object was written, and proves nothing about the token. The call also fails if the object does
-/// not begin with a token, because another program has written it.
+/// A [`Failure`] leaves open whether the object was written, and proves nothing about the token. The call
+/// also fails if the object does not begin with a token, because another program has written it.
 ///
 /// # Cancel safety
 /// A dropped call may have written the object or not. A retry under the same token is harmless.

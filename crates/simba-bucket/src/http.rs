@@ -1,4 +1,5 @@
-//! The HTTP client under `object_store`. It uses Simba's TLS, notes the server's clock, and says what a failure proves.
+//! The HTTP client under `object_store`. It uses Simba's TLS, notes the server's clock, and says what a
+//! failure proves.
 
 use std::{
     error::Error,
@@ -28,7 +29,8 @@ use crate::{
     response::{self, Asked, element},
 };
 
-/// Outside a cloud nothing answers at its metadata address, and the user should learn soon that credentials are missing.
+/// Outside a cloud nothing answers at its metadata address, and the user should learn soon that credentials
+/// are missing.
 const METADATA_LIMIT: Duration = Duration::from_secs(1);
 
 const NO_CREDENTIALS: &str = "found no credentials; set them as for the cloud's own command-line tool";
@@ -67,7 +69,8 @@ enum Peer {
 #[derive(Debug)]
 struct Shared {
     place: String,
-    /// The endpoint is on this host. Then no request leaves it, so a test or an emulator never asks a cloud for credentials.
+    /// The endpoint is on this host. Then no request leaves it, so a test or an emulator never asks a cloud
+    /// for credentials.
     is_local: bool,
     has_metadata: bool,
     tls: Tls,
@@ -225,7 +228,8 @@ impl Http {
         let mut received = request.send().await.map_err(broken)?;
         let (status, headers) = (received.status(), std::mem::take(received.headers_mut()));
         let body = received.bytes().await.map_err(broken)?;
-        // MinIO closes the connection after a refused write, without saying so. The next write on it would have an unknown outcome.
+        // MinIO closes the connection after a refused write, without saying so. The next write on it would
+        // have an unknown outcome.
         if status.is_success() || asked != Asked::Write {
             self.pool().idle.push((kind, client));
         }
@@ -245,7 +249,8 @@ impl Http {
         Ok(response)
     }
 
-    /// A cloud's token service may refuse for good. A service on this machine may not know a new pod's role yet.
+    /// A cloud's token service may refuse for good. A service on this machine may not know a new pod's role
+    /// yet.
     fn no_credentials(&self, route: Route, status: StatusCode, body: &str) -> Failure {
         let why = format!("{status} {}", element(body, "Message"));
         let kind = if route == Route::Internet {

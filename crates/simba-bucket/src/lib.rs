@@ -1,4 +1,5 @@
-//! Simba's leases in a bucket of S3, Google Cloud Storage or Azure. `simba-observed` has the protocol; this crate stores its objects.
+//! Simba's leases in a bucket of S3, Google Cloud Storage or Azure. `simba-observed` has the protocol; this
+//! crate stores its objects.
 //!
 //! ```no_run
 //! use simba_bucket::{Bucket, BucketBackend, BucketConfig};

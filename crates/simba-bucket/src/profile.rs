@@ -11,7 +11,8 @@ use simba_store::read_file;
 /// Environment variables, or the lines of a profile.
 pub(crate) type Settings = BTreeMap<String, String>;
 
-/// The settings of the profile that `AWS_PROFILE` names, or of the default one. Those of one service are named like `s3.endpoint_url`.
+/// The settings of the profile that `AWS_PROFILE` names, or of the default one. Those of one service are
+/// named like `s3.endpoint_url`.
 pub(crate) fn read(env: &Settings) -> Result<Settings, String> {
     let name: &str = env.get("AWS_PROFILE").map_or("default", String::as_str);
     let config: String = file(env, "AWS_CONFIG_FILE", "config")?;

@@ -1,4 +1,5 @@
-//! The conformance suite on a real MinIO. The cases share it, so none restarts or freezes it; the chaos test does that.
+//! The conformance suite on a real MinIO. The cases share it, so none restarts or freezes it; the chaos test
+//! does that.
 
 mod support;
 

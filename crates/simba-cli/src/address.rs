@@ -6,7 +6,8 @@ use std::{
     str::FromStr,
 };
 
-/// An address to listen on: `127.0.0.1:7462`, `[::]:7462`, `localhost:7462`, or the port alone for this host only.
+/// An address to listen on: `127.0.0.1:7462`, `[::]:7462`, `localhost:7462`, or the port alone for this host
+/// only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Address(pub(crate) SocketAddr);
 

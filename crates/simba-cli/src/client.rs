@@ -24,7 +24,8 @@ const CLOSE_WITHOUT_SESSION: Duration = Duration::from_millis(200);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Patience {
     AtMost(Duration),
-    /// For `run --wait`: beyond the usual time only for servers that this host can find. They may be asleep, or restarting.
+    /// For `run --wait`: beyond the usual time only for servers that this host can find. They may be asleep,
+    /// or restarting.
     Waiting(Duration),
     /// For services: after a power cut they may start before their store.
     Endless,
@@ -85,7 +86,8 @@ pub(crate) async fn connect(
     match connected {
         Ok(()) => Ok(client),
         Err(exit) => {
-            // A close waits up to a renew interval for a pending login. A session from that holds no lease, and expires.
+            // A close waits up to a renew interval for a pending login. A session from that holds no lease,
+            // and expires.
             tokio::time::timeout(CLOSE_WITHOUT_SESSION, client.close()).await.ok();
             Err(exit)
         }
@@ -118,8 +120,8 @@ async fn session(client: &Simba, settings: &Settings, patience: Patience) -> Res
                     if !std::mem::replace(&mut reported, true) {
                         let text = format!("waiting for the store: {}", Exit::from(error).message);
                         sd_notify::trouble(Some(&text));
-                        // It stands by, as in a later outage. A service manager that gave up on it now would be the reason why no
-                        // host works when the store is back.
+                        // It stands by, as in a later outage. A service manager that gave up on it now would
+                        // be the reason why no host works when the store is back.
                         sd_notify::ready("waiting");
                         log::warn(text);
                     }

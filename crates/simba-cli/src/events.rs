@@ -1,4 +1,5 @@
-//! Which events of the client become messages, and how often. Most texts are those of the web UI's [journal](Note::from_event).
+//! Which events of the client become messages, and how often. Most texts are those of the web UI's
+//! [journal](Note::from_event).
 
 use std::{
     collections::HashMap,
@@ -46,7 +47,8 @@ pub(crate) const REPORTED: &[&str] = &[
 pub(crate) struct Reporter {
     /// A short run on a host without a directory for sockets is no reason for a mail by cron.
     is_service: bool,
-    /// Why the last lease was lost. A lost session takes all leases with it, and one message is enough for them.
+    /// Why the last lease was lost. A lost session takes all leases with it, and one message is enough for
+    /// them.
     loss: String,
     /// The last reason why each schedule or address is held up.
     held_up: HashMap<LeaseName, String>,

@@ -51,7 +51,8 @@ impl Exit {
         Self { code, message: message.into() }
     }
 
-    /// A signal ended this process before its command started. The code is that of a shell: 128 and the signal's number.
+    /// A signal ended this process before its command started. The code is that of a shell: 128 and the
+    /// signal's number.
     pub(crate) fn by_signal(signal: Signal) -> Self {
         Self::new(128u8.saturating_add(u8::try_from(signal.as_raw()).unwrap_or(0)), "")
     }

@@ -7,12 +7,14 @@ use simba::{
 
 use crate::log;
 
-/// The message about a store that no other process uses. It is not for `--quiet`: two hosts that each read it use two stores.
+/// The message about a store that no other process uses. It is not for `--quiet`: two hosts that each read it
+/// use two stores.
 fn birth(place: &str) -> String {
     format!("created a new store at {place}; no other process uses it yet")
 }
 
-/// Reports a store that this client was the first to use. The event may come too late for a command that ends at once.
+/// Reports a store that this client was the first to use. The event may come too late for a command that ends
+/// at once.
 pub(crate) fn report_birth(client: &Simba) {
     if let Some(found) = client.store() {
         report_new(&found);

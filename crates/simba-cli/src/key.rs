@@ -9,8 +9,8 @@ use crate::exit::Exit;
 
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct KeyArg {
-    /// Use the lock for KEY in the family of keyed locks NAME. KEY can be any string of up to 4096 bytes. A released keyed lock leaves no
-    /// data in the store.
+    /// Use the lock for KEY in the family of keyed locks NAME. KEY can be any string of up to 4096 bytes. A
+    /// released keyed lock leaves no data in the store.
     #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
     key: Option<OsString>,
 }
@@ -24,8 +24,9 @@ impl KeyArg {
         Ok(())
     }
 
-    /// The held keys that the user may mean by a free name to which the key was [applied](Self::apply): those of the family with this
-    /// name, or the one whose listed form is the key. They are only advice, so a failure finds none.
+    /// The held keys that the user may mean by a free name to which the key was [applied](Self::apply): those
+    /// of the family with this name, or the one whose listed form is the key. They are only advice, so a
+    /// failure finds none.
     pub(crate) async fn meant(&self, inspector: &Inspector, name: &LeaseName) -> Vec<LeaseRecord> {
         let Some((family, key)) = name.family().zip(self.key.as_ref()) else {
             return inspector.keyed_locks(name.as_str()).await.unwrap_or_default();

@@ -1,6 +1,7 @@
 //! Passes the warnings and errors that Simba's crates write to `tracing` on to the log of this process.
 //!
-//! All of them pass, except for the events that the CLI reports in its own words. So a new warning needs no change here.
+//! All of them pass, except for the events that the CLI reports in its own words. So a new warning needs no
+//! change here.
 
 use std::{
     fmt::{self, Write},
@@ -30,14 +31,16 @@ pub(crate) fn begin() {
     subscriber::set_global_default(Forward { _in_use: None }).ok();
 }
 
-/// Builds a client for whose events [`finish`] waits. The threads that read them keep the subscriber of their builder until they exit.
+/// Builds a client for whose events [`finish`] waits. The threads that read them keep the subscriber of their
+/// builder until they exit.
 pub(crate) fn follow<T>(build: impl FnOnce() -> T) -> T {
     let (in_use, finished) = channel();
     CLIENTS.lock().unwrap_or_else(PoisonError::into_inner).push(finished);
     subscriber::with_default(Forward { _in_use: Some(in_use) }, build)
 }
 
-/// Waits until the events of closed clients have been logged. A short command would exit before its last warning.
+/// Waits until the events of closed clients have been logged. A short command would exit before its last
+/// warning.
 pub(crate) fn finish() {
     for finished in CLIENTS.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
         finished.recv_timeout(PATIENCE).ok();

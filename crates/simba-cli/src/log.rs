@@ -1,8 +1,9 @@
 //! Messages on standard error, as text or as a JSON document per line.
 //!
-//! The pipe of standard error is full when its reader stands still, and a write then blocks: a keeper would miss signals and the end
-//! of its lease, and a guard would end its command too late. So a thread writes the lines. Messages that do not fit into its queue are
-//! counted and left out. Where the system refuses a thread, a message is written at once, if standard error takes it.
+//! The pipe of standard error is full when its reader stands still, and a write then blocks: a keeper would
+//! miss signals and the end of its lease, and a guard would end its command too late. So a thread writes the
+//! lines. Messages that do not fit into its queue are counted and left out. Where the system refuses a
+//! thread, a message is written at once, if standard error takes it.
 
 use std::{
     fmt::Display,
@@ -94,7 +95,8 @@ pub(crate) fn error(text: &str, code: u8) {
     write(render("error", &shorten(&hide_in_text(text)), Some(code)));
 }
 
-/// Prints that a command has failed under a lease. In JSON the message has fields for programs that watch for it.
+/// Prints that a command has failed under a lease. In JSON the message has fields for programs that watch for
+/// it.
 pub(crate) fn failed_run(text: &str, job: &str, exit_code: u8, lasted: Duration) {
     if !style().json {
         return warn(text);
@@ -210,7 +212,8 @@ fn write_if_ready(text: &str) -> bool {
 }
 
 fn write_all(entries: &Receiver<Entry>) {
-    // After `stty tostop` a message from a background job would stop this process, and nobody would renew its lease.
+    // After `stty tostop` a message from a background job would stop this process, and nobody would renew its
+    // lease.
     SigSet::from_iter([Signal::SIGTTOU]).thread_block().ok();
     for entry in entries {
         // Standard error may be closed; nobody is left to be told.

@@ -1,7 +1,7 @@
 //! Panics of libraries, as messages of this program.
 //!
-//! The client returns such a panic as the failure of its call. A driver also has tasks of its own, whose panics nobody can catch: a call
-//! then finds its connection closed, and only this message says why.
+//! The client returns such a panic as the failure of its call. A driver also has tasks of its own, whose
+//! panics nobody can catch: a call then finds its connection closed, and only this message says why.
 
 use std::{
     panic::{set_hook, take_hook},

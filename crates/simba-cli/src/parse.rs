@@ -1,4 +1,5 @@
-//! Reads the command line, also where people write it in another order than the parser expects, and adds advice to errors.
+//! Reads the command line, also where people write it in another order than the parser expects, and adds
+//! advice to errors.
 
 use std::ffi::OsString;
 

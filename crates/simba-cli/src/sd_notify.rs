@@ -1,4 +1,5 @@
-//! Reports to a service manager by the protocol of `sd_notify`: datagrams to the socket that `NOTIFY_SOCKET` names.
+//! Reports to a service manager by the protocol of `sd_notify`: datagrams to the socket that `NOTIFY_SOCKET`
+//! names.
 
 use std::{
     env,

@@ -7,8 +7,8 @@ const HIDDEN: &str = "***";
 
 /// Hides the password in a URL, even if the URL is malformed.
 ///
-/// A password may hold a slash, a space or an @, so this hides everything from the first colon behind the scheme to the last @. It also
-/// hides parameters whose name suggests a password.
+/// A password may hold a slash, a space or an @, so this hides everything from the first colon behind the
+/// scheme to the last @. It also hides parameters whose name suggests a password.
 #[must_use]
 pub(crate) fn hide_in_url(url: &str) -> Cow<'_, str> {
     // A path may hold an @, and a file has no password.
@@ -67,7 +67,8 @@ fn hide_parameters(url: Cow<'_, str>) -> Cow<'_, str> {
     url.split_inclusive(ends).map(hide).collect::<String>().into()
 }
 
-/// Hides the passwords of all URLs in a text. A URL in quotes ends at the next quote, any other one at a blank.
+/// Hides the passwords of all URLs in a text. A URL in quotes ends at the next quote, any other one at a
+/// blank.
 #[must_use]
 pub(crate) fn hide_in_text(text: &str) -> Cow<'_, str> {
     if !text.contains("://") {

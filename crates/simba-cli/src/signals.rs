@@ -1,8 +1,9 @@
 //! Signals, which a keeper passes on to its command.
 //!
-//! Signals that were ignored at the start of this process stay ignored, here and in the command: `nohup` and shells ignore them for
-//! background jobs. Signals that were blocked at the start are not blocked any more. A thread that blocks signals for itself passes
-//! that on to every process it starts, and such a process could not be ended.
+//! Signals that were ignored at the start of this process stay ignored, here and in the command: `nohup` and
+//! shells ignore them for background jobs. Signals that were blocked at the start are not blocked any more. A
+//! thread that blocks signals for itself passes that on to every process it starts, and such a process could
+//! not be ended.
 
 use std::{
     collections::VecDeque,
@@ -34,7 +35,8 @@ pub(crate) fn unblock() {
 /// Whether somebody has pressed Ctrl-C.
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-/// Dies of Ctrl-C if that has ended the command. A shell then ends its script, and would begin the next round of a loop after any exit code.
+/// Dies of Ctrl-C if that has ended the command. A shell then ends its script, and would begin the next round
+/// of a loop after any exit code.
 pub(crate) fn die_if_interrupted(code: ExitCode) {
     if INTERRUPTED.load(Ordering::Relaxed) && code == Exit::by_signal(Signal::INT).into() {
         // It fails only for a signal that cannot end a process.
@@ -42,8 +44,8 @@ pub(crate) fn die_if_interrupted(code: ExitCode) {
     }
 }
 
-/// Whether a signal was ignored at the start. TERM never counts, since service managers end services by it; neither does a signal that
-/// this process handles by now.
+/// Whether a signal was ignored at the start. TERM never counts, since service managers end services by it;
+/// neither does a signal that this process handles by now.
 pub(crate) fn stays_ignored(signal: Signal) -> bool {
     signal != Signal::TERM && platform::is_ignored(signal)
 }
@@ -112,13 +114,14 @@ pub(crate) fn stop_signal() -> io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// Whether a terminal sends this signal to its whole foreground group. It also sends `HUP`, but only to the first process of its session.
+/// Whether a terminal sends this signal to its whole foreground group. It also sends `HUP`, but only to the
+/// first process of its session.
 fn is_for_the_group(signal: Signal) -> bool {
     matches!(signal, Signal::INT | Signal::QUIT | Signal::WINCH)
 }
 
-/// `timeout` and `kill %1` signal a process once by itself, and once more with its group. So equal signals within this time are one
-/// request to end, unless somebody has pressed a key twice.
+/// `timeout` and `kill %1` signal a process once by itself, and once more with its group. So equal signals
+/// within this time are one request to end, unless somebody has pressed a key twice.
 const TOGETHER: Duration = Duration::from_millis(500);
 
 /// The signals for the commands of this process.
@@ -187,7 +190,8 @@ impl Signals {
         Ok(Self::of(SignalSource::System(Handled::new(&signals)?)))
     }
 
-    /// For a process that reloads on HUP, and passes no other signal on. USR1 and USR2 would kill it by default.
+    /// For a process that reloads on HUP, and passes no other signal on. USR1 and USR2 would kill it by
+    /// default.
     pub(crate) fn without_hangup() -> io::Result<Self> {
         let signals = [Signal::TERM, Signal::INT, Signal::QUIT, Signal::USR1, Signal::USR2];
         Ok(Self::of(SignalSource::System(Handled::new(&signals)?)))

@@ -31,7 +31,8 @@ pub(crate) enum Open {
     Check,
 }
 
-/// Fails if the store is not the one that `store_id` names. Clients and inspectors check that themselves, and continually.
+/// Fails if the store is not the one that `store_id` names. Clients and inspectors check that themselves, and
+/// continually.
 pub(crate) fn check_id(settings: &Settings, must_answer: bool) -> Result<(), Exit> {
     let Some(id) = settings.store_id else { return Ok(()) };
     let inspector = inspector(settings)?;

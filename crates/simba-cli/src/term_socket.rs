@@ -1,14 +1,18 @@
-//! The socket on which a command can ask for the validity of its term. `SIMBA_TERM_SOCK` names it, and `simba check` uses it.
+//! The socket on which a command can ask for the validity of its term. `SIMBA_TERM_SOCK` names it, and
+//! `simba check` uses it.
 //!
-//! It sends each client the milliseconds that the term is still valid, as a line of digits, without a call to the store. It sends `0`
-//! once the term has ended or the command was asked to end. A frozen keeper sends nothing, and the client takes that for `0`.
+//! It sends each client the milliseconds that the term is still valid, as a line of digits, without a call to
+//! the store. It sends `0` once the term has ended or the command was asked to end. A frozen keeper sends
+//! nothing, and the client takes that for `0`.
 //!
-//! Under a progress timeout, `SIMBA_PROGRESS_SOCK` names another socket. It answers the same, and each connection counts as progress.
+//! Under a progress timeout, `SIMBA_PROGRESS_SOCK` names another socket. It answers the same, and each
+//! connection counts as progress.
 //!
 //! # Two addresses
-//! One address of each socket is a file, which any program can connect to. It is missing if no temporary directory is writable or the disk
-//! is full, and a cleanup job may delete it. So another one has the same name in the abstract namespace, which needs no directory. Each user of
-//! the host can connect there, and could take the name after the keeper exits. So a client asks only a process of its own user, or of root,
+//! One address of each socket is a file, which any program can connect to. It is missing if no temporary
+//! directory is writable or the disk is full, and a cleanup job may delete it. So another one has the same
+//! name in the abstract namespace, which needs no directory. Each user of the host can connect there, and
+//! could take the name after the keeper exits. So a client asks only a process of its own user, or of root,
 //! which may have started the command with fewer privileges. macOS has only the file.
 
 use std::{
@@ -78,7 +82,8 @@ impl TermSocket {
         Ok(Self { path, listeners, _directory: directory })
     }
 
-    /// The variables for the command. Without a timeout of its own, it inherits the progress socket of an outer `simba`.
+    /// The variables for the command. Without a timeout of its own, it inherits the progress socket of an
+    /// outer `simba`.
     pub(crate) fn variables(&self) -> impl Iterator<Item = (&'static str, Option<String>)> {
         let has_progress = self.listeners.iter().any(|(_, is_progress)| *is_progress);
         let progress = has_progress.then(|| (PROGRESS_VARIABLE, progress_path(&self.path)));

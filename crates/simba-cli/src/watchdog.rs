@@ -1,7 +1,8 @@
-//! Signs of life for a service manager, by the protocol of `sd_watchdog_enabled`: `WATCHDOG=1` twice in the time that `WATCHDOG_USEC` names.
+//! Signs of life for a service manager, by the protocol of `sd_watchdog_enabled`: `WATCHDOG=1` twice in the
+//! time that `WATCHDOG_USEC` names.
 //!
-//! Each of them has come from the main task and through the engine, which answers a ping. If one of the two hangs they stop, and the
-//! service manager starts the service again. A store that is down stops neither.
+//! Each of them has come from the main task and through the engine, which answers a ping. If one of the two
+//! hangs they stop, and the service manager starts the service again. A store that is down stops neither.
 
 use std::{env, sync::OnceLock, time::Duration};
 
@@ -18,7 +19,8 @@ const PROCESS: &str = "WATCHDOG_PID";
 /// The client of this process, once it has one.
 static CLIENT: OnceLock<Simba> = OnceLock::new();
 
-/// Sends signs of life from now on, if a service manager waits for them. Must be called within the main task's runtime.
+/// Sends signs of life from now on, if a service manager waits for them. Must be called within the main
+/// task's runtime.
 pub(crate) fn begin() {
     if let Some(period) = wanted() {
         tokio::spawn(beat(period / 2, &CLIENT, || sd_notify::send("WATCHDOG=1")));
@@ -38,7 +40,8 @@ fn wanted() -> Option<Duration> {
     period(variable(PERIOD), variable(PROCESS), std::process::id())
 }
 
-/// The longest time between two signs of life. The variables may be meant for another process that has started this one.
+/// The longest time between two signs of life. The variables may be meant for another process that has
+/// started this one.
 fn period(micros: Option<String>, process: Option<String>, own: u32) -> Option<Duration> {
     let is_own = process.is_none_or(|process| process.trim().parse() == Ok(own));
     let micros = micros.filter(|_| is_own)?.trim().parse().ok().filter(|micros| *micros > 0)?;

@@ -1,5 +1,5 @@
-//! The commands on a store without a clock. No built-in store is one, so this program registers a directory as a store. Under the
-//! name `simba` it is the command; under its own it runs the tests.
+//! The commands on a store without a clock. No built-in store is one, so this program registers a directory
+//! as a store. Under the name `simba` it is the command; under its own it runs the tests.
 
 use std::{
     env, fs,

@@ -1,6 +1,7 @@
 //! Finds the commit for `simba --version` at compile time. Internal to `simba-cli`.
 //!
-//! A build script would recompile its whole package after each commit. A macro recompiles only the crate that calls it.
+//! A build script would recompile its whole package after each commit. A macro recompiles only the crate that
+//! calls it.
 
 mod commit;
 

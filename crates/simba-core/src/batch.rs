@@ -1,32 +1,38 @@
 //! Batches: acquires and releases that come while the store works on others go out together.
 //!
 //! # The problem
-//! A program with many short locks has an acquire or a release every few microseconds. A store answers one after the other,
-//! and a database writes to its disk for each. So more tasks make every lock slower, and no faster together.
+//! A program with many short locks has an acquire or a release every few microseconds. A store answers one
+//! after the other, and a database writes to its disk for each. So more tasks make every lock slower, and no
+//! faster together.
 //!
 //! # The idea
-//! Databases solved this long ago, with group commits. If no acquire is under way, the next one goes out at once. Otherwise it
-//! waits for the reply, together with all that come meanwhile, and they go out as one call. So a lone task never waits, and
-//! the batches grow with the load. Releases do the same, on a lane of their own.
+//! Databases solved this long ago, with group commits. If no acquire is under way, the next one goes out at
+//! once. Otherwise it waits for the reply, together with all that come meanwhile, and they go out as one
+//! call. So a lone task never waits, and the batches grow with the load. Releases do the same, on a lane of
+//! their own.
 //!
-//! Two independent lanes would split the tasks into four groups: one under way and one waiting on each. So a call for several leases
-//! holds the other lane back too, and releases go first. Then the groups merge into two. The store works for one while the program works
-//! for the other, and each commit serves twice as many leases. On a distant store every call holds the other lane back, and the
-//! older call goes first. So the lanes alternate, and an acquire waits for one release at most.
+//! Two independent lanes would split the tasks into four groups: one under way and one waiting on each. So a
+//! call for several leases holds the other lane back too, and releases go first. Then the groups merge into
+//! two. The store works for one while the program works for the other, and each commit serves twice as many
+//! leases. On a distant store every call holds the other lane back, and the older call goes first. So the
+//! lanes alternate, and an acquire waits for one release at most.
 //!
-//! Waiting for a reply costs a round trip. So if the store [pipelines](Profile::pipelines), a call goes out at once while fewer are in
-//! flight than the store serves without a queue. That depth follows the measured latency. Calls beyond it wait, and form batches as above.
+//! Waiting for a reply costs a round trip. So if the store [pipelines](Profile::pipelines), a call goes out
+//! at once while fewer are in flight than the store serves without a queue. That depth follows the measured
+//! latency. Calls beyond it wait, and form batches as above.
 //!
-//! A nearby store without commits gains little from larger batches, and is idle while a reply and the next call travel. There a batch may
-//! [overlap](Batches::overlapping) the call before it.
+//! A nearby store without commits gains little from larger batches, and is idle while a reply and the next
+//! call travel. There a batch may [overlap](Batches::overlapping) the call before it.
 //!
-//! The engine knows nothing of this. Each of its calls keeps its own id, the instant at which the engine sent it, and its own
-//! reply. That instant is earlier than the one at which the batch goes out, so no deadline becomes longer.
+//! The engine knows nothing of this. Each of its calls keeps its own id, the instant at which the engine sent
+//! it, and its own reply. That instant is earlier than the one at which the batch goes out, so no deadline
+//! becomes longer.
 //!
 //! # Limits
-//! One slow name must not delay the others for long: a foreign transaction may have locked its record. So a call holds the next one
-//! back only until it is late: for three times the latency of the call before it, and for at most eight round trips of a keep-alive.
-//! The store may just have become slower, so each further call in flight makes that time four times as long.
+//! One slow name must not delay the others for long: a foreign transaction may have locked its record. So a
+//! call holds the next one back only until it is late: for three times the latency of the call before it, and
+//! for at most eight round trips of a keep-alive. The store may just have become slower, so each further call
+//! in flight makes that time four times as long.
 
 use alloc::{collections::VecDeque, vec::Vec};
 use core::time::Duration;
@@ -92,7 +98,8 @@ pub struct Batches {
     ready: VecDeque<Call>,
     acquires: Lane,
     releases: Lane,
-    /// The last open or keep-alive, and when it went out. It waits for no other call, so it measures the round trip.
+    /// The last open or keep-alive, and when it went out. It waits for no other call, so it measures the
+    /// round trip.
     probe: Option<(CallId, Instant)>,
     /// `None` unless the store pipelines.
     depth: Option<Depth>,
@@ -138,7 +145,8 @@ impl Batches {
         }
     }
 
-    /// The next call to make now. Its id is that of one of its parts; hand the reply to [`answer`](Self::answer).
+    /// The next call to make now. Its id is that of one of its parts; hand the reply to
+    /// [`answer`](Self::answer).
     pub fn next_call(&mut self, now: Instant) -> Option<Call> {
         let since = |lane: &Lane| lane.waiting.front().map_or(Instant::MAX, |waiting| waiting.since);
         let is_acquires_turn = self.releases.is_distant() && since(&self.acquires) < since(&self.releases);
@@ -157,8 +165,8 @@ impl Batches {
             && self.depth.as_ref().is_some_and(|depth| in_flight < depth.get())
     }
 
-    /// The reply to a call, as one reply for each of its parts, and a failure for each call that has timed out while it waited. Hand all
-    /// of them to the engine before you take its outputs.
+    /// The reply to a call, as one reply for each of its parts, and a failure for each call that has timed
+    /// out while it waited. Hand all of them to the engine before you take its outputs.
     pub fn answer(&mut self, now: Instant, id: CallId, result: Result<Reply, Failure>) -> Vec<Answer> {
         let mut answers = Vec::new();
         self.answer_into(now, id, result, &mut answers);
@@ -399,8 +407,8 @@ impl Request {
     }
 }
 
-/// Gives each part its own outcomes. The first one also gets the change of the session's version. The others see no change, as if
-/// they had come right after it.
+/// Gives each part its own outcomes. The first one also gets the change of the session's version. The others
+/// see no change, as if they had come right after it.
 fn split(parts: &[Part], result: Result<Reply, Failure>) -> Vec<Answer> {
     let total: usize = parts.iter().map(|part| part.leases).sum();
     let steps = |step: VersionStep| {

@@ -1,16 +1,17 @@
 //! Flow control for the calls in which the engine takes no part: claims, counts, records and listings.
 //!
 //! # The problem
-//! Two thousand schedules fire in the same second, and each makes several calls. If all went out at once, most would time out in the
-//! connection's queue, and so would the acquires and keep-alives behind them.
+//! Two thousand schedules fire in the same second, and each makes several calls. If all went out at once,
+//! most would time out in the connection's queue, and so would the acquires and keep-alives behind them.
 //!
 //! # The idea
-//! Calls wait here, where no time limit runs. As many are in flight as the store serves in about twice the time of a single one, so
-//! they add little to the latency of a lock. Each kind has its own queue, and the kind with the fewest calls in flight goes next. A kind
-//! without any may always send one. So neither a flood nor a locked table starves the other kinds.
+//! Calls wait here, where no time limit runs. As many are in flight as the store serves in about twice the
+//! time of a single one, so they add little to the latency of a lock. Each kind has its own queue, and the
+//! kind with the fewest calls in flight goes next. A kind without any may always send one. So neither a flood
+//! nor a locked table starves the other kinds.
 //!
-//! A silent store must not keep callers waiting for one timeout after the other. So if a call times out, and none of its kind has
-//! succeeded meanwhile, those that wait behind it fail too.
+//! A silent store must not keep callers waiting for one timeout after the other. So if a call times out, and
+//! none of its kind has succeeded meanwhile, those that wait behind it fail too.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
@@ -27,7 +28,8 @@ const MIN_DEPTH: usize = 4;
 /// On a nearby store, a delay below this is noise.
 const SLACK: Duration = Duration::from_millis(10);
 
-/// Calls of one kind cost about the same. Of two kinds with equally many in flight, the earlier one goes first.
+/// Calls of one kind cost about the same. Of two kinds with equally many in flight, the earlier one goes
+/// first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Kind {
@@ -83,7 +85,8 @@ pub struct InFlight {
 pub struct CallQueue<T> {
     lanes: BTreeMap<Kind, Lane<T>>,
     depth: Depth,
-    /// The baseline of all kinds together. It bounds that of a new kind, whose first call may have waited behind many others.
+    /// The baseline of all kinds together. It bounds that of a new kind, whose first call may have waited
+    /// behind many others.
     quickest: Baseline,
     limit: Duration,
 }

@@ -1,26 +1,28 @@
 //! Candidates: their attempts, and which wins become terms.
 //!
 //! # The problem
-//! A reply says "you own it". But it may be late. Since then the node may have tried again, or released the lease. If
-//! it adopts the wrong reply, there are two owners.
+//! A reply says "you own it". But it may be late. Since then the node may have tried again, or released the
+//! lease. If it adopts the wrong reply, there are two owners.
 //!
 //! # Wrong answers
 //! * *Adopt every win.* The engine may have released the lease of an attempt that had timed out.
-//! * *Adopt only the newest attempt's win.* Two attempts may have got the same token, and the release for the first
-//!   reply may be in flight ([`crate::floor`]).
-//! * *Give the term its own lease time, counted from the reply.* The lease ends with the session, whose deadline may
-//!   be nearer.
+//! * *Adopt only the newest attempt's win.* Two attempts may have got the same token, and the release for the
+//!   first reply may be in flight ([`crate::floor`]).
+//! * *Give the term its own lease time, counted from the reply.* The lease ends with the session, whose
+//!   deadline may be nearer.
 //!
 //! # The idea
-//! A win becomes a term only under four conditions: it answers the election's **current** attempt, in the current
-//! session, before the deadline, and its token is above the floor of the name. The term shares the session's
-//! deadline. The engine releases any other win with the token it named, unless the token belongs to the current term.
+//! A win becomes a term only under four conditions: it answers the election's **current** attempt, in the
+//! current session, before the deadline, and its token is above the floor of the name. The term shares the
+//! session's deadline. The engine releases any other win with the token it named, unless the token belongs to
+//! the current term.
 //!
 //! # Tokens that go back
-//! A store that has lost data counts tokens from the beginning, and the resource refuses them. So the engine remembers
-//! the highest token of each name that it has seen, in its own terms and in refusals. It adopts no lower one. When it
-//! meets one, it says so with [`Notice::TokenRegressed`], and the driver asks the store to raise the name's token. If
-//! another session has the low token, it learns of the new one from its list; see [`crate::takeover`].
+//! A store that has lost data counts tokens from the beginning, and the resource refuses them. So the engine
+//! remembers the highest token of each name that it has seen, in its own terms and in refusals. It adopts no
+//! lower one. When it meets one, it says so with [`Notice::TokenRegressed`], and the driver asks the store to
+//! raise the name's token. If another session has the low token, it learns of the new one from its list; see
+//! [`crate::takeover`].
 //!
 //! # When candidates try
 //! Each has one retry time; see [`crate::waiting`]. All that are due together share one call, as far as the
@@ -115,9 +117,9 @@ impl Engine {
 
     /// Follows the session's version: a reply contains the versions before and after its call.
     ///
-    /// If the one before is the known version, the one after is known too. Otherwise the engine has missed a change,
-    /// and the next keep-alive asks for the list. That includes a version that went back: a store that has lost
-    /// writes may reach the known number again with other leases.
+    /// If the one before is the known version, the one after is known too. Otherwise the engine has missed a
+    /// change, and the next keep-alive asks for the list. That includes a version that went back: a store
+    /// that has lost writes may reach the known number again with other leases.
     pub(crate) fn apply_step(&mut self, session: SessionId, step: VersionStep) {
         let Some(live) = self.live_mut().filter(|live| live.id == session) else { return };
         live.known = live.known.filter(|&known| step.before == known).map(|_| step.after);
@@ -242,8 +244,8 @@ impl Engine {
         self.push(Output::Elected { election: id, term });
     }
 
-    /// Releases a win that does not become a term, unless it names the current term, or its release is already in
-    /// flight. `releasing` keeps the names of those releases for the other wins of the reply.
+    /// Releases a win that does not become a term, unless it names the current term, or its release is
+    /// already in flight. `releasing` keeps the names of those releases for the other wins of the reply.
     fn refuse_win(
         &mut self,
         session: SessionId,
@@ -263,8 +265,8 @@ impl Engine {
         }
         if self.is_current(session) && self.floors.get(name).is_some_and(|floor| token <= floor) {
             self.mark(Mark::WonAgain);
-            // If no release is in flight, it was lost, or the store has lost it. Without another one the lease would
-            // stay ours on the store, and no node could win it.
+            // If no release is in flight, it was lost, or the store has lost it. Without another one the
+            // lease would stay ours on the store, and no node could win it.
             if releasing.get_or_insert_with(|| self.names_being_released()).contains(name) {
                 return;
             }

@@ -1,4 +1,5 @@
-//! A timing in JSON and other formats, with the words and values of the table `[session]` of `simba.toml`. Only with the feature `serde`.
+//! A timing in JSON and other formats, with the words and values of the table `[session]` of `simba.toml`.
+//! Only with the feature `serde`.
 
 use alloc::string::ToString;
 use core::{fmt, time::Duration};

@@ -1,8 +1,9 @@
 //! The depth of a pipeline: how many calls may be in flight.
 //!
-//! A distant store is mostly idle while calls travel, and takes dozens at once without delaying any. A store that commits each call to a
-//! slow disk has the same latency, and more calls only queue up there. The replies tell the two apart. A prompt one shows that the store
-//! has kept up, so twice as many calls may be in flight. After a late one, only as many may be as the store serves in the target time.
+//! A distant store is mostly idle while calls travel, and takes dozens at once without delaying any. A store
+//! that commits each call to a slow disk has the same latency, and more calls only queue up there. The
+//! replies tell the two apart. A prompt one shows that the store has kept up, so twice as many calls may be
+//! in flight. After a late one, only as many may be as the store serves in the target time.
 
 use core::time::Duration;
 

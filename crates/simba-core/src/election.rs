@@ -1,7 +1,7 @@
 //! Elections: one per name and client, in a table that stays cheap with a million of them.
 //!
-//! An election has one phase, and each phase holds its own data. A phase that waits for a time knows that time
-//! ([`Phase::wakes_at`]). The table keeps an ordered index of these times, and
+//! An election has one phase, and each phase holds its own data. A phase that waits for a time knows that
+//! time ([`Phase::wakes_at`]). The table keeps an ordered index of these times, and
 //! [`Engine::check`](crate::Engine::check) compares the index with the phases.
 
 use alloc::{boxed::Box, collections::BTreeSet, string::ToString, vec::Vec};
@@ -28,7 +28,8 @@ pub struct ElectionId {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StartOptions {
     /// Each term has work. It runs from [`Output::Elected`](crate::Output::Elected) until
-    /// [`Engine::handle_work_exited`](crate::Engine::handle_work_exited), and a stop or step-down waits for it.
+    /// [`Engine::handle_work_exited`](crate::Engine::handle_work_exited), and a stop or step-down waits for
+    /// it.
     pub work: bool,
 }
 
@@ -196,8 +197,9 @@ pub(crate) struct Election {
     pub(crate) running: bool,
     /// The listener never heard of the current term.
     pub(crate) silent: bool,
-    /// The store has returned a token that is not above an earlier one. The engine releases such a win. That release
-    /// would trigger the next attempt at once, so the election ignores announced releases until its next term.
+    /// The store has returned a token that is not above an earlier one. The engine releases such a win. That
+    /// release would trigger the next attempt at once, so the election ignores announced releases until its
+    /// next term.
     pub(crate) regressed: bool,
 }
 

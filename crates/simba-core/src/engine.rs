@@ -1,5 +1,5 @@
-//! The engine of one client. This file routes inputs, queues outputs and finds the next wake-up. The rules are in the
-//! modules beside it.
+//! The engine of one client. This file routes inputs, queues outputs and finds the next wake-up. The rules
+//! are in the modules beside it.
 
 use alloc::{collections::VecDeque, vec::Vec};
 use core::time::Duration;
@@ -26,16 +26,16 @@ use crate::{
 /// One client's sessions, elections and terms.
 ///
 /// # The loop of a driver
-/// 1. Hand in **one** input: a command or an event. Several commands may come together before step 2; their attempts
-///    and releases then share one call.
+/// 1. Hand in **one** input: a command or an event. Several commands may come together before step 2; their
+///    attempts and releases then share one call.
 /// 2. If [`next_wakeup`](Self::next_wakeup) is not after the current instant, call
 ///    [`handle_wakeup`](Self::handle_wakeup).
-/// 3. Take every output with [`poll_output`](Self::poll_output) and execute it, in order. Then do the same with
-///    [`poll_wait`](Self::poll_wait).
+/// 3. Take every output with [`poll_output`](Self::poll_output) and execute it, in order. Then do the same
+///    with [`poll_wait`](Self::poll_wait).
 /// 4. Wait for the next input, at most until `next_wakeup`.
 ///
-/// An early wake-up is harmless. All instants must come from one clock that never goes back. If one is smaller than
-/// an earlier one, the engine uses the earlier one.
+/// An early wake-up is harmless. All instants must come from one clock that never goes back. If one is
+/// smaller than an earlier one, the engine uses the earlier one.
 ///
 /// ```
 /// use simba_core::{Engine, Instant, Output, Request, StartOptions, Timing};
@@ -111,8 +111,8 @@ impl Engine {
         }
     }
 
-    /// Adapts a new engine to its store: the engine keeps to the limits of the profile, polls if the store sends no notifications, and
-    /// has [actions](Self::poll_wait) for waiting candidates.
+    /// Adapts a new engine to its store: the engine keeps to the limits of the profile, polls if the store
+    /// sends no notifications, and has [actions](Self::poll_wait) for waiting candidates.
     #[must_use]
     pub fn with_store(mut self, profile: &Profile, has_turnstile: bool) -> Self {
         self.profile = *profile;
@@ -143,11 +143,11 @@ impl Engine {
         Ok(id)
     }
 
-    /// Ends an election: revokes its term, waits for its work until the current deadline, releases the lease, and
-    /// notifies the listener.
+    /// Ends an election: revokes its term, waits for its work until the current deadline, releases the lease,
+    /// and notifies the listener.
     ///
-    /// The ticket finishes after all of that, once the store has replied to the release or the call has timed out. It
-    /// also finishes if the election was stopped before.
+    /// The ticket finishes after all of that, once the store has replied to the release or the call has timed
+    /// out. It also finishes if the election was stopped before.
     pub fn stop(&mut self, now: Instant, election: ElectionId) -> Ticket {
         self.advance(now);
         let ticket = self.new_ticket();
@@ -159,8 +159,8 @@ impl Engine {
         ticket
     }
 
-    /// Gives up the term in the same order as [`stop`](Self::stop). Then the election waits until `now + cooldown`
-    /// before it contends again.
+    /// Gives up the term in the same order as [`stop`](Self::stop). Then the election waits until
+    /// `now + cooldown` before it contends again.
     pub fn step_down(&mut self, now: Instant, election: ElectionId, cooldown: Duration) -> Ticket {
         self.advance(now);
         let ticket = self.new_ticket();
@@ -172,8 +172,8 @@ impl Engine {
         ticket
     }
 
-    /// Ends a cooldown early, also while the handover before it still runs: the election contends again as soon as it
-    /// may. Changes nothing if the election has no cooldown.
+    /// Ends a cooldown early, also while the handover before it still runs: the election contends again as
+    /// soon as it may. Changes nothing if the election has no cooldown.
     pub fn resume(&mut self, now: Instant, election: ElectionId) {
         self.advance(now);
         if let Some(index) = self.elections.find(election) {
@@ -182,8 +182,8 @@ impl Engine {
         self.settle();
     }
 
-    /// Stops all elections and closes the session. No election can start afterwards. The ticket finishes when all of
-    /// that is done, or the calls have timed out.
+    /// Stops all elections and closes the session. No election can start afterwards. The ticket finishes when
+    /// all of that is done, or the calls have timed out.
     pub fn close(&mut self, now: Instant) -> Ticket {
         self.advance(now);
         let ticket = self.new_ticket();
@@ -241,8 +241,9 @@ impl Engine {
         self.settle();
     }
 
-    /// Takes a notification from the queue of a lease. Returns `false` if this client does not want the lease any more: then the driver
-    /// makes it [leave the queue](simba_backend::Backend::leave_queues), so that the store notifies the next waiter.
+    /// Takes a notification from the queue of a lease. Returns `false` if this client does not want the lease
+    /// any more: then the driver makes it [leave the queue](simba_backend::Backend::leave_queues), so that
+    /// the store notifies the next waiter.
     pub fn handle_turn(&mut self, now: Instant, turn: &Turn) -> bool {
         self.advance(now);
         let wanted = self.on_turn(turn);
@@ -264,8 +265,9 @@ impl Engine {
         self.settle();
     }
 
-    /// The driver could not deliver this term to its listener. No work starts, and the election steps down for one lease duration. The
-    /// engine sends no [`Output::Revoked`] for the term. The driver drops one that is already in the queue.
+    /// The driver could not deliver this term to its listener. No work starts, and the election steps down
+    /// for one lease duration. The engine sends no [`Output::Revoked`] for the term. The driver drops one
+    /// that is already in the queue.
     pub fn handle_delivery_refused(&mut self, now: Instant, term: TermId) {
         self.advance(now);
         self.on_delivery_refused(term);
@@ -299,8 +301,8 @@ impl Engine {
         output
     }
 
-    /// When the driver must call [`handle_wakeup`](Self::handle_wakeup) next; `None` if the engine waits for an input
-    /// only.
+    /// When the driver must call [`handle_wakeup`](Self::handle_wakeup) next; `None` if the engine waits for
+    /// an input only.
     #[must_use]
     pub fn next_wakeup(&self) -> Option<Instant> {
         let can_release = !self.queued.is_empty() && self.room_for_releases() > 0;

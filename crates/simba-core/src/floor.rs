@@ -1,20 +1,20 @@
 //! The token floor: which tokens of a name can belong to no later term.
 //!
 //! # The problem
-//! An attempt times out. The next one gets the same token, because the store returns "already yours". The first reply
-//! arrives late, and the engine releases its lease. If it then adopted the second reply, the release in flight would
-//! free the lease under a valid term, and there would be two owners.
+//! An attempt times out. The next one gets the same token, because the store returns "already yours". The
+//! first reply arrives late, and the engine releases its lease. If it then adopted the second reply, the
+//! release in flight would free the lease under a valid term, and there would be two owners.
 //!
 //! # The idea
-//! A token that this session has released is spent, for whatever reason it was released. The floor of a name is its
-//! greatest spent token, and only a win above the floor may become a term. The floor rises when the engine decides on
-//! the release, which is before it sends it.
+//! A token that this session has released is spent, for whatever reason it was released. The floor of a name
+//! is its greatest spent token, and only a win above the floor may become a term. The floor rises when the
+//! engine decides on the release, which is before it sends it.
 //!
 //! # Limits
-//! A client may use millions of names in one session. An entry is no longer needed once the store has confirmed the
-//! release and has replied to each acquire that was sent before the confirmation: no later reply can contain that
-//! token. If the release's reply is lost, a later list without that token confirms it. The last [`KEPT`] such entries
-//! stay all the same. They cost little, and reveal a store that loses writes.
+//! A client may use millions of names in one session. An entry is no longer needed once the store has
+//! confirmed the release and has replied to each acquire that was sent before the confirmation: no later
+//! reply can contain that token. If the release's reply is lost, a later list without that token confirms it.
+//! The last [`KEPT`] such entries stay all the same. They cost little, and reveal a store that loses writes.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use simba_backend::{FencingToken, LeaseName};
@@ -27,14 +27,16 @@ const KEPT: usize = 4_096;
 #[derive(Debug)]
 struct Floor {
     token: FencingToken,
-    /// Until the release is confirmed: calls with this id or a later one were sent after the store had granted the token.
+    /// Until the release is confirmed: calls with this id or a later one were sent after the store had
+    /// granted the token.
     unconfirmed: Option<CallId>,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Floors {
     floor: BTreeMap<NameKey, Floor>,
-    /// Confirmed releases, oldest first. Acquires with this id or a later one were sent after the confirmation.
+    /// Confirmed releases, oldest first. Acquires with this id or a later one were sent after the
+    /// confirmation.
     confirmed: VecDeque<(CallId, NameKey, FencingToken)>,
 }
 
@@ -60,8 +62,8 @@ impl Floors {
         }
     }
 
-    /// Confirms the releases of the tokens that the list of the keep-alive `asked` no longer has. A list from before a grant proves
-    /// nothing about it.
+    /// Confirms the releases of the tokens that the list of the keep-alive `asked` no longer has. A list from
+    /// before a grant proves nothing about it.
     pub(crate) fn confirm_unlisted(
         &mut self,
         listed: &BTreeMap<LeaseName, FencingToken>,

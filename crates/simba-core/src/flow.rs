@@ -1,22 +1,27 @@
 //! Flow control: how many leases the engine has in flight.
 //!
 //! # The problem
-//! A store serves calls at a limited rate. If the engine sends more than the store serves within a call's time limit, calls time out.
-//! Their work is wasted, their wins must be released, and the retries add to the load. Throughput collapses, and keep-alives fail too.
+//! A store serves calls at a limited rate. If the engine sends more than the store serves within a call's
+//! time limit, calls time out. Their work is wasted, their wins must be released, and the retries add to the
+//! load. Throughput collapses, and keep-alives fail too.
 //!
 //! # The idea
-//! Acquires and releases share a **window**: the most leases in flight. Candidates and releases that do not fit stay in the engine, in
-//! order, where no time limit runs. Releases go first, because they free leases for others.
+//! Acquires and releases share a **window**: the most leases in flight. Candidates and releases that do not
+//! fit stay in the engine, in order, where no time limit runs. Releases go first, because they free leases
+//! for others.
 //!
-//! Each reply measures the store's rate: the leases served while the call was in flight, in the time since the oldest of them was sent. The
-//! window is what the store serves in the **target time**: a quarter of the time limit, and more on a link whose round trips alone need it.
-//! A quick reply can only widen the window, because the store may have been idle. A slow reply or a timeout sets it to the measured value.
-//! Each call has its own reply, so a timeout loses no finished work.
+//! Each reply measures the store's rate: the leases served while the call was in flight, in the time since
+//! the oldest of them was sent. The window is what the store serves in the **target time**: a quarter of the
+//! time limit, and more on a link whose round trips alone need it. A quick reply can only widen the window,
+//! because the store may have been idle. A slow reply or a timeout sets it to the measured value. Each call
+//! has its own reply, so a timeout loses no finished work.
 //!
-//! Keep-alives never wait for the window. While one is late or has failed, the window has its minimum, so that the store catches up.
+//! Keep-alives never wait for the window. While one is late or has failed, the window has its minimum, so
+//! that the store catches up.
 //!
 //! # Limits
-//! A client controls only its own load. [`crate::waiting`] reduces the retries of many clients that wait for one lease.
+//! A client controls only its own load. [`crate::waiting`] reduces the retries of many clients that wait for
+//! one lease.
 
 use simba_backend::Profile;
 
@@ -58,7 +63,8 @@ impl Engine {
         window.min(max_batch(&self.profile).saturating_mul(2))
     }
 
-    /// How many more leases may be released now. A close waits for one time limit at most: the end of the session frees the rest.
+    /// How many more leases may be released now. A close waits for one time limit at most: the end of the
+    /// session frees the rest.
     pub(crate) fn room_for_releases(&self) -> usize {
         if self.closing.is_some() { usize::MAX } else { self.window().saturating_sub(self.calls.releasing()) }
     }

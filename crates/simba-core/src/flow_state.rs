@@ -21,7 +21,8 @@ impl Flow {
         self.round_trip.unwrap_or_default()
     }
 
-    /// Takes the latency of a successful call. Only keep-alives raise the estimate, and slowly, so that load does not look like distance.
+    /// Takes the latency of a successful call. Only keep-alives raise the estimate, and slowly, so that load
+    /// does not look like distance.
     pub(crate) fn replied(&mut self, took: Duration, is_keep_alive: bool) {
         let known = self.round_trip.map_or(took, |known| known.min(took));
         self.round_trip = Some(if is_keep_alive { known + (took - known) / 16 } else { known });

@@ -1,31 +1,32 @@
 //! The end of a term, and the release of its lease.
 //!
 //! # The problem
-//! Another node may lead the moment the lease is free. If the engine releases the lease while the work is still
-//! running, the same work runs twice. If the engine waits for the work without a limit, work that ignores its
-//! interrupt blocks the next leader.
+//! Another node may lead the moment the lease is free. If the engine releases the lease while the work is
+//! still running, the same work runs twice. If the engine waits for the work without a limit, work that
+//! ignores its interrupt blocks the next leader.
 //!
 //! # Stop, step-down and close
 //! 1. The term ends for every reader, and its work is asked to stop ([`Output::Ended`]).
-//! 2. The node keeps the lease and renews the session, until the work has returned. It waits no longer than until the
-//!    deadline *as of the stop*. The renewals move the session's deadline, but not this limit: otherwise work that
-//!    never returns would keep the lease for ever.
-//! 3. The engine sends the release with the term's token, together with all others that are due and fit into the
-//!    [window](crate::flow).
+//! 2. The node keeps the lease and renews the session, until the work has returned. It waits no longer than
+//!    until the deadline *as of the stop*. The renewals move the session's deadline, but not this limit:
+//!    otherwise work that never returns would keep the lease for ever.
+//! 3. The engine sends the release with the term's token, together with all others that are due and fit into
+//!    the [window](crate::flow).
 //! 4. The listener hears of the end ([`Output::Revoked`]).
-//! 5. The stop is complete ([`Output::Finished`]) once the store has replied or the call has timed out. So after an
-//!    awaited stop of a leader the lease is free, and every stop completes. A stop during an attempt completes at
-//!    once; if the attempt wins, the engine releases the lease.
+//! 5. The stop is complete ([`Output::Finished`]) once the store has replied or the call has timed out. So
+//!    after an awaited stop of a leader the lease is free, and every stop completes. A stop during an attempt
+//!    completes at once; if the attempt wins, the engine releases the lease.
 //!
 //! # A lost term
-//! The store may have given the lease to another node already. So the engine waits for nothing and releases nothing:
-//! it ends the term, asks the work to stop and notifies the listener, all at once.
+//! The store may have given the lease to another node already. So the engine waits for nothing and releases
+//! nothing: it ends the term, asks the work to stop and notifies the listener, all at once.
 //!
 //! # Limits
-//! If the reply to a release is lost, the release may not have happened. The next keep-alive returns the list of our
-//! leases, and the engine releases it again. At the latest the lease is free when the session ends.
+//! If the reply to a release is lost, the release may not have happened. The next keep-alive returns the list
+//! of our leases, and the engine releases it again. At the latest the lease is free when the session ends.
 //!
-//! If a release times out, the stops that wait for room in the window complete too. Their releases follow later.
+//! If a release times out, the stops that wait for room in the window complete too. Their releases follow
+//! later.
 
 use alloc::boxed::Box;
 use simba_backend::{Failure, FailureKind, Grant, Released, SessionId};
@@ -274,7 +275,8 @@ impl Engine {
                     let next = self.calls.next_id();
                     for grant in grants {
                         self.floors.confirm(&grant.name, grant.token, next);
-                        // A candidate may have won this token again, and cannot adopt it. Not every store announces the release.
+                        // A candidate may have won this token again, and cannot adopt it. Not every store
+                        // announces the release.
                         self.on_freed(&grant.name);
                     }
                 }
@@ -315,7 +317,8 @@ impl Engine {
         self.finish_backlog();
     }
 
-    /// Completes the handovers whose releases do not fit into the window. Otherwise each would wait for all timeouts before its own.
+    /// Completes the handovers whose releases do not fit into the window. Otherwise each would wait for all
+    /// timeouts before its own.
     fn finish_backlog(&mut self) {
         // Thousands of calls may time out together, and one pass serves them all.
         if self.now < self.next_backlog_pass {
@@ -387,7 +390,8 @@ impl Engine {
         self.push(Output::Ended { term: ended.id, reason });
         self.push_revoked_as(index, ended.id, reason);
         if running {
-            // Two runs of an election must not overlap in one process, so it contends again once this one has returned.
+            // Two runs of an election must not overlap in one process, so it contends again once this one has
+            // returned.
             self.mark(Mark::Draining);
             let draining = Draining { serial: ended.id.serial, until: self.now };
             self.elections.set_phase(index, Phase::Draining(Box::new(draining)));

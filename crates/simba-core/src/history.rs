@@ -1,7 +1,8 @@
 //! The recent runs of a schedule, and the limit on restarts that follows from them.
 //!
-//! Leaders write the history in the background, so a write may be late, lost or repeated. Each change can therefore be applied twice, and
-//! [`History::settle`] completes the history from the lease and the last claim.
+//! Leaders write the history in the background, so a write may be late, lost or repeated. Each change can
+//! therefore be applied twice, and [`History::settle`] completes the history from the lease and the last
+//! claim.
 
 use alloc::{string::String, vec::Vec};
 use core::time::Duration;
@@ -54,7 +55,8 @@ impl RunOutcome {
         }
     }
 
-    /// Whether the entry stands for scheduled times that did not run: they were missed, or a pause skipped them.
+    /// Whether the entry stands for scheduled times that did not run: they were missed, or a pause skipped
+    /// them.
     #[must_use]
     pub const fn is_skipped(self) -> bool {
         matches!(self, Self::Missed | Self::Paused)
@@ -158,7 +160,8 @@ impl Run {
         self.outcome == RunOutcome::Running && self.error.is_some()
     }
 
-    /// Whether it belongs to a later term. The token alone does not say that, because a store may lose tokens.
+    /// Whether it belongs to a later term. The token alone does not say that, because a store may lose
+    /// tokens.
     fn follows(&self, other: &Self) -> bool {
         self.token > other.token && self.ended() >= other.scheduled
     }
@@ -251,12 +254,14 @@ impl RecordedPlan {
 pub struct History {
     /// The settings of the last leader that has recorded them. Older versions of Simba record none.
     pub plan: Option<RecordedPlan>,
-    /// The last [`KEPT`](Self::KEPT) entries, newest first. The last failure and the last success follow if they are older.
+    /// The last [`KEPT`](Self::KEPT) entries, newest first. The last failure and the last success follow if
+    /// they are older.
     pub runs: Vec<Run>,
     /// The end of the last successful run.
     #[cfg_attr(feature = "serde", serde(rename = "last_success_ms"))]
     pub last_success: Option<PlannedInstant>,
-    /// The first scheduled time since then whose run was missed or was a [failure](RunOutcome::is_failure). Manual runs do not set it.
+    /// The first scheduled time since then whose run was missed or was a [failure](RunOutcome::is_failure).
+    /// Manual runs do not set it.
     #[cfg_attr(feature = "serde", serde(rename = "failing_since_ms"))]
     pub failing_since: Option<PlannedInstant>,
     /// The number of failures since then.
@@ -296,10 +301,12 @@ impl History {
         }
     }
 
-    /// When the expression of a new leader was installed, if its node has had it since `started`. `None` is long ago.
+    /// When the expression of a new leader was installed, if its node has had it since `started`. `None` is
+    /// long ago.
     ///
-    /// An expression that hosts had earlier is either a rollback, which is a change like any other, or that of a host which returns during
-    /// a deploy. It keeps its first installation only if the recorded plan `has_missed` a time too, so that a run is owed under either.
+    /// An expression that hosts had earlier is either a rollback, which is a change like any other, or that
+    /// of a host which returns during a deploy. It keeps its first installation only if the recorded plan
+    /// `has_missed` a time too, so that a run is owed under either.
     #[must_use]
     pub fn installed(
         &self,
@@ -371,8 +378,8 @@ impl History {
         }
     }
 
-    /// Adds what no leader has written: the run of the [last claim](Run::of_claim), and the interruption of each run whose term is over.
-    /// `lasts` says whether the term with a token may still be valid.
+    /// Adds what no leader has written: the run of the [last claim](Run::of_claim), and the interruption of
+    /// each run whose term is over. `lasts` says whether the term with a token may still be valid.
     pub fn settle(&mut self, claimed: Option<Run>, lasts: impl Fn(FencingToken) -> bool) {
         let is_over = |run: &Run| run.outcome == RunOutcome::Running && !lasts(run.token);
         let mut claimed = claimed.filter(|claimed| !self.is_ahead_of(claimed));

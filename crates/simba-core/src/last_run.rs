@@ -1,17 +1,18 @@
 //! How the last run of a schedule ended, as its record in the store says.
 //!
 //! # The problem
-//! The record has one instant, one token and one flag, and processes of older versions read and write it too. People
-//! want to know how the last run ended, and may start a manual run at any time.
+//! The record has one instant, one token and one flag, and processes of older versions read and write it too.
+//! People want to know how the last run ended, and may start a manual run at any time.
 //!
 //! # The idea
-//! Planned instants are whole seconds, as a rule. After a run its leader claims an instant some milliseconds later, and
-//! the distance says how the run ended. Nothing is planned within that second, so the next planned instant stays the
-//! same. A manual run claims an instant in the middle of a second. All versions take an instant between planned ones
-//! for the mark of a beginning, and run nothing for it.
+//! Planned instants are whole seconds, as a rule. After a run its leader claims an instant some milliseconds
+//! later, and the distance says how the run ended. Nothing is planned within that second, so the next planned
+//! instant stays the same. A manual run claims an instant in the middle of a second. All versions take an
+//! instant between planned ones for the mark of a beginning, and run nothing for it.
 //!
 //! # Limits
-//! A schedule that plans instants within seconds has no such marks. The record then says only whether the run is over.
+//! A schedule that plans instants within seconds has no such marks. The record then says only whether the run
+//! is over.
 
 use simba_backend::{Claim, PlannedInstant};
 
@@ -137,7 +138,8 @@ impl LastRun {
         }
     }
 
-    /// The scheduled time to claim after the run of `start`, so that the record says how it ended. `None` if something is scheduled before it.
+    /// The scheduled time to claim after the run of `start`, so that the record says how it ended. `None` if
+    /// something is scheduled before it.
     pub fn mark(calendar: &impl Calendar, start: PlannedInstant, end: RunEnd) -> Option<PlannedInstant> {
         let within = start.as_millis() % 1_000;
         let mark = PlannedInstant::from_millis(start.as_millis() + 1 + end.to_number())?;

@@ -1,20 +1,20 @@
 //! The engine of Simba: one node's sessions, elections and terms as a pure state machine.
 //!
 //! # Left out on purpose
-//! The crate has no clock, socket, task, thread, lock, logging or randomness. It is `no_std` and depends only on the
-//! contract with the stores, so it cannot reach any of them. An input and the current instant go in; one ordered
-//! queue of outputs comes out. State, seed and inputs decide every output bit for bit. So production and the
-//! simulator run the same engine.
+//! The crate has no clock, socket, task, thread, lock, logging or randomness. It is `no_std` and depends only
+//! on the contract with the stores, so it cannot reach any of them. An input and the current instant go in;
+//! one ordered queue of outputs comes out. State, seed and inputs decide every output bit for bit. So
+//! production and the simulator run the same engine.
 //!
 //! # The model in one page
-//! A client has one **session** on the store. One **keep-alive** renews it, whatever the number of leases. Each
-//! successful keep-alive moves one shared **deadline**, computed from the instant at which it was *sent*
+//! A client has one **session** on the store. One **keep-alive** renews it, whatever the number of leases.
+//! Each successful keep-alive moves one shared **deadline**, computed from the instant at which it was *sent*
 //! ([`local_validity`]).
 //!
-//! Each **election** contends for one name. A win that may be adopted becomes a **term**. A term shares the deadline
-//! of its session, and each reader checks it without the engine ([`DeadlineCell`]). A term ends once, for one
-//! [`RevokeReason`]. Only then can the engine release the lease. If the node itself ends the term, a **handover**
-//! waits for the work. If the term is lost, it ends at once.
+//! Each **election** contends for one name. A win that may be adopted becomes a **term**. A term shares the
+//! deadline of its session, and each reader checks it without the engine ([`DeadlineCell`]). A term ends
+//! once, for one [`RevokeReason`]. Only then can the engine release the lease. If the node itself ends the
+//! term, a **handover** waits for the work. If the term is lost, it ends at once.
 //!
 //! | module | what it decides |
 //! |---|---|

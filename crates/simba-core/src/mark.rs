@@ -1,5 +1,5 @@
-//! Marks: which subtle branches an engine has taken. A test that means to reach a branch checks its mark, and the
-//! simulator lists the marks that no seed has reached.
+//! Marks: which subtle branches an engine has taken. A test that means to reach a branch checks its mark, and
+//! the simulator lists the marks that no seed has reached.
 
 macro_rules! marks {
     ($($(#[$doc:meta])* $mark:ident),* $(,)?) => {

@@ -1,6 +1,7 @@
 //! Finds an election's index in the table by its name.
 //!
-//! Each held lease pays for its entry. So an entry has only a hash of the name, and the caller compares the names in its table.
+//! Each held lease pays for its entry. So an entry has only a hash of the name, and the caller compares the
+//! names in its table.
 
 use alloc::collections::BTreeSet;
 use simba_backend::LeaseName;

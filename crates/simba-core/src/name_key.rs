@@ -2,7 +2,8 @@
 
 use simba_backend::LeaseName;
 
-/// A search compares the hashes, which lie side by side, and reads only the name that it finds. Equal hashes cost no more than plain names.
+/// A search compares the hashes, which lie side by side, and reads only the name that it finds. Equal hashes
+/// cost no more than plain names.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct NameKey {
     hash: u64,

@@ -34,8 +34,8 @@ pub enum Notice {
         /// The wait until the next attempt.
         retry_in: Duration,
     },
-    /// The store granted less than requested, and two keep-alives at the renew interval do not fit into it. So this
-    /// session renews more often. At most once a session.
+    /// The store granted less than requested, and two keep-alives at the renew interval do not fit into it.
+    /// So this session renews more often. At most once a session.
     LeaseShortened {
         /// The session.
         session: SessionId,
@@ -91,8 +91,8 @@ pub enum Notice {
         /// Why.
         failure: Failure,
     },
-    /// The store returned a token below an earlier one: it has lost writes. The engine does not adopt such a win, and
-    /// ends a term that has such a token.
+    /// The store returned a token below an earlier one: it has lost writes. The engine does not adopt such a
+    /// win, and ends a term that has such a token.
     ///
     /// The driver asks the store to raise the token of this name above `seen`.
     TokenRegressed {
@@ -103,8 +103,8 @@ pub enum Notice {
         /// The token returned.
         given: FencingToken,
     },
-    /// The store listed a lease of this session that has no term here, because the reply to its win was lost. The
-    /// engine released it.
+    /// The store listed a lease of this session that has no term here, because the reply to its win was lost.
+    /// The engine released it.
     OrphanReleased {
         /// The lease.
         name: LeaseName,

@@ -9,20 +9,23 @@ use crate::{
     term::{RevokeReason, Term, TermId},
 };
 
-/// Something that the driver must do. Execute all outputs in order: safety depends on the order *between* kinds.
+/// Something that the driver must do. Execute all outputs in order: safety depends on the order *between*
+/// kinds.
 ///
 /// For one term the order is always `Elected`, `Ended`, the release call if there is one, `Revoked`, and then
 /// `Finished` for those who asked for the end.
 #[derive(Debug)]
 #[must_use = "execute every output, in order"]
 pub enum Output {
-    /// Make this call. Hand its result to [`Engine::handle_reply`](crate::Engine::handle_reply), exactly once.
+    /// Make this call. Hand its result to [`Engine::handle_reply`](crate::Engine::handle_reply), exactly
+    /// once.
     Call {
         /// The id to reply with.
         id: CallId,
         /// The call.
         request: Request,
-        /// The call's timeout. After it the engine waits no longer. The driver may cancel the call then, and report a failure of unknown effect.
+        /// The call's timeout. After it the engine waits no longer. The driver may cancel the call then, and
+        /// report a failure of unknown effect.
         patience: Duration,
     },
     /// A term has begun. Notify the listener, and start the work.

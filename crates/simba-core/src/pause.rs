@@ -1,18 +1,21 @@
 //! The pause of a schedule.
 //!
 //! # The problem
-//! An operator pauses a job on all hosts. Once that has returned, no scheduled run may be claimed, whoever leads and whatever it has read.
+//! An operator pauses a job on all hosts. Once that has returned, no scheduled run may be claimed, whoever
+//! leads and whatever it has read.
 //!
 //! # Wrong answers
 //! * *Read the pause, then claim.* The pause may be written between the two.
-//! * *Delete the pause to resume.* A later leader would take the paused times for missed, and make up for them.
+//! * *Delete the pause to resume.* A later leader would take the paused times for missed, and make up for
+//!   them.
 //!
 //! # The idea
-//! The pause is a record with a version. Each claim names the version that the leader has read, and the store refuses it if the record has
-//! another. The record stays after the pause, and no time up to its end is due.
+//! The pause is a record with a version. Each claim names the version that the leader has read, and the store
+//! refuses it if the record has another. The record stays after the pause, and no time up to its end is due.
 //!
 //! # Limits
-//! Older versions do not read the record. The end of a pause compares the clocks of the operator and the leader.
+//! Older versions do not read the record. The end of a pause compares the clocks of the operator and the
+//! leader.
 
 use alloc::string::String;
 
@@ -45,7 +48,8 @@ impl Pause {
         Self { since, until: None, resumed: None, reason: None, by: None }
     }
 
-    /// Whether the schedule is paused at `now`. A pause begins and is resumed when that is written, whatever the clocks say.
+    /// Whether the schedule is paused at `now`. A pause begins and is resumed when that is written, whatever
+    /// the clocks say.
     #[must_use]
     pub fn is_active(&self, now: PlannedInstant) -> bool {
         self.resumed.is_none() && self.until.is_none_or(|until| now < until)

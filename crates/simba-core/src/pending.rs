@@ -1,7 +1,7 @@
 //! Calls in flight.
 //!
-//! The engine stops waiting for a call at its `give_up_at`. The call is then *abandoned*, but its entry stays until
-//! the reply arrives: the engine must release a lease that it wins late.
+//! The engine stops waiting for a call at its `give_up_at`. The call is then *abandoned*, but its entry stays
+//! until the reply arrives: the engine must release a lease that it wins late.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},

@@ -1,14 +1,19 @@
 //! The progress timeout: a leader whose work hangs steps down.
 //!
-//! The engine renews the session whatever the work does. So an election may have a second deadline, which only the work extends, through
-//! [`Term::progress`](crate::Term::progress). When it passes, the term has *stalled*.
+//! The engine renews the session whatever the work does. So an election may have a second deadline, which
+//! only the work extends, through [`Term::progress`](crate::Term::progress). When it passes, the term has
+//! *stalled*.
 //!
-//! * **The work may wake up.** So a stall is an ordinary step-down ([`crate::handover`]): the term ends for every reader, the node keeps
-//!   the lease until the work returns or the deadline passes, and the election does not compete before the work has returned.
-//! * **All nodes may stall for the same reason.** So the cooldown is finite and does not grow: the lease rotates until the cause is gone.
-//! * **The stalled node must not win again first.** The release is sent no later than the deadline, so the cooldown counts from there.
+//! * **The work may wake up.** So a stall is an ordinary step-down ([`crate::handover`]): the term ends for
+//!   every reader, the node keeps the lease until the work returns or the deadline passes, and the election
+//!   does not compete before the work has returned.
+//! * **All nodes may stall for the same reason.** So the cooldown is finite and does not grow: the lease
+//!   rotates until the cause is gone.
+//! * **The stalled node must not win again first.** The release is sent no later than the deadline, so the
+//!   cooldown counts from there.
 //!
-//! The work writes to a cell of its term, and sends no input. The engine reads the cell when the timeout could have passed.
+//! The work writes to a cell of its term, and sends no input. The engine reads the cell when the timeout
+//! could have passed.
 
 use core::time::Duration;
 
@@ -22,8 +27,9 @@ use crate::{
 const SHORTEST: Duration = Duration::from_millis(10);
 
 impl Engine {
-    /// Makes an election step down whenever its term has had no [progress](crate::Term::progress) for `timeout`, which is at least 10 ms.
-    /// The cooldown ends two renew intervals after the deadline as of the step-down. Of several timeouts the shortest counts.
+    /// Makes an election step down whenever its term has had no [progress](crate::Term::progress) for
+    /// `timeout`, which is at least 10 ms. The cooldown ends two renew intervals after the deadline as of the
+    /// step-down. Of several timeouts the shortest counts.
     pub fn set_progress_timeout(&mut self, election: ElectionId, timeout: Duration) {
         self.plan_progress_check(self.now, election, timeout.max(SHORTEST));
     }

@@ -9,7 +9,8 @@ use core::time::Duration;
 
 use crate::time::Instant;
 
-/// Set in the cell of a stalled term. It makes the value greater than every instant, so later progress changes nothing.
+/// Set in the cell of a stalled term. It makes the value greater than every instant, so later progress
+/// changes nothing.
 const STALLED: u64 = 1 << 63;
 
 /// When the work of a term last reported progress.

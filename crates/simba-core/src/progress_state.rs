@@ -5,7 +5,8 @@ use core::time::Duration;
 
 use crate::{election::ElectionId, time::Instant};
 
-/// The elections that have a progress timeout, ordered by their next check. An election that is over drops out at its check.
+/// The elections that have a progress timeout, ordered by their next check. An election that is over drops
+/// out at its check.
 #[derive(Debug, Default)]
 pub(crate) struct ProgressChecks(pub(crate) BTreeMap<(Instant, ElectionId), Duration>);
 

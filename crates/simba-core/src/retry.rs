@@ -1,7 +1,8 @@
 //! Whether a failed run is tried again.
 //!
-//! A retry needs no claim: its term has claimed the scheduled time, and marks it as finished only after the last attempt. So a term that
-//! ends between two attempts leaves an interrupted run, like one that ends during an attempt.
+//! A retry needs no claim: its term has claimed the scheduled time, and marks it as finished only after the
+//! last attempt. So a term that ends between two attempts leaves an interrupted run, like one that ends
+//! during an attempt.
 
 use core::time::Duration;
 
@@ -26,8 +27,9 @@ impl Default for Retries {
 }
 
 impl Retries {
-    /// Whether the run of `planned`, which has failed after `done` retries, may start again at `start`. From the next scheduled time on it
-    /// may not, because it would delay that run. Ask before the delay, and again after it.
+    /// Whether the run of `planned`, which has failed after `done` retries, may start again at `start`. From
+    /// the next scheduled time on it may not, because it would delay that run. Ask before the delay, and
+    /// again after it.
     pub fn allows(
         &self,
         calendar: &impl Calendar,

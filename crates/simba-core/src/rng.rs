@@ -1,11 +1,12 @@
-//! A small seedable generator for jitter. The same seed gives the same choices, in production and in a replay.
+//! A small seedable generator for jitter. The same seed gives the same choices, in production and in a
+//! replay.
 
 use core::time::Duration;
 
 use crate::time::nanos;
 
-/// `SplitMix64` (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014). Jitter needs no
-/// more.
+/// `SplitMix64` (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014). Jitter needs
+/// no more.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Rng(u64);
 

@@ -1,26 +1,29 @@
 //! Schedules: which planned run is next, and which runs were missed.
 //!
 //! # The problem
-//! A job shall run at planned instants, each time on one node and at most once. That must hold when the leader dies
-//! between two runs or in one, when a run takes longer than the time to the next, and when clocks jump. If nobody led
-//! at three o'clock in the night, the next leader must report it.
+//! A job shall run at planned instants, each time on one node and at most once. That must hold when the
+//! leader dies between two runs or in one, when a run takes longer than the time to the next, and when clocks
+//! jump. If nobody led at three o'clock in the night, the next leader must report it.
 //!
 //! # Wrong answers
-//! * *Sleep, then run.* A leader runs the job at 03:00 and dies at 03:01. Its successor knows nothing of it, and runs
-//!   the job again.
+//! * *Sleep, then run.* A leader runs the job at 03:00 and dies at 03:01. Its successor knows nothing of it,
+//!   and runs the job again.
 //! * *Remember the last run in the process.* It dies with the process.
-//! * *Record the last run when it is over.* A leader that dies during a run leaves no record, and the job runs twice.
-//! * *Record it before, as a plain value.* A leader that was paused before the write overwrites the record of its
-//!   successor.
+//! * *Record the last run when it is over.* A leader that dies during a run leaves no record, and the job
+//!   runs twice.
+//! * *Record it before, as a plain value.* A leader that was paused before the write overwrites the record of
+//!   its successor.
 //!
 //! # The idea
-//! The store keeps one record for each schedule: the last planned instant that was **claimed**, and the term that
-//! claimed it. Each run starts with a claim. The store grants it only to the current owner of the lease, and only for
-//! a later instant than the last. So only one of all nodes that ever believe to lead gets an instant. A new leader
-//! reads the record and continues there. Everything planned since then was missed, and [`Missed`] says what follows.
+//! The store keeps one record for each schedule: the last planned instant that was **claimed**, and the term
+//! that claimed it. Each run starts with a claim. The store grants it only to the current owner of the lease,
+//! and only for a later instant than the last. So only one of all nodes that ever believe to lead gets an
+//! instant. A new leader reads the record and continues there. Everything planned since then was missed, and
+//! [`Missed`] says what follows.
 //!
-//! The first leader claims the current instant, and runs nothing: the schedule begins there. Otherwise, if that
-//! leader died before the first run, its successor would take everything before the beginning for missed.
+//! The first leader claims the current instant, and runs nothing: the schedule begins there. Otherwise, if
+//! that leader died before the first run, its successor would take everything before the beginning for
+//! missed.
 //!
 //! A changed expression has times since the last claim that were never due. So only the times after its
 //! [installation](Agenda::set_installed) count.
@@ -28,10 +31,10 @@
 //! An [`Agenda`] decides all this without a clock. Its caller passes the instant, and reports the results.
 //!
 //! # Limits
-//! Planned instants are those of wall clocks, and the leader's clock decides what is due. If it jumps back, nothing
-//! runs twice. If it jumps ahead, runs start early, and do not start again when it is correct. A leader whose clock
-//! is years ahead leaves a record that lies years ahead ([`Step::Ahead`]). Instants that such a clock only passed
-//! over are planned again.
+//! Planned instants are those of wall clocks, and the leader's clock decides what is due. If it jumps back,
+//! nothing runs twice. If it jumps ahead, runs start early, and do not start again when it is correct. A
+//! leader whose clock is years ahead leaves a record that lies years ahead ([`Step::Ahead`]). Instants that
+//! such a clock only passed over are planned again.
 
 use core::{num::NonZeroU32, time::Duration};
 
@@ -88,15 +91,16 @@ pub enum Step {
     },
     /// Nothing is due before this time.
     Wait(PlannedInstant),
-    /// As [`Wait`](Self::Wait), but the last claim lies ahead of the clock. Either this clock is behind, or that of
-    /// an earlier leader was ahead.
+    /// As [`Wait`](Self::Wait), but the last claim lies ahead of the clock. Either this clock is behind, or
+    /// that of an earlier leader was ahead.
     Ahead {
         /// The claimed scheduled time.
         claimed: PlannedInstant,
         /// The next scheduled time.
         next: Option<PlannedInstant>,
     },
-    /// A term with a higher token has claimed a scheduled time. So this term is over, or the store has lost tokens. A later term may continue.
+    /// A term with a higher token has claimed a scheduled time. So this term is over, or the store has lost
+    /// tokens. A later term may continue.
     Superseded(Claim),
     /// There are no more scheduled times.
     Never,
@@ -138,11 +142,13 @@ pub struct Agenda<C> {
     token: FencingToken,
     /// The last claim. Everything up to here has run or was missed.
     base: Option<PlannedInstant>,
-    /// The instants since the last claim that the schedule skips. They count only while they lie behind the clock.
+    /// The instants since the last claim that the schedule skips. They count only while they lie behind the
+    /// clock.
     passed: Option<Passed>,
     /// An instant that another term has claimed but not finished, if it must run again.
     unfinished: Option<PlannedInstant>,
-    /// The instant that the caller waits for. It counts as missed only if the wait ends too [late](Self::LATE).
+    /// The instant that the caller waits for. It counts as missed only if the wait ends too
+    /// [late](Self::LATE).
     awaited: Option<PlannedInstant>,
     counted: Option<Counted>,
     superseded: Option<Claim>,
@@ -158,8 +164,8 @@ struct Passed {
     count: u32,
 }
 
-/// The number of instants from one to another, both included. It saves [`Missed::UpTo`] from counting them again
-/// before each run.
+/// The number of instants from one to another, both included. It saves [`Missed::UpTo`] from counting them
+/// again before each run.
 #[derive(Clone, Copy, Debug)]
 struct Counted {
     from: PlannedInstant,
@@ -182,8 +188,8 @@ impl<C: Calendar> Agenda<C> {
     /// Missed scheduled times are counted up to this number.
     pub const COUNTED: u32 = 1_000;
 
-    /// How late a wait may end on a busy machine. If it ends later, the clock was set or the process was paused, and the scheduled time
-    /// counts as missed.
+    /// How late a wait may end on a busy machine. If it ends later, the clock was set or the process was
+    /// paused, and the scheduled time counts as missed.
     pub const LATE: Duration = Duration::from_secs(60);
 
     /// Creates the agenda of a term that finds this record.
@@ -208,13 +214,14 @@ impl<C: Calendar> Agenda<C> {
         agenda
     }
 
-    /// Takes the time at which the calendar [was installed](History::installed). No time up to then is due or missed. `None` is long ago.
+    /// Takes the time at which the calendar [was installed](History::installed). No time up to then is due or
+    /// missed. `None` is long ago.
     pub const fn set_installed(&mut self, installed: Option<PlannedInstant>) {
         self.installed = installed;
     }
 
-    /// Moves the installation back over the times that are due under the `former` expression too: the change does not affect them. Returns
-    /// the new time of the installation.
+    /// Moves the installation back over the times that are due under the `former` expression too: the change
+    /// does not affect them. Returns the new time of the installation.
     pub fn inherit(&mut self, former: &Self) -> Option<PlannedInstant> {
         let first = former.first_unclaimed().unwrap_or(PlannedInstant::MAX);
         let is_shared =
@@ -226,15 +233,16 @@ impl<C: Calendar> Agenda<C> {
         self.installed
     }
 
-    /// The instant that marks the beginning of a schedule. It lies within a second, which tells it from planned ones.
-    /// It is never before the current instant: otherwise chance would decide whether a run planned for this moment
-    /// starts.
+    /// The instant that marks the beginning of a schedule. It lies within a second, which tells it from
+    /// planned ones. It is never before the current instant: otherwise chance would decide whether a run
+    /// planned for this moment starts.
     fn beginning(now: PlannedInstant) -> PlannedInstant {
         let odd = now.as_millis() + u64::from(now.as_millis().is_multiple_of(1_000));
         PlannedInstant::from_millis(odd).unwrap_or(now)
     }
 
-    /// Whether a claim only marks the beginning, and its leader died before it could finish it. Nothing was to run.
+    /// Whether a claim only marks the beginning, and its leader died before it could finish it. Nothing was
+    /// to run.
     fn is_beginning(&self, planned: PlannedInstant) -> bool {
         !planned.as_millis().is_multiple_of(1_000) && self.calendar.last_until(planned) != Some(planned)
     }
@@ -311,8 +319,9 @@ impl<C: Calendar> Agenda<C> {
         }
     }
 
-    /// Takes the schedule's pause, as a read that was sent at `asked_at` has returned it `now`. Read it when the store refuses a claim for the
-    /// [version](Self::pause_version), and before each step while the schedule [is paused](Self::is_paused).
+    /// Takes the schedule's pause, as a read that was sent at `asked_at` has returned it `now`. Read it when
+    /// the store refuses a claim for the [version](Self::pause_version), and before each step while the
+    /// schedule [is paused](Self::is_paused).
     pub fn read_pause(
         &mut self,
         version: RecordVersion,
@@ -342,8 +351,9 @@ impl<C: Calendar> Agenda<C> {
         !self.is_paused() && (self.restarts(planned) || Some(planned) > self.pause.skips_until)
     }
 
-    /// Whether the record shows that this term has been granted the scheduled time. Ask when the store refuses a claim for the pause:
-    /// an earlier attempt may have come before the pause, and lost its reply. Then the run is due as if that reply had arrived.
+    /// Whether the record shows that this term has been granted the scheduled time. Ask when the store
+    /// refuses a claim for the pause: an earlier attempt may have come before the pause, and lost its reply.
+    /// Then the run is due as if that reply had arrived.
     #[must_use]
     pub fn was_granted(&self, planned: PlannedInstant, last: Option<Claim>) -> bool {
         last == Some(Claim { planned, token: self.token, finished: false })
@@ -360,7 +370,8 @@ impl<C: Calendar> Agenda<C> {
         self.pause.skips_until.max(self.installed).map_or(claimed, |until| until.max(claimed))
     }
 
-    /// The first scheduled time since the last claim that a pause has skipped, and how many there are, up to [`COUNTED`](Self::COUNTED).
+    /// The first scheduled time since the last claim that a pause has skipped, and how many there are, up to
+    /// [`COUNTED`](Self::COUNTED).
     #[must_use]
     pub fn skipped_by_pause(&self) -> Option<(PlannedInstant, u32)> {
         let first = self.calendar.next_after(self.base.max(self.installed)?)?;
@@ -368,29 +379,32 @@ impl<C: Calendar> Agenda<C> {
         Some((first, (self.between(first, last) + 1).min(Self::COUNTED)))
     }
 
-    /// The latest scheduled time since the last claim that does not run because the calendar was installed after it.
+    /// The latest scheduled time since the last claim that does not run because the calendar was installed
+    /// after it.
     #[must_use]
     pub fn skipped_by_installation(&self) -> Option<PlannedInstant> {
         self.calendar.last_until(self.installed?).filter(|time| Some(*time) > self.base)
     }
 
-    /// The first scheduled time after the last claim and the last pause. If a step counts missed scheduled times, they begin here.
+    /// The first scheduled time after the last claim and the last pause. If a step counts missed scheduled
+    /// times, they begin here.
     #[must_use]
     pub fn first_unclaimed(&self) -> Option<PlannedInstant> {
         self.calendar.next_after(self.due_after(self.base?))
     }
 
-    /// How many scheduled times the schedule has decided to skip since the last claim, up to [`COUNTED`](Self::COUNTED).
+    /// How many scheduled times the schedule has decided to skip since the last claim, up to
+    /// [`COUNTED`](Self::COUNTED).
     #[must_use]
     pub fn skipped(&self) -> u32 {
         self.passed.map_or(0, |passed| passed.count)
     }
 
-    /// Returns a scheduled time to claim for a manual run. `None` if the claim would replace that of a run that is due or must restart.
-    /// Then the run needs none.
+    /// Returns a scheduled time to claim for a manual run. `None` if the claim would replace that of a run
+    /// that is due or must restart. Then the run needs none.
     ///
-    /// The run may take longer than the time to the next scheduled time. That is due afterwards, or counts as missed if it is
-    /// [late](Self::LATE) by then.
+    /// The run may take longer than the time to the next scheduled time. That is due afterwards, or counts as
+    /// missed if it is [late](Self::LATE) by then.
     pub fn by_hand(&self, now: PlannedInstant) -> Option<PlannedInstant> {
         if self.unfinished.is_some_and(|planned| !self.is_beginning(planned)) {
             return None;
@@ -410,7 +424,8 @@ impl<C: Calendar> Agenda<C> {
         middle.chain(moment.filter(|at| is_free(*at))).next()
     }
 
-    /// Records that a manual run starts. The scheduled time that was waited for is due after it, and not missed.
+    /// Records that a manual run starts. The scheduled time that was waited for is due after it, and not
+    /// missed.
     pub fn starts_by_hand(&mut self) {
         self.awaited = self.first_unclaimed();
     }
@@ -443,8 +458,8 @@ impl<C: Calendar> Agenda<C> {
         counted
     }
 
-    /// Updates the number from before the last run: without that run, and with the instants that are due since.
-    /// `None` if it does not fit any more, or if counting again is easier.
+    /// Updates the number from before the last run: without that run, and with the instants that are due
+    /// since. `None` if it does not fit any more, or if counting again is easier.
     fn count_on(
         &self,
         before: Counted,
@@ -481,8 +496,8 @@ impl<C: Calendar> Agenda<C> {
         count
     }
 
-    /// The scheduled time that an earlier term has claimed but not finished, if nobody will run it again. Its run was interrupted, or never
-    /// started.
+    /// The scheduled time that an earlier term has claimed but not finished, if nobody will run it again. Its
+    /// run was interrupted, or never started.
     #[must_use]
     pub fn cut_off(&self, last: Claim) -> Option<PlannedInstant> {
         let foreign = !last.finished && last.token < self.token;
@@ -500,8 +515,8 @@ impl<C: Calendar> Agenda<C> {
 
     /// Takes the store's reply to the claim of a scheduled time, and returns what follows.
     ///
-    /// `valid` says whether the term was still valid when the reply arrived. A slow reply may grant a scheduled time to a term that has
-    /// ended since. Then this term must not run it.
+    /// `valid` says whether the term was still valid when the reply arrived. A slow reply may grant a
+    /// scheduled time to a term that has ended since. Then this term must not run it.
     pub fn claimed(&mut self, planned: PlannedInstant, claimed: Claimed, valid: bool) -> Verdict {
         self.awaited = None;
         match claimed {
@@ -615,7 +630,8 @@ mod tests {
         agenda
     }
 
-    /// The clock is weeks ahead for a moment. The instants that it passed over are planned again once it is correct.
+    /// The clock is weeks ahead for a moment. The instants that it passed over are planned again once it is
+    /// correct.
     #[test]
     fn what_a_clock_ahead_has_passed_over_is_not_lost() {
         for missed in [Missed::Skip, Missed::YoungerThan(Duration::from_secs(1))] {
@@ -700,8 +716,8 @@ mod tests {
     }
 
     // Guarantee: The moment at which a schedule begins is never run.
-    /// The first leader dies before it has finished the mark of the beginning. Nobody runs at an instant that was
-    /// never planned.
+    /// The first leader dies before it has finished the mark of the beginning. Nobody runs at an instant that
+    /// was never planned.
     #[test]
     fn the_mark_of_a_beginning_is_never_run() {
         let policy = Policy { missed: Missed::Once, repeat: Repeat::Unfinished };

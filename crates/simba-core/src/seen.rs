@@ -1,16 +1,18 @@
 //! The tokens of elections that are over.
 //!
 //! # The problem
-//! A store that has lost data counts tokens from the beginning. A lock is a new election each time. If it knew no
-//! earlier tokens, it would take a token that the resource refuses.
+//! A store that has lost data counts tokens from the beginning. A lock is a new election each time. If it
+//! knew no earlier tokens, it would take a token that the resource refuses.
 //!
 //! # Keyed locks
-//! Their tokens come from their family's counter, and the next key is usually a new one. So the client remembers each family, and no key.
-//! Within a session replies overtake each other, and an acquire may return an old grant whose reply was lost. But every grant of a later
-//! session must be above what the client saw before it.
+//! Their tokens come from their family's counter, and the next key is usually a new one. So the client
+//! remembers each family, and no key. Within a session replies overtake each other, and an acquire may return
+//! an old grant whose reply was lost. But every grant of a later session must be above what the client saw
+//! before it.
 //!
 //! # Limits
-//! A client may lock millions of names. It remembers at least the last [`KEPT`] of them, and at most twice as many.
+//! A client may lock millions of names. It remembers at least the last [`KEPT`] of them, and at most twice as
+//! many.
 
 use alloc::{collections::BTreeMap, string::String};
 use simba_backend::{FencingToken, LeaseName};

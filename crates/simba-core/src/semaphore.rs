@@ -4,25 +4,30 @@
 //! At most N tasks may work. Nodes may disagree about N, and N may change while permits are held.
 //!
 //! # Wrong answers
-//! * *Try all slots at once, and keep one.* One task briefly holds them all. Others that try once are refused although there is room.
-//! * *Check the count before taking a slot.* A task that pauses in between takes a slot that no longer exists.
-//! * *Only stop granting the removed slots.* Their holders still work, so each new permit exceeds the new count.
+//! * *Try all slots at once, and keep one.* One task briefly holds them all. Others that try once are refused
+//!   although there is room.
+//! * *Check the count before taking a slot.* A task that pauses in between takes a slot that no longer
+//!   exists.
+//! * *Only stop granting the removed slots.* Their holders still work, so each new permit exceeds the new
+//!   count.
 //!
 //! # The idea
-//! Each slot is a lease, and the count is a record in the store. A task tries one slot at a time. Only when it has seen every slot held
-//! does it ask for all of them, and it keeps the first that it wins.
+//! Each slot is a lease, and the count is a record in the store. A task tries one slot at a time. Only when
+//! it has seen every slot held does it ask for all of them, and it keeps the first that it wins.
 //!
-//! After the win it reads the count again, and *then* lists the slots. The slot becomes a permit if the task accepts the count, and fewer
-//! others than that are held. Of all permits that exist at one time, the one whose slot was won last has seen the others. So they are
-//! never more than the count that it read.
+//! After the win it reads the count again, and *then* lists the slots. The slot becomes a permit if the task
+//! accepts the count, and fewer others than that are held. Of all permits that exist at one time, the one
+//! whose slot was won last has seen the others. So they are never more than the count that it read.
 //!
-//! Only that read decides. So a client that has seen the count before tries a slot first, and a permit takes two round trips.
+//! Only that read decides. So a client that has seen the count before tries a slot first, and a permit takes
+//! two round trips.
 //!
-//! A task accepts its own count. Once it has read that, it also accepts a higher one: the count was raised during its wait, and all its
-//! slots still exist. It keeps to those, because its work may depend on the number of the slot.
+//! A task accepts its own count. Once it has read that, it also accepts a higher one: the count was raised
+//! during its wait, and all its slots still exist. It keeps to those, because its work may depend on the
+//! number of the slot.
 //!
-//! A listing without removed slots stays true until the next resize, because a later winner of such a slot reads the new count. So most
-//! permits need no listing.
+//! A listing without removed slots stays true until the next resize, because a later winner of such a slot
+//! reads the new count. So most permits need no listing.
 //!
 //! # Limits
 //! * A resize revokes no permit.
@@ -138,13 +143,15 @@ impl Search {
         (self.untried, self.won) = ((0..self.slots).collect(), None);
     }
 
-    /// Begins with a try, because the count was the task's own when its client last read it. A read follows, whatever the outcome.
+    /// Begins with a try, because the count was the task's own when its client last read it. A read follows,
+    /// whatever the outcome.
     pub fn try_first(&mut self) -> Step {
         self.must_read = true;
         self.try_one(&[])
     }
 
-    /// Replaces the try of a single slot that the task's own client uses. Returns `None` if no other slot seems free.
+    /// Replaces the try of a single slot that the task's own client uses. Returns `None` if no other slot
+    /// seems free.
     pub fn redraw(&mut self, slot: u32) -> Option<Step> {
         self.avoided.insert(self.avoided.partition_point(|other| *other < slot), slot);
         let other = self.draw()?;
@@ -169,7 +176,8 @@ impl Search {
         self.drained
     }
 
-    /// How long a waiting task pauses after [`Step::Full`] or a failure. The jitter separates tasks that have seen each other's slots.
+    /// How long a waiting task pauses after [`Step::Full`] or a failure. The jitter separates tasks that have
+    /// seen each other's slots.
     pub fn pause(&mut self, renew: Duration) -> Duration {
         renew / 20 + self.rng.below(renew / 5)
     }

@@ -7,11 +7,12 @@
 //! | suspended | the last keep-alive failed, and the deadline lies ahead: terms stay valid, and the engine retries |
 //! | closed | final |
 //!
-//! At most one keep-alive is in flight. It times out after the current period, or at the deadline if that is sooner.
-//! The next one follows after half the time left: at most a period, and at least the shortest backoff.
+//! At most one keep-alive is in flight. It times out after the current period, or at the deadline if that is
+//! sooner. The next one follows after half the time left: at most a period, and at least the shortest
+//! backoff.
 //!
-//! A reply after the deadline changes nothing. Each input first calls [`Engine::advance`], which ends the session
-//! then.
+//! A reply after the deadline changes nothing. Each input first calls [`Engine::advance`], which ends the
+//! session then.
 
 use core::time::Duration;
 use simba_backend::{Effect, Exactly, Failure, FailureKind, KeepAlive, Opened, Roughly, SessionId, Version};
@@ -36,8 +37,8 @@ const LEAST_PERIOD: Duration = Duration::from_millis(1);
 
 /// Time.
 impl Engine {
-    /// Sets the current instant, and ends the session if its deadline has passed. Each input does this first, so that
-    /// a passed deadline wins over the input.
+    /// Sets the current instant, and ends the session if its deadline has passed. Each input does this first,
+    /// so that a passed deadline wins over the input.
     pub(crate) fn advance(&mut self, now: Instant) {
         self.now = self.now.max(now);
         if let Session::Live(live) = &self.session
@@ -147,8 +148,8 @@ impl Engine {
         }
     }
 
-    /// Plans the next attempt. The backoff doubles up to the renew interval. A random part of up to one half is taken
-    /// off, so that many nodes do not return at once.
+    /// Plans the next attempt. The backoff doubles up to the renew interval. A random part of up to one half
+    /// is taken off, so that many nodes do not return at once.
     fn open_failed(&mut self, failure: Option<Failure>) {
         let Session::Opening(opening) = &mut self.session else { return };
         opening.call = None;
@@ -314,7 +315,8 @@ impl Engine {
 
 /// The end.
 impl Engine {
-    /// Ends the session for every reader, then ends its terms in the order of their names, and opens a new session.
+    /// Ends the session for every reader, then ends its terms in the order of their names, and opens a new
+    /// session.
     pub(crate) fn end_session(&mut self, reason: SessionEnd) {
         let next = Session::Opening(Opening { call: None, retry_at: self.now, failures: 0 });
         let Some(live) = self.replace_live(next) else { return };
@@ -328,7 +330,8 @@ impl Engine {
             SessionEnd::Closed => RevokeReason::Stopped,
         };
         self.calls.abandon_session(live.id);
-        // The store frees the other leases with the session: it has ended there already, or the close below ends it.
+        // The store frees the other leases with the session: it has ended there already, or the close below
+        // ends it.
         self.queued.retain(|queued| queued.session != live.id || queued.index.is_none());
         for index in self.elections.in_name_order() {
             self.session_ended_for(index, revoke);
@@ -339,7 +342,8 @@ impl Engine {
         if reason == SessionEnd::DeadlinePassed {
             self.send_close(live.id);
         }
-        // Without this backoff, two servers that both believe to lead could end each other's sessions without a pause.
+        // Without this backoff, two servers that both believe to lead could end each other's sessions without
+        // a pause.
         if let Some(failures) = live.unproven
             && reason == SessionEnd::Expired
             && let Session::Opening(opening) = &mut self.session
@@ -415,8 +419,8 @@ impl Engine {
     }
 }
 
-/// When to send the next keep-alive after a successful one: after the period, or after half the time left if the
-/// store granted less than that.
+/// When to send the next keep-alive after a successful one: after the period, or after half the time left if
+/// the store granted less than that.
 fn next_renewal(periodic: Instant, now: Instant, live: &Live, least: Duration) -> Option<Instant> {
     if periodic < live.deadline {
         return Some(periodic);

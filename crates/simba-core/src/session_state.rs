@@ -21,8 +21,8 @@ pub(crate) struct Opening {
     pub(crate) call: Option<CallId>,
     /// Otherwise, when to send the next one.
     pub(crate) retry_at: Instant,
-    /// How many have failed in a row. A session that ends before its first renewal counts as a failure too, and the
-    /// second such session starts a backoff.
+    /// How many have failed in a row. A session that ends before its first renewal counts as a failure too,
+    /// and the second such session starts a backoff.
     pub(crate) failures: u32,
 }
 
@@ -40,8 +40,8 @@ pub(crate) struct Live {
     pub(crate) keep_alive: Option<KeepAliveInFlight>,
     /// When to send the next keep-alive; `None` if the time left is too short for another.
     pub(crate) next_at: Option<Instant>,
-    /// The version of our leases at which the engine knows them all. Without it the next keep-alive asks for the
-    /// list.
+    /// The version of our leases at which the engine knows them all. Without it the next keep-alive asks for
+    /// the list.
     pub(crate) known: Option<Version>,
 }
 

@@ -1,30 +1,31 @@
 //! Takeovers: the store's list of our leases, compared with our terms.
 //!
 //! # The problem
-//! A keep-alive returns a list from one instant of the store's time. While it was in flight, terms began and leases
-//! were released; other attempts and releases still are in flight. A plain comparison would take every new term for
-//! "taken over", and every lease that is being won for an orphan.
+//! A keep-alive returns a list from one instant of the store's time. While it was in flight, terms began and
+//! leases were released; other attempts and releases still are in flight. A plain comparison would take every
+//! new term for "taken over", and every lease that is being won for an orphan.
 //!
 //! # The idea
-//! * A keep-alive says nothing about terms that began after it was *sent*. An older term is taken over if the list
-//!   does not contain its name with its token.
-//! * If the list has the name with a **higher** token, somebody has raised the token of a store that had lost data.
-//!   The lease is still ours, and nobody else can get it. So the engine steps down in the usual order, and the next
-//!   attempt wins the listed token.
-//! * A listed lease is an orphan if it has no term here, and neither an attempt nor a release for it is in flight.
-//!   The reply to its win was lost. The engine releases it with the listed token.
-//! * If the engine could not judge everything, it forgets the known version. The next keep-alive then asks for the
-//!   list again.
-//! * A list with a lower version than the known one is either late, or the store has lost writes, for example through
-//!   a restored backup. Then the engine forgets both versions. If it kept the higher one, the store would reach that
-//!   number again through another change. It would then return "unchanged" for ever to an owner that has lost its
-//!   lease.
+//! * A keep-alive says nothing about terms that began after it was *sent*. An older term is taken over if the
+//!   list does not contain its name with its token.
+//! * If the list has the name with a **higher** token, somebody has raised the token of a store that had lost
+//!   data. The lease is still ours, and nobody else can get it. So the engine steps down in the usual order,
+//!   and the next attempt wins the listed token.
+//! * A listed lease is an orphan if it has no term here, and neither an attempt nor a release for it is in
+//!   flight. The reply to its win was lost. The engine releases it with the listed token.
+//! * If the engine could not judge everything, it forgets the known version. The next keep-alive then asks
+//!   for the list again.
+//! * A list with a lower version than the known one is either late, or the store has lost writes, for example
+//!   through a restored backup. Then the engine forgets both versions. If it kept the higher one, the store
+//!   would reach that number again through another change. It would then return "unchanged" for ever to an
+//!   owner that has lost its lease.
 //!
-//! Usually there is nothing to compare: the store returns "unchanged since your version", in constant time and size.
+//! Usually there is nothing to compare: the store returns "unchanged since your version", in constant time
+//! and size.
 //!
 //! # Limits
-//! Some changes may reach the store's records without raising the session's version. The engine sees them only when
-//! it gets the list for another reason.
+//! Some changes may reach the store's records without raising the session's version. The engine sees them
+//! only when it gets the list for another reason.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -46,8 +47,8 @@ use crate::{
 pub(crate) type Names = BTreeSet<LeaseName>;
 
 impl Engine {
-    /// Compares the list of the keep-alive `id` with our terms. Those with the serial `later_terms` or a later one
-    /// began after it was sent.
+    /// Compares the list of the keep-alive `id` with our terms. Those with the serial `later_terms` or a
+    /// later one began after it was sent.
     pub(crate) fn compare_owned(&mut self, id: CallId, owned: Owned, later_terms: u64) {
         let (version, leases) = match owned {
             Owned::Unchanged => return,

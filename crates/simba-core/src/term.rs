@@ -123,8 +123,8 @@ impl Term {
         self.core.id()
     }
 
-    /// Whether both terms belong to the same session. Then they share one deadline, and the node had no other session
-    /// between them.
+    /// Whether both terms belong to the same session. Then they share one deadline, and the node had no other
+    /// session between them.
     #[must_use]
     pub fn shares_session(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.core.session, &other.core.session)
@@ -132,8 +132,8 @@ impl Term {
 
     /// Whether the term has not ended and its session's deadline lies ahead.
     ///
-    /// The first read after any pause is correct, even if no task has run since. Once the result is false, it stays
-    /// false.
+    /// The first read after any pause is correct, even if no task has run since. Once the result is false, it
+    /// stays false.
     #[inline]
     pub fn is_valid(&self, clock: impl Fn() -> Instant) -> bool {
         self.core.valid_until(clock).is_some()
@@ -145,20 +145,22 @@ impl Term {
         self.core.valid_until(clock).map_or(Duration::ZERO, |(now, deadline)| deadline.saturating_since(now))
     }
 
-    /// The current deadline, for a helper process that must act without the engine; `None` after the term's end.
+    /// The current deadline, for a helper process that must act without the engine; `None` after the term's
+    /// end.
     pub fn deadline(&self, clock: impl Fn() -> Instant) -> Option<Instant> {
         self.core.valid_until(clock).map(|(_, deadline)| deadline)
     }
 
-    /// Why the term ended. After its deadline a term is invalid before the engine notices it; until then this returns
-    /// `None`.
+    /// Why the term ended. After its deadline a term is invalid before the engine notices it; until then this
+    /// returns `None`.
     #[must_use]
     pub fn end_reason(&self) -> Option<RevokeReason> {
         self.core.reason()
     }
 
-    /// Reports that the work is not hung; see [`Engine::set_progress_timeout`](crate::Engine::set_progress_timeout). It never makes an
-    /// ended term valid.
+    /// Reports that the work is not hung; see
+    /// [`Engine::set_progress_timeout`](crate::Engine::set_progress_timeout). It never makes an ended term
+    /// valid.
     #[inline]
     pub fn progress(&self, now: Instant) {
         self.core.progress.report(now);
@@ -192,8 +194,8 @@ impl TermCore {
 
     /// The instant and the deadline, if the term is valid.
     ///
-    /// It reads the clock first, then the reason and the cell. So a reader that is paused in between does not return
-    /// the state from before the pause.
+    /// It reads the clock first, then the reason and the cell. So a reader that is paused in between does not
+    /// return the state from before the pause.
     #[inline]
     fn valid_until(&self, clock: impl Fn() -> Instant) -> Option<(Instant, Instant)> {
         let found = self.session.valid_until(clock)?;
@@ -248,8 +250,9 @@ pub(crate) struct EndedTerm {
     pub(crate) reason: RevokeReason,
 }
 
-/// A lease that the engine may release, because no reader relies on it. It comes from an ended term, from a win that
-/// never became a term, or from an entry of the store's list without a term. There is no other way to create one.
+/// A lease that the engine may release, because no reader relies on it. It comes from an ended term, from a
+/// win that never became a term, or from an entry of the store's list without a term. There is no other way
+/// to create one.
 #[derive(Debug)]
 #[must_use = "the store may still hold this lease for us"]
 pub(crate) struct Releasable(Grant);
@@ -260,8 +263,8 @@ impl Releasable {
         Self(Grant { name, token: term.token })
     }
 
-    /// From a win that does not become a term, or from an entry of the store's list without a term. The caller has
-    /// checked that no term of this engine has this name and token.
+    /// From a win that does not become a term, or from an entry of the store's list without a term. The
+    /// caller has checked that no term of this engine has this name and token.
     pub(crate) fn unadopted(grant: Grant) -> Self {
         Self(grant)
     }

@@ -1,11 +1,12 @@
-//! Time is a number that the driver hands in: nanoseconds on the node's monotonic clock, which counts suspend.
+//! Time is a number that the driver hands in: nanoseconds on the node's monotonic clock, which counts
+//! suspend.
 
 use core::{fmt, time::Duration};
 
 /// An instant on this node's monotonic clock, in nanoseconds since a fixed point in the past.
 ///
-/// The engine never reads a clock. The driver must hand in instants of one clock that never goes back, and that runs
-/// on while the machine is suspended (`CLOCK_BOOTTIME` on Linux).
+/// The engine never reads a clock. The driver must hand in instants of one clock that never goes back, and
+/// that runs on while the machine is suspended (`CLOCK_BOOTTIME` on Linux).
 ///
 /// ```
 /// use core::time::Duration;

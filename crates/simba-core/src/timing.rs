@@ -33,7 +33,8 @@ const BILLION: u32 = 1_000_000_000;
 impl Drift {
     /// No difference: both are the same clock.
     pub const ZERO: Self = Self(0);
-    /// One percent: far more than any quartz drifts, and enough for a virtual machine whose clock is adjusted.
+    /// One percent: far more than any quartz drifts, and enough for a virtual machine whose clock is
+    /// adjusted.
     pub const DEFAULT: Self = Self(BILLION / 100);
 
     /// The difference in parts per billion.
@@ -71,8 +72,8 @@ impl TryFrom<f64> for Drift {
     type Error = DriftError;
 
     fn try_from(ratio: f64) -> Result<Self, DriftError> {
-        // The shortest decimal text of a float is exact enough and never has an exponent. The parser refuses "NaN",
-        // "inf" and a minus sign.
+        // The shortest decimal text of a float is exact enough and never has an exponent. The parser refuses
+        // "NaN", "inf" and a minus sign.
         format!("{ratio}").parse()
     }
 }
@@ -122,11 +123,11 @@ impl core::error::Error for DriftError {}
 /// | min backoff | 100 ms | the shortest wait after a failed keep-alive |
 /// | spread | 4 ms | when a lease becomes free, each candidate waits for a random part of this |
 ///
-/// The builder guarantees two rules. Two renew intervals fit into the lease. The part of a lease that a node may rely on, lease x (1 -
-/// drift) - margin, is longer than a renew interval.
+/// The builder guarantees two rules. Two renew intervals fit into the lease. The part of a lease that a node
+/// may rely on, lease x (1 - drift) - margin, is longer than a renew interval.
 ///
-/// With the feature `serde` it has the keys and values of the table `[session]` in `simba.toml`, such as `lease_duration = "30s"`. Omitted
-/// keys have their defaults. A deserialized timing passes the same checks.
+/// With the feature `serde` it has the keys and values of the table `[session]` in `simba.toml`, such as
+/// `lease_duration = "30s"`. Omitted keys have their defaults. A deserialized timing passes the same checks.
 ///
 /// ```
 /// use core::time::Duration;
@@ -135,10 +136,12 @@ impl core::error::Error for DriftError {}
 /// let timing = Timing::builder().lease(Duration::from_secs(30)).build()?;
 /// assert_eq!(timing.renew(), Duration::from_secs(10));
 ///
-/// let error = Timing::builder().lease(Duration::from_secs(5)).renew(Duration::from_secs(4)).build().unwrap_err();
+/// let builder = Timing::builder().lease(Duration::from_secs(5)).renew(Duration::from_secs(4));
+/// let error = builder.build().unwrap_err();
 /// assert_eq!(
 ///     error.to_string(),
-///     "cannot use lease duration 5s with renew interval 4s: two keep-alives must fit before the deadline, and \
+///     "cannot use lease duration 5s with renew interval 4s: \
+///      two keep-alives must fit before the deadline, and \
 ///      2 x 4s > 5s; use a renew interval of at most 2.5s, or omit it (a third of the lease duration)"
 /// );
 /// # Ok::<(), simba_core::TimingError>(())
@@ -191,8 +194,9 @@ impl Timing {
         }
     }
 
-    /// The lease duration (TTL): a session expires this long after its last keep-alive. It bounds the failover after a crash. A shorter
-    /// lease means a faster failover, and less tolerance for slow nodes, networks and stores.
+    /// The lease duration (TTL): a session expires this long after its last keep-alive. It bounds the
+    /// failover after a crash. A shorter lease means a faster failover, and less tolerance for slow nodes,
+    /// networks and stores.
     #[must_use]
     pub const fn lease(&self) -> Duration {
         self.lease
@@ -228,14 +232,15 @@ impl Timing {
         self.min_backoff
     }
 
-    /// When a lease becomes free, each candidate waits for a random part of this time, so that they do not all reach
-    /// the store at once.
+    /// When a lease becomes free, each candidate waits for a random part of this time, so that they do not
+    /// all reach the store at once.
     #[must_use]
     pub const fn spread(&self) -> Duration {
         self.spread
     }
 
-    /// Returns warnings about values that are valid, but will cause lost leases. A client logs them when it starts.
+    /// Returns warnings about values that are valid, but will cause lost leases. A client logs them when it
+    /// starts.
     ///
     /// ```
     /// use core::time::Duration;
@@ -251,8 +256,10 @@ impl Timing {
     ///     .build()?;
     /// assert_eq!(
     ///     timing.warnings()[0].to_string(),
-    ///     "lease duration 2s with renew interval 1s, drift 0.0 and margin 999ms leaves 1ms for each renewal: a slower reply \
-    ///      loses every lease; use a longer lease, or a smaller renew interval or margin, so that 100ms are left"
+    ///     "lease duration 2s with renew interval 1s, drift 0.0 and margin 999ms leaves 1ms for each renewal: \
+    ///      a slower reply \
+    ///      loses every lease; use a longer lease, or a smaller renew interval or margin, so that \
+    ///      100ms are left"
     /// );
     /// # Ok::<(), simba_core::TimingError>(())
     /// ```
@@ -404,7 +411,8 @@ pub enum TimingError {
         /// The renew interval.
         renew: Duration,
     },
-    /// Drift and margin leave no more of the lease than a renew interval, so every term would expire between two keep-alives.
+    /// Drift and margin leave no more of the lease than a renew interval, so every term would expire between
+    /// two keep-alives.
     NoValidity {
         /// All values.
         timing: Timing,

@@ -1,17 +1,19 @@
 //! Waiting at the [turnstile](simba_backend::Turnstile) of a contended lock.
 //!
 //! # The problem
-//! MySQL and MariaDB announce no releases. If many clients poll for one lock, they keep the server busy, and the last owner often wins
-//! again.
+//! MySQL and MariaDB announce no releases. If many clients poll for one lock, they keep the server busy, and
+//! the last owner often wins again.
 //!
 //! # The idea
-//! A candidate that sees the lock go to another client stops polling, and waits at the turnstile. It tries when it is admitted, and leaves
-//! after its release. So a release wakes one client, and causes one attempt. An uncontended lock costs nothing.
+//! A candidate that sees the lock go to another client stops polling, and waits at the turnstile. It tries
+//! when it is admitted, and leaves after its release. So a release wakes one client, and causes one attempt.
+//! An uncontended lock costs nothing.
 //!
 //! # Limits
-//! A turnstile may be stuck while the lock is free. So a candidate waits there for a part of its time, and then tries. If the lock has
-//! moved on, the line is only long: the candidate returns at once, and waits twice as long. It has lost its place then. So the next
-//! one allows for twice the time that the last admission took.
+//! A turnstile may be stuck while the lock is free. So a candidate waits there for a part of its time, and
+//! then tries. If the lock has moved on, the line is only long: the candidate returns at once, and waits
+//! twice as long. It has lost its place then. So the next one allows for twice the time that the last
+//! admission took.
 
 use core::time::Duration;
 use simba_backend::LeaseName;
@@ -29,7 +31,8 @@ const FIRST_WAIT: Duration = Duration::from_secs(10);
 /// The longest wait at any turnstile.
 const LONGEST_WAIT: Duration = Duration::from_secs(40);
 
-/// How long the client avoids a turnstile that has failed. The server may have none, or no connection to spare.
+/// How long the client avoids a turnstile that has failed. The server may have none, or no connection to
+/// spare.
 const AVOIDED: Duration = Duration::from_secs(10);
 
 impl Engine {
@@ -73,14 +76,16 @@ impl Engine {
         waiter.is_some_and(|waiter| matches!(waiter.visits.last, Some((_, None))))
     }
 
-    /// The lease has gone to another client while this candidate waited. Returns the same as [`Self::enter_turnstile`].
+    /// The lease has gone to another client while this candidate waited. Returns the same as
+    /// [`Self::enter_turnstile`].
     pub(crate) fn on_overtaken(&mut self, index: u32) -> Option<Instant> {
         let Wait::Lock { .. } = self.waiting.waiters.get(&index)?.wait else { return None };
         self.waiting.contention.as_mut()?.record(self.now, self.elections.name(index), None);
         self.enter_turnstile(index)
     }
 
-    /// Sends the candidate of a contended lock to the turnstile. Returns when it tries if the visit has no outcome.
+    /// Sends the candidate of a contended lock to the turnstile. Returns when it tries if the visit has no
+    /// outcome.
     pub(crate) fn enter_turnstile(&mut self, index: u32) -> Option<Instant> {
         let (now, name) = (self.now, self.elections.name(index));
         let contention = self.waiting.contention.as_ref().filter(|c| now >= c.avoided_until)?;

@@ -1,8 +1,9 @@
 //! The cell that holds a session's deadline: the engine writes it, and any thread reads it.
 //!
 //! # The problem
-//! `is_valid` must be correct on the first read after any pause, even if no task has run. And a term that has once
-//! read invalid must never read valid again. Each keep-alive moves the deadline, while readers run on other threads:
+//! `is_valid` must be correct on the first read after any pause, even if no task has run. And a term that has
+//! once read invalid must never read valid again. Each keep-alive moves the deadline, while readers run on
+//! other threads:
 //!
 //! ```text
 //! reader: loads deadline 100, reads the clock: 101, returns "invalid"
@@ -13,17 +14,17 @@
 //! # Wrong answers
 //! * *A watchdog clears a flag.* The flag is late by as much as the watchdog.
 //! * *Compare only.* See above.
-//! * *A mutex around deadline and flag.* Correct, but a reader that is paused while it holds the mutex stops the
-//!   engine and all other readers.
+//! * *A mutex around deadline and flag.* Correct, but a reader that is paused while it holds the mutex stops
+//!   the engine and all other readers.
 //!
 //! # The idea: a latch
-//! One 64-bit word holds the deadline in nanoseconds, or zero for "ended". A reader that finds the deadline passed
-//! swaps that value for zero before it returns "invalid". An extension is a swap too, and fails on a zero. Then the
-//! engine knows that readers have seen the session end, and ends it. If the reader's swap fails, the word has
-//! changed, and the reader starts again; it has not returned yet.
+//! One 64-bit word holds the deadline in nanoseconds, or zero for "ended". A reader that finds the deadline
+//! passed swaps that value for zero before it returns "invalid". An extension is a swap too, and fails on a
+//! zero. Then the engine knows that readers have seen the session end, and ends it. If the reader's swap
+//! fails, the word has changed, and the reader starts again; it has not returned yet.
 //!
-//! A reader loads the deadline *before* it reads the clock. In the other order, a pause between the two would compare
-//! an old instant with a new deadline.
+//! A reader loads the deadline *before* it reads the clock. In the other order, a pause between the two would
+//! compare an old instant with a new deadline.
 //!
 //! # Limits
 //! Nothing here can see a pause after the reader has returned. That is why the resource must check the token.
@@ -43,8 +44,8 @@ const ENDED: u64 = 0;
 #[derive(Debug)]
 pub struct DeadlineCell(AtomicU64);
 
-/// The only writer of a [`DeadlineCell`]. The end of the session consumes it, so nothing can extend the session
-/// afterwards.
+/// The only writer of a [`DeadlineCell`]. The end of the session consumes it, so nothing can extend the
+/// session afterwards.
 #[derive(Debug)]
 pub struct DeadlineWriter(Arc<DeadlineCell>);
 
@@ -55,8 +56,8 @@ pub struct Latched;
 impl DeadlineCell {
     /// The current instant and the deadline, if the session is valid.
     ///
-    /// Reads `clock` after it has loaded the deadline, and again if the deadline has moved since. A valid session
-    /// costs one atomic load and one reading of the clock, without a lock or an allocation.
+    /// Reads `clock` after it has loaded the deadline, and again if the deadline has moved since. A valid
+    /// session costs one atomic load and one reading of the clock, without a lock or an allocation.
     #[inline]
     pub fn valid_until(&self, clock: impl Fn() -> Instant) -> Option<(Instant, Instant)> {
         loop {
@@ -70,7 +71,8 @@ impl DeadlineCell {
             }
             match self.0.compare_exchange(deadline, ENDED, Ordering::AcqRel, Ordering::Acquire) {
                 Ok(_) | Err(ENDED) => return None,
-                // The engine extended it between the load and the swap: compare the new deadline with a new instant.
+                // The engine extended it between the load and the swap: compare the new deadline with a new
+                // instant.
                 Err(_) => {}
             }
         }

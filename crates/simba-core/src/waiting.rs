@@ -1,4 +1,5 @@
-//! The waiting policy: each candidate has one retry time. Stores only report events, which bring that time forward.
+//! The waiting policy: each candidate has one retry time. Stores only report events, which bring that time
+//! forward.
 //!
 //! | situation | the candidate tries |
 //! |---|---|
@@ -10,23 +11,26 @@
 //! | a release is announced to all, or was this client's own | within the spread, and a spread after the node's last attempt |
 //! | it is notified in a queue, or admitted by a [turnstile](crate::turnstile) | at once |
 //!
-//! Only the last two are faster than the store's [`min_poll_interval`](simba_backend::Profile::min_poll_interval). A lost notification
-//! costs time only.
+//! Only the last two are faster than the store's
+//! [`min_poll_interval`](simba_backend::Profile::min_poll_interval). A lost notification costs time only.
 //!
-//! Candidates that are refused together wait together. Others join a planned instant that lies within their own range. So a node
-//! with ten thousand names makes as many calls as one with a single name.
+//! Candidates that are refused together wait together. Others join a planned instant that lies within their
+//! own range. So a node with ten thousand names makes as many calls as one with a single name.
 //!
-//! **Polling.** A term that has lasted long will probably go on, so the interval grows with its age. After ten seconds, which is about
-//! 25 attempts, only the normal retry is left. All candidates know the same term, so those who have waited long have no disadvantage.
-//! The interval also grows with the store's latency, so that many waiters do not overload it. A backend may also
-//! [poll all awaited leases](simba_backend::Profile::polls_awaited) with one cheap read, and report the free ones like announced releases.
+//! **Polling.** A term that has lasted long will probably go on, so the interval grows with its age. After
+//! ten seconds, which is about 25 attempts, only the normal retry is left. All candidates know the same term,
+//! so those who have waited long have no disadvantage. The interval also grows with the store's latency, so
+//! that many waiters do not overload it. A backend may also [poll all awaited
+//! leases](simba_backend::Profile::polls_awaited) with one cheap read, and report the free ones like
+//! announced releases.
 //!
-//! **Queues.** A refused candidate gets a place, if the store has queues. When it stops waiting it must leave, or the store would notify
-//! it in vain while others wait.
+//! **Queues.** A refused candidate gets a place, if the store has queues. When it stops waiting it must
+//! leave, or the store would notify it in vain while others wait.
 //!
-//! **Reservations.** The waiter for which a lease is reserved may be dead. The store tells the next one to try after it, but only at the
-//! release: a candidate that joins or starts its watch later hears nothing. So a candidate that finds a reservation retries after it. That
-//! would add load to a busy queue. So a candidate leaves it out if the lease has changed owners while it had its place and listened.
+//! **Reservations.** The waiter for which a lease is reserved may be dead. The store tells the next one to
+//! try after it, but only at the release: a candidate that joins or starts its watch later hears nothing. So
+//! a candidate that finds a reservation retries after it. That would add load to a busy queue. So a candidate
+//! leaves it out if the lease has changed owners while it had its place and listened.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -44,13 +48,15 @@ use crate::{
 /// The first poll after a refusal. Many clients of one database may wait.
 const FIRST_POLL: Duration = Duration::from_millis(25);
 
-/// The poll of the one client that a turnstile has admitted, while the owner is one that has not come through it.
+/// The poll of the one client that a turnstile has admitted, while the owner is one that has not come through
+/// it.
 const ADMITTED_POLL: Duration = Duration::from_millis(10);
 
 /// The longest poll interval. A database that sleeps when nobody uses it must not be woken for polls.
 const LAST_POLL: Duration = Duration::from_millis(2_500);
 
-/// How much longer the interval is for each lease that the client waits for, because a call for many takes longer.
+/// How much longer the interval is for each lease that the client waits for, because a call for many takes
+/// longer.
 const POLL_PER_LEASE: Duration = Duration::from_micros(250);
 
 /// An attempt that takes this much longer than its round trips indicates overload.
@@ -59,8 +65,8 @@ const SLOW: Duration = Duration::from_millis(50);
 /// The next poll then waits so many times the excess.
 const RELIEF: u32 = 8;
 
-/// The pauses of a single attempt that finds its lease reserved. A live waiter usually comes within the first. The second outlasts the
-/// reservation, and lets the next waiter come first.
+/// The pauses of a single attempt that finds its lease reserved. A live waiter usually comes within the
+/// first. The second outlasts the reservation, and lets the next waiter come first.
 const RECHECKS: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(140)];
 
 /// What the candidates of one reply share, so that they stay together.
@@ -137,8 +143,8 @@ impl Engine {
         from.saturating_add(self.rng.below(jitter))
     }
 
-    /// The normal retry, for all candidates of a reply. If it `backs_off`, it uses nearly all of the jitter: the retries of many waiters
-    /// are most of a store's load.
+    /// The normal retry, for all candidates of a reply. If it `backs_off`, it uses nearly all of the jitter:
+    /// the retries of many waiters are most of a store's load.
     fn shared_retry(&mut self, backs_off: bool, round: &mut Round) -> Instant {
         let least = if backs_off { self.timing.retry_jitter() / 32 * 31 } else { Duration::ZERO };
         *round.retry.get_or_insert_with(|| self.retry_after(least))
@@ -155,7 +161,8 @@ impl Engine {
         self.profile.keeps_queues && held.remaining.is_none()
     }
 
-    /// Repeats a single attempt that has found a reservation and has no holder to report. Returns `true` in that case.
+    /// Repeats a single attempt that has found a reservation and has no holder to report. Returns `true` in
+    /// that case.
     pub(crate) fn waits_out_reservation(&mut self, index: u32, held: &Held) -> bool {
         let is_reserved = self.is_reserved(held) && held.holder.is_none();
         let waiter = self.waiting.waiters.get_mut(&index).filter(|w| is_reserved && w.wait == Wait::Once);
@@ -213,7 +220,8 @@ impl Engine {
         round.took.saturating_sub(self.flow.round_trip().saturating_mul(4).saturating_add(SLOW))
     }
 
-    /// The retry after a reservation. The interval doubles while the lease stays without an owner, as it does behind a locked row.
+    /// The retry after a reservation. The interval doubles while the lease stays without an owner, as it does
+    /// behind a locked row.
     fn after_reservation(&mut self, stalled: Instant, round: &Round) -> Instant {
         let relief = self.excess(round).saturating_mul(RELIEF);
         let least = [self.now.saturating_since(stalled), relief, self.profile.min_poll_interval];
@@ -232,8 +240,8 @@ impl Engine {
             .then(|| self.join_or_draw(self.now.saturating_add(interval), spread.max(interval / 8)))
     }
 
-    /// An instant shortly after the end of the owner's session, if the store returned that. A store that returns "no time left" again and
-    /// again gets one call per spread.
+    /// An instant shortly after the end of the owner's session, if the store returned that. A store that
+    /// returns "no time left" again and again gets one call per spread.
     fn aim(&mut self, held: &Held, round: &mut Round) -> Option<Instant> {
         let remaining = held.remaining?.max(self.profile.min_poll_interval);
         self.mark(Mark::AimedAtExpiry);
@@ -257,7 +265,8 @@ impl Engine {
 
 /// The end of a wait.
 impl Engine {
-    /// The election has won, so the store has taken it out of the queue. It stays in the turnstile until after its release.
+    /// The election has won, so the store has taken it out of the queue. It stays in the turnstile until
+    /// after its release.
     pub(crate) fn wait_succeeded(&mut self, index: u32) {
         let Some(waiter) = self.waiting.waiters.get_mut(&index) else { return };
         waiter.term = None;
@@ -266,7 +275,8 @@ impl Engine {
         }
     }
 
-    /// The store has refused an attempt whose candidate has stopped, and may have given it a place. Another candidate inherits that.
+    /// The store has refused an attempt whose candidate has stopped, and may have given it a place. Another
+    /// candidate inherits that.
     pub(crate) fn leave_after_refusal(&mut self, session: SessionId, name: &LeaseName) {
         let inherits = |index: u32| match self.waiting.waiters.get(&index) {
             Some(waiter) if waiter.wait == Wait::Once => false,
@@ -320,7 +330,8 @@ impl Engine {
         }
     }
 
-    /// The attempt of a new candidate may have overtaken that call, which then removed its place. So it asks again.
+    /// The attempt of a new candidate may have overtaken that call, which then removed its place. So it asks
+    /// again.
     pub(crate) fn on_left_queue(&mut self, name: &LeaseName) {
         let waits = |index: &u32| self.waiting.waiters.get(index).is_none_or(|w| w.wait != Wait::Once);
         if let Some(index) = self.elections.by_name(name).filter(waits) {
@@ -328,7 +339,8 @@ impl Engine {
         }
     }
 
-    /// A notified candidate cannot rely on its place: its watch has just begun, or the store has taken it out of the queue.
+    /// A notified candidate cannot rely on its place: its watch has just begun, or the store has taken it out
+    /// of the queue.
     fn doubt_place(&mut self, index: u32) {
         if let Some(waiter) = self.waiting.waiters.get_mut(&index) {
             waiter.has_place = false;

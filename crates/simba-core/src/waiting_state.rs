@@ -9,7 +9,8 @@ use crate::{election::ElectionId, time::Instant};
 /// How long a lock counts as contended after this client has encountered another one there.
 pub(crate) const CONTENDED: Duration = Duration::from_secs(2);
 
-/// How an election waits for a lease that another client holds; see [`Engine::set_wait`](crate::Engine::set_wait).
+/// How an election waits for a lease that another client holds; see
+/// [`Engine::set_wait`](crate::Engine::set_wait).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Wait {
@@ -25,21 +26,23 @@ pub enum Wait {
     },
 }
 
-/// What the driver does for waiting candidates; see [`Engine::poll_wait`](crate::Engine::poll_wait). Safety depends on none of it.
+/// What the driver does for waiting candidates; see [`Engine::poll_wait`](crate::Engine::poll_wait). Safety
+/// depends on none of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WaitAction {
     /// Watch the store from now on. Comes once, after the first refusal.
     Watch,
-    /// Leave the queue of a lease, if the store keeps queues. Then call [`Engine::handle_left_queue`](crate::Engine::handle_left_queue).
+    /// Leave the queue of a lease, if the store keeps queues. Then call
+    /// [`Engine::handle_left_queue`](crate::Engine::handle_left_queue).
     LeaveQueue {
         /// The session that may have a place.
         session: SessionId,
         /// The lease.
         name: LeaseName,
     },
-    /// Wait at the turnstile, and report to [`Engine::handle_admission`](crate::Engine::handle_admission). Stay for at most
-    /// [`Admission::LASTS`](simba_backend::Admission::LASTS).
+    /// Wait at the turnstile, and report to [`Engine::handle_admission`](crate::Engine::handle_admission).
+    /// Stay for at most [`Admission::LASTS`](simba_backend::Admission::LASTS).
     EnterTurnstile {
         /// The election. This replaces its earlier visit.
         election: ElectionId,

@@ -1,4 +1,5 @@
-//! The latch of the validity cell under every interleaving: run with `RUSTFLAGS="--cfg loom"`, by `cargo xtask loom`.
+//! The latch of the validity cell under every interleaving: run with `RUSTFLAGS="--cfg loom"`, by
+//! `cargo xtask loom`.
 #![cfg(loom)]
 
 use loom::{
@@ -68,8 +69,8 @@ impl Read for Arc<AtomicU64> {
     }
 }
 
-/// I6: a reader that has answered "no" never answers "yes" afterwards, although the engine extends the deadline
-/// meanwhile; and the engine learns of it.
+/// I6: a reader that has answered "no" never answers "yes" afterwards, although the engine extends the
+/// deadline meanwhile; and the engine learns of it.
 fn one_reader<L: Latch>() {
     loom::model(|| {
         let mut writer = L::new(100);

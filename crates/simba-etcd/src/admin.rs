@@ -1,5 +1,5 @@
-//! What people do with leases: list them, release one by force, and raise its token. An eviction is the end of a session, see
-//! `session.rs`.
+//! What people do with leases: list them, release one by force, and raise its token. An eviction is the end
+//! of a session, see `session.rs`.
 
 use std::time::Duration;
 
@@ -63,8 +63,8 @@ fn held(id: i64, since: u64, session: &OwnerSession) -> Option<HeldRecord> {
     })
 }
 
-/// The present term of a name and its owner. It counts also if `h/NAME` is gone while the owner does not know: a person
-/// may have deleted it, or etcd has ended the session too early.
+/// The present term of a name and its owner. It counts also if `h/NAME` is gone while the owner does not
+/// know: a person may have deleted it, or etcd has ended the session too early.
 async fn present(
     context: &Context,
     client: &mut Client,
@@ -109,9 +109,10 @@ pub(crate) async fn force_release(
 
 /// Raises the token of a name above `above`.
 ///
-/// A free name gets a later era. If a session has the name, it gets a new term of it in that era, in two transactions:
-/// the first one deletes `h/NAME`, which alone has the old token. In between nobody else can take the name, as after a
-/// person has deleted the key. If this process ends there, the owner's renewal puts the key back.
+/// A free name gets a later era. If a session has the name, it gets a new term of it in that era, in two
+/// transactions: the first one deletes `h/NAME`, which alone has the old token. In between nobody else can
+/// take the name, as after a person has deleted the key. If this process ends there, the owner's renewal puts
+/// the key back.
 pub(crate) async fn raise_token(
     context: &Context,
     mut client: Client,

@@ -47,7 +47,8 @@ struct Inner {
     renewals: AtomicU32,
 }
 
-/// A client without keyed locks deletes those of crashed owners after so many keep-alives: five minutes by default.
+/// A client without keyed locks deletes those of crashed owners after so many keep-alives: five minutes by
+/// default.
 const RARELY: u32 = 60;
 
 impl fmt::Debug for EtcdBackend {
@@ -68,8 +69,8 @@ impl EtcdBackend {
         Self::on(config, Arc::default(), Arc::default())
     }
 
-    /// The same store with other credentials, other certificates or more hosts. Running sessions continue, and it stays with the cluster
-    /// that `self` knows.
+    /// The same store with other credentials, other certificates or more hosts. Running sessions continue,
+    /// and it stays with the cluster that `self` knows.
     ///
     /// # Errors
     /// None at present.

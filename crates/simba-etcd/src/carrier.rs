@@ -1,21 +1,23 @@
 //! Spreads what a session owns over several leases of etcd.
 //!
 //! # The problem
-//! Since 3.4.44, 3.5.30 and 3.6.11 etcd checks more for a user who is not root. Before a write that attaches a key to a
-//! lease, it checks whether the user may write every key that is attached to it already. All members do that, and
-//! nothing else meanwhile. So with one lease for a session, 2,000 names keep a cluster busy for half a minute.
+//! Since 3.4.44, 3.5.30 and 3.6.11 etcd checks more for a user who is not root. Before a write that attaches
+//! a key to a lease, it checks whether the user may write every key that is attached to it already. All
+//! members do that, and nothing else meanwhile. So with one lease for a session, 2,000 names keep a cluster
+//! busy for half a minute.
 //!
 //! # The idea
-//! The session's own lease carries the keys of a few names. The keys of others are attached to further leases, each for
-//! a few names: the carriers. The session renews them together with its own. They hold nothing that safety depends on:
-//! if one ends too early, the guard of the session still keeps its names from others (see `guard.rs`). The session then
-//! puts the names back as if a person had deleted them.
+//! The session's own lease carries the keys of a few names. The keys of others are attached to further
+//! leases, each for a few names: the carriers. The session renews them together with its own. They hold
+//! nothing that safety depends on: if one ends too early, the guard of the session still keeps its names from
+//! others (see `guard.rs`). The session then puts the names back as if a person had deleted them.
 //!
-//! `o/SESSION/NAME` tells the carrier of a name: it is attached to the same one. So nothing is lost with the memory.
+//! `o/SESSION/NAME` tells the carrier of a name: it is attached to the same one. So nothing is lost with the
+//! memory.
 //!
 //! # Its limits
-//! * Earlier versions end only the session's own lease when they evict a session. The other names are free when their
-//!   carriers expire.
+//! * Earlier versions end only the session's own lease when they evict a session. The other names are free
+//!   when their carriers expire.
 //! * Without a login, and for root, etcd checks nothing. There the session's own lease carries everything.
 
 use std::collections::BTreeSet;
@@ -70,7 +72,8 @@ pub(crate) async fn carriers(
     Ok(found)
 }
 
-/// Creates the counters of a session at once. A write to one that exists need not name its lease, and so is not checked.
+/// Creates the counters of a session at once. A write to one that exists need not name its lease, and so is
+/// not checked.
 async fn make_counters(context: &Context, client: &mut Client, session: i64) -> Result<(), Status> {
     let counters = (0..CHUNK).map(|n| put(&context.layout.counter(session, n), "", session));
     let compare = vec![exists(&context.layout.session(session))];
@@ -97,8 +100,8 @@ pub(crate) async fn must_be_over(context: &Context, client: &Client, session: i6
     Err(Status::unavailable("etcdserver: a lease has ended to which names should be attached"))
 }
 
-/// Revokes the carriers of a session that is over. `owned` are its keys `o/SESSION/NAME`, read with their values: etcd 3.7 omits the
-/// lease from a keys-only read.
+/// Revokes the carriers of a session that is over. `owned` are its keys `o/SESSION/NAME`, read with their
+/// values: etcd 3.7 omits the lease from a keys-only read.
 pub(crate) async fn free(client: &mut Client, owned: &[KeyValue]) -> Result<(), Status> {
     let carriers: BTreeSet<i64> = owned.iter().map(|key| key.lease).filter(|lease| *lease != 0).collect();
     for id in carriers {

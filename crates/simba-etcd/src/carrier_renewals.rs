@@ -44,7 +44,8 @@ impl CarrierRenewals {
         });
     }
 
-    /// Whether one was found gone since the last call. Then the list of the session's leases tells which names it carried.
+    /// Whether one was found gone since the last call. Then the list of the session's leases tells which
+    /// names it carried.
     pub(crate) fn has_lost(&self) -> bool {
         self.0.is_lost.swap(false, Ordering::Relaxed)
     }

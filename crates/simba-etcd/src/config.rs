@@ -36,8 +36,9 @@ pub struct EtcdConfig {
 const PORT: u16 = 2379;
 
 impl EtcdConfig {
-    /// Parses a URL: `etcd://[USER:PASSWORD@]HOST[:PORT][,HOST[:PORT]..][/NAMESPACE]`. Write `etcds` if the members use TLS. List every
-    /// member: if one fails, calls go to the next one in the URL, and to no other.
+    /// Parses a URL: `etcd://[USER:PASSWORD@]HOST[:PORT][,HOST[:PORT]..][/NAMESPACE]`. Write `etcds` if the
+    /// members use TLS. List every member: if one fails, calls go to the next one in the URL, and to no
+    /// other.
     ///
     /// | parameter | default | meaning |
     /// |---|---|---|
@@ -113,14 +114,15 @@ impl EtcdConfig {
         self
     }
 
-    /// Whether to accept a cluster of a version with faulty leases. Such a cluster may expire a session that it has promised to keep. Then
-    /// a lease may have two owners for a while.
+    /// Whether to accept a cluster of a version with faulty leases. Such a cluster may expire a session that
+    /// it has promised to keep. Then a lease may have two owners for a while.
     pub const fn any_version(mut self, any: bool) -> Self {
         self.any_version = any;
         self
     }
 
-    /// The prefix of all keys. Without a namespace there is nothing between the slashes, and no namespace has that prefix.
+    /// The prefix of all keys. Without a namespace there is nothing between the slashes, and no namespace has
+    /// that prefix.
     #[must_use]
     pub fn prefix(&self) -> String {
         let namespace = self.namespace.as_ref().map_or("", Namespace::as_str);

@@ -26,9 +26,9 @@ pub(crate) struct Members {
     pub(crate) link: Link,
     /// The cluster of the members; 0 until one has told it.
     ///
-    /// A member whose disk was replaced may have begun a cluster of its own, without any lease, and a host name may
-    /// lead to another cluster one day. So a store stays with its cluster. After a backup was restored all members have
-    /// a new one: so the store believes more than half of the members.
+    /// A member whose disk was replaced may have begun a cluster of its own, without any lease, and a host
+    /// name may lead to another cluster one day. So a store stays with its cluster. After a backup was
+    /// restored all members have a new one: so the store believes more than half of the members.
     cluster: AtomicU64,
 }
 
@@ -90,7 +90,8 @@ impl Connector for EtcdConnector {
     }
 }
 
-/// Runs `act` on a connection, within `limit`. If the member fails, the next connection tries another one first.
+/// Runs `act` on a connection, within `limit`. If the member fails, the next connection tries another one
+/// first.
 pub(crate) async fn call<T, F>(
     slot: &Connection,
     limit: Duration,
@@ -129,8 +130,9 @@ fn foreign(at: &Address) -> Failure {
     Failure::new(FailureKind::Unreachable, Effect::None, text)
 }
 
-/// Connects to one member, and tests it with a read that needs a majority. So a member that stands still, is cut off
-/// from the others or wants a password fails before a call is sent, and the call certainly was not done.
+/// Connects to one member, and tests it with a read that needs a majority. So a member that stands still, is
+/// cut off from the others or wants a password fails before a call is sent, and the call certainly was not
+/// done.
 async fn connect(config: &EtcdConfig, at: &Address) -> Result<Client, Failure> {
     let mut client = reach(config, at, false).await?;
     let key = format!("{}w", config.prefix()).into();
@@ -139,8 +141,8 @@ async fn connect(config: &EtcdConfig, at: &Address) -> Result<Client, Failure> {
     Ok(client.tested(tested.header))
 }
 
-/// Connects to one member without a test. A connection that is `lasting` waits for news, and so asks for signs of life:
-/// otherwise a member that is gone without a word would look quiet.
+/// Connects to one member without a test. A connection that is `lasting` waits for news, and so asks for
+/// signs of life: otherwise a member that is gone without a word would look quiet.
 pub(crate) async fn reach(config: &EtcdConfig, at: &Address, lasting: bool) -> Result<Client, Failure> {
     let unsuitable = |text: String| Failure::new(FailureKind::Unsuitable, Effect::None, text);
     let scheme = if config.tls.is_some() { "https" } else { "http" };

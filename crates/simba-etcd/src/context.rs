@@ -1,4 +1,5 @@
-//! What all calls of a store share: its configuration, the names of its keys, and what it remembers of sessions.
+//! What all calls of a store share: its configuration, the names of its keys, and what it remembers of
+//! sessions.
 //!
 //! The memory only saves reads. It may be lost at any time.
 
@@ -29,7 +30,8 @@ pub(crate) struct Context {
 /// The number of names that each lease carries.
 pub(crate) type Carried = BTreeMap<i64, usize>;
 
-/// How many sessions are remembered. A process has one or two of its own, and meets those that hold what it waits for.
+/// How many sessions are remembered. A process has one or two of its own, and meets those that hold what it
+/// waits for.
 const REMEMBERED: usize = 1_024;
 
 fn make_room<T>(sessions: &mut HashMap<i64, T>, session: i64) {
@@ -78,8 +80,9 @@ pub(crate) struct SessionMemory {
     pub(crate) holdings: Holdings,
     /// Whether `holdings` has every lease that the session was told of.
     pub(crate) is_complete: bool,
-    /// Leases that may be gone without a release. Each stays here until a keep-alive has checked or restored it: a timeout
-    /// or a hedged request can cancel the keep-alive that noticed it, and etcd has no list from which to learn it again.
+    /// Leases that may be gone without a release. Each stays here until a keep-alive has checked or restored
+    /// it: a timeout or a hedged request can cancel the keep-alive that noticed it, and etcd has no list from
+    /// which to learn it again.
     pub(crate) suspects: BTreeMap<LeaseName, FencingToken>,
     pub(crate) guard: Option<GuardLease>,
     pub(crate) carriers: CarrierRenewals,
@@ -97,8 +100,9 @@ impl SessionMemory {
 
     /// Adopts the list of leases at a revision. Those that were known, and are not in it, become suspects.
     ///
-    /// An acquire or a release may be known already that came after the list. Then the list only fills an incomplete memory: each released
-    /// lease that it brings back becomes a suspect, and delays the next keep-alive.
+    /// An acquire or a release may be known already that came after the list. Then the list only fills an
+    /// incomplete memory: each released lease that it brings back becomes a suspect, and delays the next
+    /// keep-alive.
     pub(crate) fn list<'a>(&mut self, seen: Seen, leases: impl Iterator<Item = (&'a Grant, i64)>) {
         let is_latest = self.seen.is_none_or(|before| before.revision <= seen.revision);
         if std::mem::replace(&mut self.is_complete, true) && !is_latest {
@@ -155,8 +159,8 @@ pub(crate) struct GuardLease {
 pub(crate) struct Seen {
     pub(crate) revision: i64,
     pub(crate) version: Version,
-    /// The counter that was written last, and its revision. A cluster that was restored from a backup did not write it
-    /// then, whatever its own revision is by now.
+    /// The counter that was written last, and its revision. A cluster that was restored from a backup did not
+    /// write it then, whatever its own revision is by now.
     pub(crate) change: Option<(u8, i64)>,
 }
 

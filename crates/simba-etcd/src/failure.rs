@@ -72,7 +72,8 @@ pub(crate) fn has_forgotten_user(error: &Status) -> bool {
     error.code() == Code::Unauthenticated || OLD_TOKEN.iter().any(|words| error.message().contains(words))
 }
 
-/// Each change of a user or a role makes signed tokens too old. Versions of etcd report it in different words.
+/// Each change of a user or a role makes signed tokens too old. Versions of etcd report it in different
+/// words.
 const OLD_TOKEN: [&str; 2] = ["auth: revision in header is old", "revision of auth store is old"];
 
 /// The lease of the session is over.

@@ -1,8 +1,8 @@
 //! A fenced writer: it writes to a key of your own, and rejects stale owners.
 //!
-//! A second key with `/fencing_token` after the name holds the highest accepted token. One transaction writes both
-//! keys, and compares that the token has not changed since it was read. A retry within a term has the same token, and
-//! is accepted again.
+//! A second key with `/fencing_token` after the name holds the highest accepted token. One transaction writes
+//! both keys, and compares that the token has not changed since it was read. A retry within a term has the
+//! same token, and is accepted again.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), simba_backend::Failure> {
@@ -22,11 +22,11 @@
 //!
 //! Any other client can do the same in two calls:
 //! 1. Read the token's key, and stop if its token is above yours.
-//! 2. Write both keys in a transaction that compares the `mod_revision` of the token's key with the one that you read,
-//!    or with 0 if there was no key.
+//! 2. Write both keys in a transaction that compares the `mod_revision` of the token's key with the one that
+//!    you read, or with 0 if there was no key.
 //!
-//! If the resource is in the same etcd as the lease, one comparison is enough: the `create_revision` of the lease's own
-//! key `simba//h/NAME` is the token.
+//! If the resource is in the same etcd as the lease, one comparison is enough: the `create_revision` of the
+//! lease's own key `simba//h/NAME` is the token.
 
 use std::time::Duration;
 
@@ -45,8 +45,9 @@ pub const TOKEN: &str = "/fencing_token";
 /// Writes the key `key`, without the store's own prefix, if `token` is at least the highest accepted one.
 ///
 /// # Errors
-/// A [`Failure`] leaves open whether the key was written, and proves nothing about the token. The call also fails if
-/// the token's key holds no token, because another program has written it, and if `key` ends in [`TOKEN`].
+/// A [`Failure`] leaves open whether the key was written, and proves nothing about the token. The call also
+/// fails if the token's key holds no token, because another program has written it, and if `key` ends in
+/// [`TOKEN`].
 ///
 /// # Cancel safety
 /// A dropped call may or may not have written the key. A retry under the same token is harmless.

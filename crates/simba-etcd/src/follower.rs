@@ -1,8 +1,8 @@
 //! The requests with which a waiter follows a queue. [`simba_store::queue`] decides when to make them.
 //!
-//! Finding the two nearest places means reading the whole queue. If a thousand sessions did that as they join, etcd would answer nothing else
-//! for seconds. But any two earlier places show that a session is not at the front. So it takes them from a sample of the queue, and from a
-//! larger one when they leave.
+//! Finding the two nearest places means reading the whole queue. If a thousand sessions did that as they
+//! join, etcd would answer nothing else for seconds. But any two earlier places show that a session is not at
+//! the front. So it takes them from a sample of the queue, and from a larger one when they leave.
 
 use std::{collections::HashMap, convert::Infallible, sync::Arc};
 

@@ -1,37 +1,40 @@
 //! Keeps the names of a session from others when etcd ends the session too early.
 //!
 //! # The problem
-//! Only the leader measures the time of a lease, and it revokes expired leases. A leader that stood still while the
-//! others chose a new one wakes up with its old account. There every session has expired that it has not heard of for a
-//! lease time. Its successor carries out its revocations. So a session ends that has just been renewed: its node
-//! believes the promise, and its names are free. Since 3.4.31 and 3.5.13 a leader first checks whether it still leads,
-//! unless it has just ticked, as it does first after a sleep. 3.5.16 ended sessions in 2 of 40 wakes, and 3.4.23 in 4
-//! of 40.
+//! Only the leader measures the time of a lease, and it revokes expired leases. A leader that stood still
+//! while the others chose a new one wakes up with its old account. There every session has expired that it
+//! has not heard of for a lease time. Its successor carries out its revocations. So a session ends that has
+//! just been renewed: its node believes the promise, and its names are free. Since 3.4.31 and 3.5.13 a leader
+//! first checks whether it still leads, unless it has just ticked, as it does first after a sleep. 3.5.16
+//! ended sessions in 2 of 40 wakes, and 3.4.23 in 4 of 40.
 //!
 //! # What does not help
 //! * A longer lease, or more renewals: a leader may stand still for any time.
-//! * To wait a lease time for every name that was not released: every crashed node would be replaced that much later.
-//! * To attach all that a session owns to a new lease each time: a renewal would grow with the number of leases.
+//! * To wait a lease time for every name that was not released: every crashed node would be replaced that
+//!   much later.
+//! * To attach all that a session owns to a new lease each time: a renewal would grow with the number of
+//!   leases.
 //! * To write something in each renewal: nodes that only live would fill the database with revisions.
 //!
 //! # The idea
-//! A leader revokes only leases that it knows, and a replaced leader knows no lease that was granted after it. So each
-//! session has a guard: one key `g/SESSION`, attached to a lease that was granted in the present term of Raft.
-//! * A renewal counts only if its transaction finds the guard there. The first renewal after a change of the leader
-//!   grants a new lease for the guard, which makes one revision.
-//! * `l/NAME` tells the session that owns a name, or owned it and did not release it. If the name has no holder, the
-//!   transaction of the next owner compares that the guard of that session is gone.
+//! A leader revokes only leases that it knows, and a replaced leader knows no lease that was granted after
+//! it. So each session has a guard: one key `g/SESSION`, attached to a lease that was granted in the present
+//! term of Raft.
+//! * A renewal counts only if its transaction finds the guard there. The first renewal after a change of the
+//!   leader grants a new lease for the guard, which makes one revision.
+//! * `l/NAME` tells the session that owns a name, or owned it and did not release it. If the name has no
+//!   holder, the transaction of the next owner compares that the guard of that session is gone.
 //!
-//! At first the guard is attached to the session's own lease, and costs nothing. The term that is noted for a lease had
-//! begun before the lease was requested. The true term may be later, and then the session gets a new guard without
-//! need.
+//! At first the guard is attached to the session's own lease, and costs nothing. The term that is noted for a
+//! lease had begun before the lease was requested. The true term may be later, and then the session gets a
+//! new guard without need.
 //!
 //! # Its limits
 //! * A session that was ended too early stays over. Its node learns that at its next renewal.
-//! * Its names are free when the guard expires: at most a lease time after its last renewal, or after the last change
-//!   of the leader, which begins every lease again.
-//! * A full database grants no lease, while names can still be acquired. After a change of the leader no renewal counts
-//!   there, and sessions end.
+//! * Its names are free when the guard expires: at most a lease time after its last renewal, or after the
+//!   last change of the leader, which begins every lease again.
+//! * A full database grants no lease, while names can still be acquired. After a change of the leader no
+//!   renewal counts there, and sessions end.
 
 use crate::{
     context::{Context, GuardLease},
@@ -49,13 +52,13 @@ use crate::{
 pub(crate) enum GuardRenewal {
     /// It stays on a lease of this term, which was renewed.
     Stays(GuardLease),
-    /// It moves to a new lease, if it is where we believe: a transaction that comes late must not take it back to an
-    /// older lease. Its value tells people its owner when the session does not exist any more.
+    /// It moves to a new lease, if it is where we believe: a transaction that comes late must not take it
+    /// back to an older lease. Its value tells people its owner when the session does not exist any more.
     Moves { from: i64, to: GuardLease, value: Vec<u8> },
     /// There is nothing to guard.
     Unneeded,
-    /// We believe it on a lease that is younger than the answer to the renewal. Then that answer is old, or the cluster
-    /// was restored from a backup and counts its terms from the beginning.
+    /// We believe it on a lease that is younger than the answer to the renewal. Then that answer is old, or
+    /// the cluster was restored from a backup and counts its terms from the beginning.
     Overtaken,
 }
 
@@ -86,7 +89,8 @@ pub(crate) async fn renew(
     let ttl = seconds + relay::spare_seconds(client).await?;
     client.call(LeaseGrantRequest { ttl, id: lease }).await?;
     let from = guard.map_or(0, |guard| guard.id);
-    // The transaction may be given up and come late. So the next renewal must not rely on where the guard was.
+    // The transaction may be given up and come late. So the next renewal must not rely on where the guard
+    // was.
     context.session(session, |known| known.guard = Some(GuardLease { id: from, term: 0 }));
     Ok(GuardRenewal::Moves { from, to: GuardLease { id: lease, term }, value: record.value })
 }

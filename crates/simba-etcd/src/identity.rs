@@ -1,6 +1,7 @@
 //! The identity of the store: the key `i`, which older versions ignore.
 //!
-//! Members with default peer settings form clusters of the same cluster id, so that id does not tell two clusters apart.
+//! Members with default peer settings form clusters of the same cluster id, so that id does not tell two
+//! clusters apart.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,5 +1,5 @@
-//! Renews a session, and tells its owner what has changed. The head of `layout.rs` explains the transaction that proves
-//! a renewal.
+//! Renews a session, and tells its owner what has changed. The head of `layout.rs` explains the transaction
+//! that proves a renewal.
 
 use std::time::Duration;
 
@@ -21,7 +21,8 @@ use crate::{
     },
 };
 
-/// How often one call renews the session: again if the leader changes meanwhile, or if a person took a lease away.
+/// How often one call renews the session: again if the leader changes meanwhile, or if a person took a lease
+/// away.
 const TRIES: u32 = 4;
 
 pub(crate) async fn keep_alive(
@@ -64,7 +65,8 @@ pub(crate) async fn keep_alive(
         }
         let remaining = time.min(SessionRecord::read(record)?.granted);
         let owned = owned(context, lease, &committed, sample)?;
-        // The renewal is proven. These reads wait behind acquires in the member's queue, and the next keep-alive can finish them.
+        // The renewal is proven. These reads wait behind acquires in the member's queue, and the next
+        // keep-alive can finish them.
         let restored = tokio::time::timeout(deadline.left() / 2, put_back(context, &mut client, lease)).await;
         if restored.unwrap_or(Ok(false))? {
             continue;
@@ -111,8 +113,8 @@ fn renew_carriers(context: &Context, client: &Client, lease: i64, limit: Duratio
     renewals.start(client, carriers, limit);
 }
 
-/// Restores the suspects that nobody has taken from the session: an operator has deleted them, or their carrier has
-/// expired. Returns whether there were any.
+/// Restores the suspects that nobody has taken from the session: an operator has deleted them, or their
+/// carrier has expired. Returns whether there were any.
 async fn put_back(context: &Context, client: &mut Client, lease: i64) -> Result<bool, Status> {
     let grant = |(name, token): (&LeaseName, &FencingToken)| Grant { name: name.clone(), token: *token };
     let next = |own: &mut SessionMemory| own.suspects.iter().take(Sampler::SIZE).map(grant).collect();
@@ -132,8 +134,8 @@ async fn put_back(context: &Context, client: &mut Client, lease: i64) -> Result<
     }
 }
 
-/// The operations that tell a session about leases that a person took away. A lease that the session has released is
-/// none of them.
+/// The operations that tell a session about leases that a person took away. A lease that the session has
+/// released is none of them.
 async fn missed(
     layout: &Layout,
     client: &mut Client,
@@ -154,9 +156,9 @@ async fn missed(
     Ok(gone.map(|(n, Grant { name, token })| give_back(layout, lease, n, name, *token)).collect())
 }
 
-/// Puts the `n`-th lease that is gone back into the session's list, as a later term that the owner does not know. So
-/// the owner ends its own term, and then releases this one. Until then nobody else gets the name. If somebody has it
-/// already, it goes from the list.
+/// Puts the `n`-th lease that is gone back into the session's list, as a later term that the owner does not
+/// know. So the owner ends its own term, and then releases this one. Until then nobody else gets the name. If
+/// somebody has it already, it goes from the list.
 fn give_back(layout: &Layout, lease: i64, n: usize, name: &LeaseName, token: FencingToken) -> RequestOp {
     let revision = Era::transaction(token);
     let (holder, owned) = (layout.holder(name), layout.owned(lease, name));
@@ -173,8 +175,8 @@ fn give_back(layout: &Layout, lease: i64, n: usize, name: &LeaseName, token: Fen
     })
 }
 
-/// What the session owns, unless nothing has changed. The version alone would prove nothing: a restored backup may come
-/// to the same version with other leases.
+/// What the session owns, unless nothing has changed. The version alone would prove nothing: a restored
+/// backup may come to the same version with other leases.
 fn owned(
     context: &Context,
     lease: i64,

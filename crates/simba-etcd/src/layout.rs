@@ -15,77 +15,83 @@
 //! | `w` | never exists | | each keep-alive deletes it, see below |
 //!
 //! # Session
-//! A session is a lease of etcd. Its random id stands in the keys as 16 hexadecimal digits. The session lives exactly
-//! while `s/SESSION` exists. When etcd revokes the lease, it deletes all attached keys in one step, and that step has
-//! its place in the one order of all transactions. Every transaction here compares `s/SESSION` first. So etcd alone
-//! judges, a session that is over gets nothing, and no clock of ours matters.
+//! A session is a lease of etcd. Its random id stands in the keys as 16 hexadecimal digits. The session lives
+//! exactly while `s/SESSION` exists. When etcd revokes the lease, it deletes all attached keys in one step,
+//! and that step has its place in the one order of all transactions. Every transaction here compares
+//! `s/SESSION` first. So etcd alone judges, a session that is over gets nothing, and no clock of ours
+//! matters.
 //!
 //! # Token
-//! The token of a term is the revision that created `h/NAME`. Revisions rise with every transaction of the whole
-//! cluster, whatever is deleted.
-//! * An acquire writes `l/NAME` in the same transaction. So the revision of `l/NAME` is the token, even after `h/NAME`
-//!   has gone with the session.
-//! * A release writes the token into `l/NAME`, and the name is free for everybody. Before that, others get the name
-//!   only if the guard of its last session is gone.
-//! * A forced release writes the token plus one. No other term of the name has that token, because the next term begins
-//!   at a revision after the forced release.
+//! The token of a term is the revision that created `h/NAME`. Revisions rise with every transaction of the
+//! whole cluster, whatever is deleted.
+//! * An acquire writes `l/NAME` in the same transaction. So the revision of `l/NAME` is the token, even after
+//!   `h/NAME` has gone with the session.
+//! * A release writes the token into `l/NAME`, and the name is free for everybody. Before that, others get
+//!   the name only if the guard of its last session is gone.
+//! * A forced release writes the token plus one. No other term of the name has that token, because the next
+//!   term begins at a revision after the forced release.
 //!
 //! # Eras
-//! An emptied cluster counts its revisions from the beginning, and nobody can set them. So a raised token begins a new
-//! era of its name, in which a token is the revision plus a multiple of 2^50 ([`Era`](simba_store::Era)). `h/NAME` and
-//! `o/SESSION/NAME` hold the number of the era. `l/NAME` adds a multiple of 10^14 to the time at which the owner won,
-//! and writes a zero before the token of a release. So the usual acquire takes only names of the first era, and reads
-//! the others first. Versions without eras can read all of that, and begin the first era again.
+//! An emptied cluster counts its revisions from the beginning, and nobody can set them. So a raised token
+//! begins a new era of its name, in which a token is the revision plus a multiple of 2^50
+//! ([`Era`](simba_store::Era)). `h/NAME` and `o/SESSION/NAME` hold the number of the era. `l/NAME` adds a
+//! multiple of 10^14 to the time at which the owner won, and writes a zero before the token of a release. So
+//! the usual acquire takes only names of the first era, and reads the others first. Versions without eras can
+//! read all of that, and begin the first era again.
 //!
 //! # Version
-//! The version of a session is the sum of the write counts that etcd keeps for its `c/SESSION/COUNTER`. A transaction must
-//! not write a key twice, so each name of a batch has its own counter, and forced releases have one more. Each name of a
-//! batch gets a transaction inside the transaction. So nothing is read before, and one name never makes another one
-//! fail.
+//! The version of a session is the sum of the write counts that etcd keeps for its `c/SESSION/COUNTER`. A
+//! transaction must not write a key twice, so each name of a batch has its own counter, and forced releases
+//! have one more. Each name of a batch gets a transaction inside the transaction. So nothing is read before,
+//! and one name never makes another one fail.
 //!
 //! # Queue
-//! The keys `q/NAME/` are the queue of a lease, in the order of the revisions that created them. A refused session that
-//! waits creates its key in the same transaction. Nobody ever joins before others, so the first one stays the first.
-//! Each acquire compares that the lease is free, and then one of these:
+//! The keys `q/NAME/` are the queue of a lease, in the order of the revisions that created them. A refused
+//! session that waits creates its key in the same transaction. Nobody ever joins before others, so the first
+//! one stays the first. Each acquire compares that the lease is free, and then one of these:
 //! * No other session waits, or none that came earlier.
-//! * No term has begun since a revision at which the lease was free. So the session that was called takes the lease
-//!   whatever the length of the queue, and others do so when the lease has been free for `Turn::LASTS`. Each measures that
-//!   by its own clock, from the receipt of the answer or of the event with that revision. The same transaction deletes the
-//!   key of the session that let its turn pass.
+//! * No term has begun since a revision at which the lease was free. So the session that was called takes the
+//!   lease whatever the length of the queue, and others do so when the lease has been free for `Turn::LASTS`.
+//!   Each measures that by its own clock, from the receipt of the answer or of the event with that revision.
+//!   The same transaction deletes the key of the session that let its turn pass.
 //!
-//! etcd reads every key of a range that it compares or sorts, and refuses keep-alives while such work delays its writes. So comparisons and
-//! reads begin with a sample of the queue ([`Layout::queue_samples`]), which in a long queue already contains an earlier place.
+//! etcd reads every key of a range that it compares or sorts, and refuses keep-alives while such work delays
+//! its writes. So comparisons and reads begin with a sample of the queue ([`Layout::queue_samples`]), which
+//! in a long queue already contains an earlier place.
 //!
-//! [`simba_store::queue`] tells how a session learns that it is its turn. Versions without queues compare nothing of this, and get
-//! a free lease whenever they ask.
+//! [`simba_store::queue`] tells how a session learns that it is its turn. Versions without queues compare
+//! nothing of this, and get a free lease whenever they ask.
 //!
 //! # Keep-alive
-//! Any member that believes it leads answers `LeaseKeepAlive` without asking the others. So an answer counts only with
-//! a transaction that was sent after it on the same connection, and committed in the same term of Raft. Then no other
-//! leader existed at the renewal, and every later leader begins with whole leases. The transaction
+//! Any member that believes it leads answers `LeaseKeepAlive` without asking the others. So an answer counts
+//! only with a transaction that was sent after it on the same connection, and committed in the same term of
+//! Raft. Then no other leader existed at the renewal, and every later leader begins with whole leases. The
+//! transaction
 //! * deletes `w`. etcd commits only transactions with a write, and this one makes no revision.
-//! * compares that no counter of the session was written since the known revision. So the answer is as short for a million
-//!   leases as for one.
-//! * compares that the counter that was written last was written at its known revision. That fails in a restored backup,
-//!   even if its revisions were raised.
-//! * compares a few `h/NAME` of the session, the next few each time. A person who deletes `h/NAME` raises no version.
+//! * compares that no counter of the session was written since the known revision. So the answer is as short
+//!   for a million leases as for one.
+//! * compares that the counter that was written last was written at its known revision. That fails in a
+//!   restored backup, even if its revisions were raised.
+//! * compares a few `h/NAME` of the session, the next few each time. A person who deletes `h/NAME` raises no
+//!   version.
 //! * returns the counters and `o/SESSION/` if a comparison fails.
 //!
 //! Only this transaction tells that a session has expired, never the keep-alive itself.
 //!
-//! A second transaction handles an `h/NAME` that a person deleted. It compares once more and puts the name back, as a
-//! later term of the same session that the owner does not know. The owner then ends its own term, and releases the
-//! unknown one like every lease that nothing explains. So nobody else gets the name before its owner has ended its
-//! work.
+//! A second transaction handles an `h/NAME` that a person deleted. It compares once more and puts the name
+//! back, as a later term of the same session that the owner does not know. The owner then ends its own term,
+//! and releases the unknown one like every lease that nothing explains. So nobody else gets the name before
+//! its owner has ended its work.
 //!
 //! # After a crash or a lost reply
 //! * Open: a lease without `s/SESSION`, or a session that nobody uses. Both expire.
 //! * Keep-alive: a session that was renewed once more than its node knows.
-//! * Acquire, release: some of the batch's transactions are done, each as a whole. A retry returns what is done as
-//!   done: an acquire finds `h/NAME` with its own session in `l/NAME`, and returns the revision that created it.
+//! * Acquire, release: some of the batch's transactions are done, each as a whole. A retry returns what is
+//!   done as done: an acquire finds `h/NAME` with its own session in `l/NAME`, and returns the revision that
+//!   created it.
 //! * Queue: a place of which the session does not know. It lets a turn pass then, and so leaves.
-//! * Close, evict: done, not done, or a session without its guard, which its next renewal puts back. A retry does the
-//!   rest.
+//! * Close, evict: done, not done, or a session without its guard, which its next renewal puts back. A retry
+//!   does the rest.
 //! * Force: not done, or freed with the raised token.
 //! * Claim: not done, or claimed. A retry by the same term succeeds again.
 //! * Identity: not done, or written. A retry with the same identity finds its own.
@@ -93,8 +99,8 @@
 use simba_backend::{Failure, LeaseName, RecordKind, SessionId};
 use simba_store::random;
 
-/// The leases that one transaction acquires or releases. etcd allows 128 operations, and adds those of a transaction, of
-/// the longest one inside it, and so on. Here these are 65, and at most 16.
+/// The leases that one transaction acquires or releases. etcd allows 128 operations, and adds those of a
+/// transaction, of the longest one inside it, and so on. Here these are 65, and at most 16.
 pub(crate) const CHUNK: usize = 64;
 
 /// The names of the keys in one namespace.
@@ -186,8 +192,8 @@ impl Layout {
         format!("{}q/{name}/", self.0)
     }
 
-    /// The places of the sessions that share two leading digits with this one, of those that share one, and all. Ids are random, so these
-    /// are a 128th of the queue, an eighth, and the whole.
+    /// The places of the sessions that share two leading digits with this one, of those that share one, and
+    /// all. Ids are random, so these are a 128th of the queue, an eighth, and the whole.
     pub(crate) fn queue_samples(&self, lease: i64, name: &LeaseName) -> [String; 3] {
         let id: String = format!("{lease:016x}");
         [2, 1, 0].map(|digits| self.queue(name) + &id[..digits])

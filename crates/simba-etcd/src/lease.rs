@@ -1,5 +1,5 @@
-//! Acquires and releases leases. A batch takes several transactions, and in each of them every name has a transaction
-//! of its own.
+//! Acquires and releases leases. A batch takes several transactions, and in each of them every name has a
+//! transaction of its own.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -31,17 +31,18 @@ use crate::{
     },
 };
 
-/// The transactions of a batch that are under way at once. Then one disk write of a majority covers many of them.
+/// The transactions of a batch that are under way at once. Then one disk write of a majority covers many of
+/// them.
 const AT_ONCE: usize = 16;
 
-/// Divides a batch into the parts of its transactions. An empty batch has one part, which finds out whether the session
-/// lives.
+/// Divides a batch into the parts of its transactions. An empty batch has one part, which finds out whether
+/// the session lives.
 fn parts<T>(all: &[T]) -> Vec<&[T]> {
     if all.is_empty() { vec![all] } else { all.chunks(CHUNK).collect() }
 }
 
-/// Sends the transactions of a batch, each with those of its names inside. Returns their results, or `None` if the
-/// session is over.
+/// Sends the transactions of a batch, each with those of its names inside. Returns their results, or `None`
+/// if the session is over.
 async fn commit(
     context: &Context,
     client: &Client,
@@ -117,8 +118,8 @@ enum Attempt {
     },
 }
 
-/// Nobody has the name, and its last owner has not released it. The guard of that session tells whether the owner may
-/// still believe in it; see `guard.rs`.
+/// Nobody has the name, and its last owner has not released it. The guard of that session tells whether the
+/// owner may still believe in it; see `guard.rs`.
 #[derive(Clone, Copy)]
 struct Abandoned {
     by: Option<i64>,
@@ -165,7 +166,8 @@ pub(crate) async fn acquire(
     let once: BTreeSet<&LeaseName> = names.iter().collect();
     let mut wanted: Vec<Wanted<'_>> = once.into_iter().map(|name| want(name, None)).collect();
     let (mut steps, mut attempts) = (Steps::default(), HashMap::new());
-    // The second round is for abandoned names: now it is known whose guard to compare. A key may need a third for its family.
+    // The second round is for abandoned names: now it is known whose guard to compare. A key may need a third
+    // for its family.
     for round in 0..3 {
         if round > 0 && context.uses_keyed_locks() {
             context.families(HashMap::clear);
@@ -300,8 +302,8 @@ async fn attempt<'a>(
     Ok(Some(attempts))
 }
 
-/// The operations that make a session the owner of a name in this era, and `count` the change. The keys of the name are
-/// attached to its carrier.
+/// The operations that make a session the owner of a name in this era, and `count` the change. The keys of
+/// the name are attached to its carrier.
 pub(crate) fn own(
     layout: &Layout,
     [lease, carrier]: [i64; 2],
@@ -322,8 +324,8 @@ fn era_after(last: Option<Abandoned>, family: Option<Family>) -> Era {
     family.map(|family| family.era).or(last.map(|last| Era::of(last.token))).unwrap_or_default()
 }
 
-/// The transaction for one name: takes it if nobody has it and it is not kept for others. Otherwise it reads the owner,
-/// and joins the queue.
+/// The transaction for one name: takes it if nobody has it and it is not kept for others. Otherwise it reads
+/// the owner, and joins the queue.
 fn take(
     layout: &Layout,
     [lease, carrier]: [i64; 2],
@@ -356,7 +358,8 @@ fn take(
     } else if let Some(same_family) = same_family {
         TxnRequest { compare: vec![made_at(&record, 0), same_family], success, failure }
     } else {
-        // A new name needs a transaction of its own, because no value compares with a key that does not exist.
+        // A new name needs a transaction of its own, because no value compares with a key that does not
+        // exist.
         let new = TxnRequest { compare: vec![made_at(&record, 0)], success: success.clone(), failure };
         let known = vec![value_below(&record, LastTerm::OWNED), value_above(&record, LastTerm::FIRST_ERA)];
         TxnRequest { compare: known, success, failure: vec![nested(new)] }
@@ -471,7 +474,8 @@ fn free(layout: &Layout, lease: i64, grant: &Grant, count: RequestOp) -> TxnRequ
     let revision = Era::transaction(grant.token);
     let owner = format!("{}{lease:016x}", LastTerm::OWNED);
     let rest = vec![delete(&owned), record_release(layout, &grant.name, grant.token), count];
-    // A person may have deleted `h/NAME`. That frees nothing: the name stays its last owner's while that session lives.
+    // A person may have deleted `h/NAME`. That frees nothing: the name stays its last owner's while that
+    // session lives.
     let mut is_last_owner = vec![made_at(&holder, 0), written_at(&record, revision)];
     // A space follows the session, and `!` sorts after that.
     is_last_owner.extend([value_above(&record, &owner), value_below(&record, &format!("{owner}!"))]);

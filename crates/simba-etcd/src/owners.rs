@@ -1,5 +1,5 @@
-//! Finds the owners of leases, and how long their sessions live. Where etcd has ended a session before its node could
-//! know, its guard tells; see `guard.rs`.
+//! Finds the owners of leases, and how long their sessions live. Where etcd has ended a session before its
+//! node could know, its guard tells; see `guard.rs`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,7 +23,8 @@ use crate::{
 #[derive(Clone, Debug)]
 pub(crate) struct OwnerSession {
     pub(crate) owner: Option<Arc<Owner>>,
-    /// Its remaining time in whole seconds, rounded down. Below zero it has expired, and etcd is about to revoke it.
+    /// Its remaining time in whole seconds, rounded down. Below zero it has expired, and etcd is about to
+    /// revoke it.
     left: i64,
     granted: i64,
 }
@@ -69,8 +70,8 @@ async fn living(
     client: &mut Client,
     sessions: &BTreeSet<i64>,
 ) -> Result<BTreeMap<i64, OwnerSession>, Status> {
-    // The memory may be lost at any time, also during this call, and an owner that is missing here would look like
-    // none.
+    // The memory may be lost at any time, also during this call, and an owner that is missing here would look
+    // like none.
     let remembered = sessions.iter().filter_map(|session| Some((*session, context.owner(*session)?)));
     let mut known: BTreeMap<i64, Arc<Owner>> = remembered.collect();
     let unknown: Vec<i64> = sessions.iter().copied().filter(|session| !known.contains_key(session)).collect();

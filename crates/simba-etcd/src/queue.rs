@@ -1,4 +1,5 @@
-//! The queue of a lease, as transactions see it: the keys `q/NAME/SESSION`. The head of `layout.rs` explains them.
+//! The queue of a lease, as transactions see it: the keys `q/NAME/SESSION`. The head of `layout.rs` explains
+//! them.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -74,7 +75,8 @@ pub(crate) enum Condition {
     /// At once. The session waits for more leases than it may have places.
     None,
     NobodyWaits,
-    /// Nobody has joined the queue before this session, which did so at this revision. The place was ahead of it.
+    /// Nobody has joined the queue before this session, which did so at this revision. The place was ahead of
+    /// it.
     IsFirst(i64, Option<Place>),
     /// No term has begun since this revision. The key is the place of a session that has missed its turn.
     NoTermSince(i64, Option<String>),
@@ -96,7 +98,8 @@ impl Kept {
     }
 }
 
-/// The first or the last places of a queue, or of a sample of it: only their keys and revisions, and on etcd 3.7 not their leases.
+/// The first or the last places of a queue, or of a sample of it: only their keys and revisions, and on etcd
+/// 3.7 not their leases.
 pub(crate) fn places(queue: &str, order: SortOrder, limit: i64) -> RangeRequest {
     RangeRequest {
         range_end: behind(queue),
@@ -109,8 +112,8 @@ pub(crate) fn places(queue: &str, order: SortOrder, limit: i64) -> RangeRequest 
     }
 }
 
-/// Compares that a name is free, and not kept from the session. etcd stops at the first comparison that fails. So the one that reads the
-/// whole queue comes last.
+/// Compares that a name is free, and not kept from the session. etcd stops at the first comparison that
+/// fails. So the one that reads the whole queue comes last.
 pub(crate) fn is_open(layout: &Layout, lease: i64, name: &LeaseName, condition: &Condition) -> Vec<Compare> {
     let mut compare: Vec<Compare> = vec![made_at(&layout.holder(name), 0)];
     match condition {
@@ -129,8 +132,8 @@ pub(crate) fn is_open(layout: &Layout, lease: i64, name: &LeaseName, condition: 
     compare
 }
 
-/// What follows if a name is not open. A session that waits joins the queue, unless it is the owner itself. Any other reads the first
-/// place, which it may have to pass.
+/// What follows if a name is not open. A session that waits joins the queue, unless it is the owner itself.
+/// Any other reads the first place, which it may have to pass.
 pub(crate) fn refusal(layout: &Layout, lease: i64, name: &LeaseName, plan: &QueuePlan) -> TxnRequest {
     let place: String = layout.place(lease, name);
     let is_free = TxnRequest { compare: vec![made_at(&layout.holder(name), 0)], ..TxnRequest::default() };
@@ -170,7 +173,8 @@ impl Refusal {
     }
 }
 
-/// Removes the first place of a queue if it is older than the revision `joined`, and no term begins after `free_at`.
+/// Removes the first place of a queue if it is older than the revision `joined`, and no term begins after
+/// `free_at`.
 pub(crate) async fn pass_first(
     mut client: Client,
     layout: &Layout,

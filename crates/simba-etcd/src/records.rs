@@ -90,14 +90,16 @@ impl LastTerm {
     /// The first character of the value until the release. It sorts after every token.
     pub(crate) const OWNED: &str = "s";
 
-    /// What the last tokens of the first era sort after. In a later era the last token begins with a zero, so that an
-    /// acquire reads it. No term has token 1.
+    /// What the last tokens of the first era sort after. In a later era the last token begins with a zero, so
+    /// that an acquire reads it. No term has token 1.
     pub(crate) const FIRST_ERA: &str = "1";
 
-    /// The times of one era, in milliseconds since 1970. Earlier versions read a time alone, and so read a late one.
+    /// The times of one era, in milliseconds since 1970. Earlier versions read a time alone, and so read a
+    /// late one.
     const ERA: u64 = 100_000_000_000_000;
 
-    /// The value from an acquire to the release. etcd keeps no time of a key: `millis` is the owner's wall clock.
+    /// The value from an acquire to the release. etcd keeps no time of a key: `millis` is the owner's wall
+    /// clock.
     pub(crate) fn owned_by(session: i64, era: Era, millis: u64) -> String {
         let millis = millis % Self::ERA + era.number() as u64 * Self::ERA;
         format!("{}{session:016x} {millis}", Self::OWNED)
@@ -131,8 +133,8 @@ impl LastTerm {
     }
 }
 
-/// The leases of a session, from its `o/SESSION/NAME`. The next term overwrites a key that a lost lease has left: so
-/// the revision of the last write counts.
+/// The leases of a session, from its `o/SESSION/NAME`. The next term overwrites a key that a lost lease has
+/// left: so the revision of the last write counts.
 pub(crate) fn grants(owned: &[KeyValue], prefix: &str) -> Parsed<Vec<Grant>> {
     let grant = |kv| Ok(Grant { name: name(kv, prefix)?, token: token(read_era(kv)?, kv.mod_revision)? });
     owned.iter().map(grant).collect()

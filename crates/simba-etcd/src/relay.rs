@@ -1,22 +1,24 @@
 //! Renews leases, also by way of `etcd grpc-proxy`.
 //!
 //! # The problem
-//! A member answers each keep-alive itself. That proxy does not pass keep-alives on. It renews the lease at times of its
-//! own, and answers with the next reply that it gets. So an answer may belong to a request from before ours, and a
-//! deadline that counts from our sending would be too late. The proxy also drops a request whose stream has ended, and
-//! it may ask a different member for each call.
+//! A member answers each keep-alive itself. That proxy does not pass keep-alives on. It renews the lease at
+//! times of its own, and answers with the next reply that it gets. So an answer may belong to a request from
+//! before ours, and a deadline that counts from our sending would be too late. The proxy also drops a request
+//! whose stream has ended, and it may ask a different member for each call.
 //!
 //! # The idea
-//! The proxy's answer only says that the lease was renewed. Then a second call asks for the remaining time, which the
-//! proxy passes on. That time counts, from the sending.
+//! The proxy's answer only says that the lease was renewed. Then a second call asks for the remaining time,
+//! which the proxy passes on. That time counts, from the sending.
 //!
-//! A leader that was replaced without learning of it would answer with a time of its own account. So the second answer
-//! counts only from a member that has reported its term before. A member that has reached a term does not follow the
-//! leaders of earlier ones. With the transaction that commits in the same term afterwards, this proves what
-//! [`Answer`](simba_backend::renewal::Answer) asks for, whichever members the two calls have reached.
+//! A leader that was replaced without learning of it would answer with a time of its own account. So the
+//! second answer counts only from a member that has reported its term before. A member that has reached a
+//! term does not follow the leaders of earlier ones. With the transaction that commits in the same term
+//! afterwards, this proves what [`Answer`](simba_backend::renewal::Answer) asks for, whichever members the
+//! two calls have reached.
 //!
 //! # How to tell the two
-//! A member reports 0 seconds for a lease that does not exist. The proxy ends the stream, or reports less than 0.
+//! A member reports 0 seconds for a lease that does not exist. The proxy ends the stream, or reports less
+//! than 0.
 //!
 //! # Limits
 //! * The remaining time is rounded down to seconds. So leases by way of the proxy get one more.
@@ -48,7 +50,8 @@ pub(crate) async fn is_relayed(client: &mut Client) -> Result<bool, Status> {
     Ok(*client.proxy().is_relayed.get_or_init(|| found))
 }
 
-/// Whether the other side has ended the stream of answers because ours had ended. Versions report it in different ways.
+/// Whether the other side has ended the stream of answers because ours had ended. Versions report it in
+/// different ways.
 fn is_ended(error: &Status) -> bool {
     [ENDED, "context canceled"].contains(&error.message())
 }

@@ -51,7 +51,8 @@ pub(crate) async fn open(
     Ok(Opened { session: session_of(id), granted, remaining: granted })
 }
 
-/// Refuses a cluster of a version with faulty leases. If the version cannot be read, `simba doctor` reports it.
+/// Refuses a cluster of a version with faulty leases. If the version cannot be read, `simba doctor` reports
+/// it.
 async fn unsafe_version(context: &Context, client: &mut Client) -> Option<Failure> {
     if context.config.any_version {
         return None;
@@ -73,8 +74,8 @@ async fn unsafe_version(context: &Context, client: &mut Client) -> Option<Failur
 /// Ends a session, and returns whether there was one.
 ///
 /// Its guard goes first, so that its names are free as soon as the session has gone. The guard goes once more
-/// afterwards, because a renewal in between may have put it back. Of a session that etcd has ended too early only the
-/// guard is left.
+/// afterwards, because a renewal in between may have put it back. Of a session that etcd has ended too early
+/// only the guard is left.
 pub(crate) async fn end(context: &Context, mut client: Client, lease: i64) -> Result<bool, Fault> {
     let guard = context.layout.guard(lease);
     let unguard = vec![get(&guard), delete(&guard)];

@@ -8,8 +8,9 @@ pub(crate) fn numbers(version: &str) -> Option<(u32, u32, u32)> {
     parts.next().is_none().then_some(numbers)
 }
 
-/// The fault for which Simba refuses a cluster (etcd's issue 15247). A leader whose disk hangs may be replaced without
-/// learning of it, and then revokes leases that its successor has renewed. One member alone is never replaced.
+/// The fault for which Simba refuses a cluster (etcd's issue 15247). A leader whose disk hangs may be
+/// replaced without learning of it, and then revokes leases that its successor has renewed. One member alone
+/// is never replaced.
 pub(crate) fn fault_of_leases(version: &str) -> Option<&'static str> {
     let fixed = match numbers(version)? {
         (3, 4, patch) => patch >= 31,

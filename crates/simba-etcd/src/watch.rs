@@ -1,8 +1,8 @@
-//! The connection of the watch. A release, a close and an expiry all delete a key `h/NAME`, and etcd reports deletions. `follower.rs`
-//! has the requests.
+//! The connection of the watch. A release, a close and an expiry all delete a key `h/NAME`, and etcd reports
+//! deletions. `follower.rs` has the requests.
 //!
-//! A watch has a connection of its own. A connection that was cut without a word looks like a quiet store, so the watch
-//! asks the member for a sign of life now and then.
+//! A watch has a connection of its own. A connection that was cut without a word looks like a quiet store, so
+//! the watch asks the member for a sign of life now and then.
 
 use std::{sync::Arc, time::Duration};
 
@@ -25,8 +25,8 @@ use crate::{
 const STEP: Duration = Duration::from_secs(5);
 /// The silence after which the watch asks the member for a sign of life.
 const QUIET: Duration = Duration::from_secs(3);
-/// A member forgets a login that was not used for a while, and then opens no more watches. A login that was refused earlier
-/// is wrong.
+/// A member forgets a login that was not used for a while, and then opens no more watches. A login that was
+/// refused earlier is wrong.
 const LOGIN: Duration = Duration::from_secs(60);
 
 /// Watches one member after the other. When none is left the engine starts the watch again.
@@ -39,7 +39,8 @@ pub(crate) async fn watch(context: &Context, sink: HintSink) -> Failure {
         // A proxy passes no progress requests on. The connection's own pings must do.
         let is_relayed = match is_relayed(&mut client).await {
             Ok(is_relayed) => is_relayed,
-            // A member answers no keep-alive while it is a second behind with its writes. Without watches its queues would never move.
+            // A member answers no keep-alive while it is a second behind with its writes. Without watches its
+            // queues would never move.
             Err(error) if error.message().contains("waiting for the applied index") => true,
             Err(error) => return Err(before(config, &error)),
         };

@@ -1,7 +1,7 @@
 //! Several watches on one stream.
 //!
-//! A proxy may confirm them in another order than it was asked for them. So each is requested when the one before is
-//! confirmed.
+//! A proxy may confirm them in another order than it was asked for them. So each is requested when the one
+//! before is confirmed.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -86,8 +86,8 @@ impl Watches {
         drop(self.0.requests.send(WatchRequest { request_union: Some(of) }));
     }
 
-    /// Watches for deletions of a key, or of all keys up to `range_end`. When this returns, the watch has begun. It
-    /// waits for ever if the stream has ended.
+    /// Watches for deletions of a key, or of all keys up to `range_end`. When this returns, the watch has
+    /// begun. It waits for ever if the stream has ended.
     pub(crate) async fn open(&self, key: &str, range_end: Vec<u8>, deletions: &Deletions) -> Watch {
         let filters = vec![FilterType::Noput.into()];
         let request =

@@ -2,8 +2,8 @@
 //!
 //! # Left out
 //! * A clock that steps back: etcd measures leases by the monotonic clock of its leader.
-//! * Cases that depend on one instant (`exact`): leases last whole seconds, and etcd looks for expired ones twice a
-//!   second.
+//! * Cases that depend on one instant (`exact`): leases last whole seconds, and etcd looks for expired ones
+//!   twice a second.
 //! * Consecutive tokens: the store does not claim them, because they are revisions.
 
 use std::{
@@ -58,8 +58,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Single members that no case uses now. etcd refuses calls while its applied index lags, so a large transaction of one case
-/// would fail the others on a shared one.
+/// Single members that no case uses now. etcd refuses calls while its applied index lags, so a large
+/// transaction of one case would fail the others on a shared one.
 type Pool = Arc<Mutex<Vec<Arc<Servers>>>>;
 
 /// A namespace on some servers.
@@ -117,8 +117,8 @@ impl Store for Stage {
         Arc::new(EtcdBackend::new(self.config.clone()).expect("a configuration that fits"))
     }
 
-    /// etcd revokes expired leases twice a second, oldest first, and later under load. So a wait that a session should not
-    /// survive lasts until etcd has revoked a probe session that expires after it.
+    /// etcd revokes expired leases twice a second, oldest first, and later under load. So a wait that a
+    /// session should not survive lasts until etcd has revoked a probe session that expires after it.
     fn advance(&self, by: Duration) {
         // Sessions have tasks on this runtime.
         block_in_place(|| {

@@ -82,7 +82,8 @@ impl Connector {
         Ok(Connection { client, namespace: login.config.default_namespace.clone(), place: self.place() })
     }
 
-    /// Sends a request with credentials that the server accepts. A path without a leading slash is relative to the namespace's Leases.
+    /// Sends a request with credentials that the server accepts. A path without a leading slash is relative
+    /// to the namespace's Leases.
     pub(crate) async fn send(
         &self,
         method: &Method,
@@ -112,7 +113,8 @@ impl Connector {
         self.logins.with(attempt).await
     }
 
-    /// As [`send`](Self::send), and reads the whole reply. It is a success, or says that the object is missing or has another version.
+    /// As [`send`](Self::send), and reads the whole reply. It is a success, or says that the object is
+    /// missing or has another version.
     pub(crate) async fn request(
         &self,
         method: Method,

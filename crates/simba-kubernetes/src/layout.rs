@@ -1,10 +1,11 @@
 //! How an object is stored in a Lease.
 //!
-//! A Lease's name allows few characters, so it is a readable stem and a hash. Annotations hold the exact key and the body. The `spec` has
-//! only the holder, for `kubectl get leases`.
+//! A Lease's name allows few characters, so it is a readable stem and a hash. Annotations hold the exact key
+//! and the body. The `spec` has only the holder, for `kubectl get leases`.
 //!
-//! A selector cannot match a prefix, so labels hold a hash of each prefix that ends with a separator, one digit in each label. A selector
-//! excludes all other digits. Unlike a test for equality, that also matches the Leases without these labels, which earlier versions write.
+//! A selector cannot match a prefix, so labels hold a hash of each prefix that ends with a separator, one
+//! digit in each label. A selector excludes all other digits. Unlike a test for equality, that also matches
+//! the Leases without these labels, which earlier versions write.
 
 use std::time::Duration;
 
@@ -94,7 +95,8 @@ impl Layout {
         json!({ "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": { "holderIdentity": content.holder } })
     }
 
-    /// The key and the object; `None` if Simba has not written this Lease under this name. `now` is the server's time.
+    /// The key and the object; `None` if Simba has not written this Lease under this name. `now` is the
+    /// server's time.
     pub(crate) fn object<'a>(&self, lease: &'a Value, now: Option<Timestamp>) -> Option<(&'a str, Object)> {
         let metadata: &Value = &lease["metadata"];
         let key: &str =

@@ -41,7 +41,8 @@ impl Leases {
         }
     }
 
-    /// A read in a missing namespace looks like one in an unused store. So after a read that has found nothing, ask once a minute.
+    /// A read in a missing namespace looks like one in an unused store. So after a read that has found
+    /// nothing, ask once a minute.
     async fn check_namespace(&self, has_found: bool) -> Result<(), Failure> {
         let exists = || self.exists.lock().unwrap_or_else(PoisonError::into_inner);
         if !has_found {
@@ -50,7 +51,8 @@ impl Leases {
             }
             let path = format!("/api/v1/namespaces/{}", self.connector.namespace());
             let mut missing: Option<Failure> = None;
-            // Simba's Role may not read namespaces. The server checks the namespace of a create before it refuses an invalid Lease.
+            // Simba's Role may not read namespaces. The server checks the namespace of a create before it
+            // refuses an invalid Lease.
             for (method, path, body) in
                 [(Method::GET, &*path, None), (Method::POST, "?dryRun=All", Some(json!({})))]
             {

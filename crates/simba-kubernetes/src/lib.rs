@@ -1,4 +1,5 @@
-//! Simba's leases as `coordination.k8s.io/v1` Leases. `simba-observed` has the protocol; this crate stores its objects.
+//! Simba's leases as `coordination.k8s.io/v1` Leases. `simba-observed` has the protocol; this crate stores
+//! its objects.
 //!
 //! ```
 //! use simba_kubernetes::{KubernetesBackend, KubernetesConfig, Leases};

@@ -19,11 +19,12 @@ use crate::{
     plugin::{self, Secrets},
 };
 
-/// How often credentials in files are read again. The kubelet replaces a pod's token minutes before it expires.
+/// How often credentials in files are read again. The kubelet replaces a pod's token minutes before it
+/// expires.
 const REREAD: Duration = Duration::from_secs(60);
 
-/// Reads the kubeconfig or the service account. Also returns settings that lead to the same Leases again, even after
-/// `kubectl config use-context`: a node that followed it would compete in another cluster.
+/// Reads the kubeconfig or the service account. Also returns settings that lead to the same Leases again,
+/// even after `kubectl config use-context`: a node that followed it would compete in another cluster.
 pub(crate) fn find(mut ours: KubernetesConfig) -> Result<(Config, KubernetesConfig), Failure> {
     let has_file = env::var_os("KUBECONFIG").is_some_and(|paths| !paths.is_empty())
         || env::home_dir().is_some_and(|home| home.join(".kube/config").exists());
@@ -93,7 +94,8 @@ pub(crate) fn unusable(why: impl Display) -> Failure {
     Failure::new(FailureKind::Unsuitable, Effect::None, format!("cannot use the kubeconfig: {why}"))
 }
 
-/// Replaces the user's files and plugin by a token, and returns the TLS settings. Blocks while the plugin runs.
+/// Replaces the user's files and plugin by a token, and returns the TLS settings. Blocks while the plugin
+/// runs.
 pub(crate) fn log_in(config: &mut Config) -> Result<Fetched<Arc<ClientConfig>>, Failure> {
     let user: &mut AuthInfo = &mut config.auth_info;
     let written: Secrets = read_secrets(user)?;

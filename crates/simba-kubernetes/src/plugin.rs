@@ -1,4 +1,5 @@
-//! Runs a kubeconfig's credential plugin. `kube` would run it three times for each client, and again in the middle of a request.
+//! Runs a kubeconfig's credential plugin. `kube` would run it three times for each client, and again in the
+//! middle of a request.
 
 use std::{
     io::{IsTerminal, stdin},

@@ -21,7 +21,8 @@ use kube::{
 use rustls::ClientConfig;
 use tower::{BoxError, ServiceBuilder};
 
-/// A client without a connection. It repeats no request, because a retry could be refused for the first try's success.
+/// A client without a connection. It repeats no request, because a retry could be refused for the first try's
+/// success.
 pub(crate) fn client(config: &Config, tls: &ClientConfig) -> Result<Client, BoxError> {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);

@@ -15,7 +15,8 @@ use crate::{connection::Connector, layout::Layout};
 /// The server sends a bookmark about once a minute. A watch that is silent for longer than this is half-open.
 const SILENCE: Duration = Duration::from_secs(150);
 
-/// The server ends each watch after this many seconds, before it could look silent. The next one continues there.
+/// The server ends each watch after this many seconds, before it could look silent. The next one continues
+/// there.
 const SECONDS: u32 = 120;
 
 const START: Duration = Duration::from_secs(10);

@@ -1,4 +1,5 @@
-//! The conformance suite on a real `kube-apiserver`. The cases share it, so none restarts or freezes it; the client's tests do that.
+//! The conformance suite on a real `kube-apiserver`. The cases share it, so none restarts or freezes it; the
+//! client's tests do that.
 
 #[path = "../../simba-observed/tests/support/shifted.rs"]
 mod shifted;

@@ -56,8 +56,8 @@ impl Function {
         Err(Error::new(self.item.sig.fn_token.span(), "a partitioned job must be an async fn"))
     }
 
-    /// Returns the function and the type of the job. A struct with braces is no value, so both can have the same
-    /// name, and one import covers both.
+    /// Returns the function and the type of the job. A struct with braces is no value, so both can have the
+    /// same name, and one import covers both.
     pub(crate) fn with_job(&self, attribute: &Attribute, start: &TokenStream) -> TokenStream {
         let Self { item, state } = self;
         let (name, vis) = (&item.sig.ident, &item.vis);

@@ -1,6 +1,6 @@
-//! The attributes `scheduled` and `partitioned`. The function stays as it is. Beside it the attribute creates a type
-//! with the same name: the job for `simba::jobs!`. The program reads the settings with the same code as the compiler,
-//! so a job that compiles also starts.
+//! The attributes `scheduled` and `partitioned`. The function stays as it is. Beside it the attribute creates
+//! a type with the same name: the job for `simba::jobs!`. The program reads the settings with the same code
+//! as the compiler, so a job that compiles also starts.
 //!
 //! Use them through `simba::scheduled` and `simba::partitioned`. The table in `simba::jobs` lists their keys.
 
@@ -14,11 +14,12 @@ use simba_schedule::settings::{PARTITIONED, Partitioned, SCHEDULED, Scheduled};
 use attribute::Attribute;
 use function::Function;
 
-/// Creates a job from a function that takes a `Tick` and optionally a state: `#[scheduled(lease = "clean-up", every =
-/// "60s")]`.
+/// Creates a job from a function that takes a `Tick` and optionally a state:
+/// `#[scheduled(lease = "clean-up", every = "60s")]`.
 ///
-/// A function that is not `async` runs on a dedicated thread. The table in `simba::jobs` lists the keys. Invalid settings do not compile,
-/// for example an unknown key or time zone, a cron expression that matches no date, or two of `every`, `cron` and `delay`.
+/// A function that is not `async` runs on a dedicated thread. The table in `simba::jobs` lists the keys.
+/// Invalid settings do not compile, for example an unknown key or time zone, a cron expression that matches
+/// no date, or two of `every`, `cron` and `delay`.
 #[proc_macro_attribute]
 pub fn scheduled(attribute: TokenStream, item: TokenStream) -> TokenStream {
     let expanded = || {
@@ -31,8 +32,8 @@ pub fn scheduled(attribute: TokenStream, item: TokenStream) -> TokenStream {
     finish(item.clone(), expanded())
 }
 
-/// Creates a job from an async function that takes a `Partition` and optionally a state: `#[partitioned(group =
-/// "billing", partitions = 64)]`.
+/// Creates a job from an async function that takes a `Partition` and optionally a state:
+/// `#[partitioned(group = "billing", partitions = 64)]`.
 ///
 /// The table in `simba::jobs` lists the keys. Faulty settings do not compile, for example an unknown key, an
 /// impossible number of partitions, or a group name that is too long for it.

@@ -42,7 +42,8 @@ impl Queues {
         was_notified
     }
 
-    /// For whom the lease is kept at `now`. If more is left than a turn lasts, the clock has stepped back, and the turn is over.
+    /// For whom the lease is kept at `now`. If more is left than a turn lasts, the clock has stepped back,
+    /// and the turn is over.
     pub(crate) fn kept_for(&self, now: u64, name: &LeaseName) -> Option<SessionId> {
         let (session, until) = self.queues.get(name)?.notified?;
         let left = Duration::from_nanos(until.saturating_sub(now));

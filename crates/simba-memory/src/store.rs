@@ -1,8 +1,8 @@
 //! The store as a plain value.
 //!
-//! Only [`Store::live`] decides that a session has expired. It removes the session for ever, before the operation
-//! does anything else. A lease whose session is gone is free. So no order of operations revives a session, even if
-//! instants go back.
+//! Only [`Store::live`] decides that a session has expired. It removes the session for ever, before the
+//! operation does anything else. A lease whose session is gone is free. So no order of operations revives a
+//! session, even if instants go back.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,7 +27,12 @@ use crate::{queue::Queues, records::Records};
 /// use std::{sync::Arc, time::Duration};
 ///
 /// let mut store = Store::default();
-/// let owner = Arc::new(Owner { node: NodeLabel::sanitized("a"), host: NodeLabel::sanitized("h"), pid: 1, version: "0".into() });
+/// let owner = Arc::new(Owner {
+///     node: NodeLabel::sanitized("a"),
+///     host: NodeLabel::sanitized("h"),
+///     pid: 1,
+///     version: "0".into(),
+/// });
 /// let session = SessionId::new(1);
 /// store.open(0, session, Duration::from_secs(15), owner);
 /// let won = store.acquire(0, session, &[LeaseName::new("report")?]);
@@ -123,7 +128,8 @@ impl Store {
         self.acquire_or_queue(now, session, names, |_| false)
     }
 
-    /// Tries to acquire each name, and joins the queue of those that are refused and that the session `waits` for.
+    /// Tries to acquire each name, and joins the queue of those that are refused and that the session `waits`
+    /// for.
     pub fn acquire_or_queue(
         &mut self,
         now: u64,
@@ -246,7 +252,8 @@ impl Store {
         Forced::Freed { token: raised }
     }
 
-    /// Raises the token of a lease above `above`, if it is lower, and returns it. `next` is the token after `above`.
+    /// Raises the token of a lease above `above`, if it is lower, and returns it. `next` is the token after
+    /// `above`.
     pub fn raise_token(
         &mut self,
         now: u64,
@@ -359,7 +366,8 @@ impl Store {
         LeaseRecord { name: name.clone(), token: lease.token, held }
     }
 
-    /// Takes the names that have become free since the last call and that nobody was notified of, for announcements.
+    /// Takes the names that have become free since the last call and that nobody was notified of, for
+    /// announcements.
     pub fn take_freed(&mut self) -> Vec<LeaseName> {
         std::mem::take(&mut self.freed)
     }
@@ -390,8 +398,8 @@ impl Store {
 impl Store {
     /// Whether the session is alive at `now`. Removes it for ever if it is not.
     ///
-    /// If the clock has gone back, the session gets at most its lease time from now on. Otherwise a dead owner would
-    /// keep its leases for as long as the clock has gone back.
+    /// If the clock has gone back, the session gets at most its lease time from now on. Otherwise a dead
+    /// owner would keep its leases for as long as the clock has gone back.
     fn live(&mut self, now: u64, session: SessionId) -> bool {
         self.now = now;
         match self.sessions.get_mut(&session) {

@@ -50,7 +50,8 @@ impl<S: ObjectStore> Protocol<S> {
         if present != token {
             return Ok(Forced::Other { token: present });
         }
-        // The owner first. In the other order, a crash in between would leave an owner that never hears of it.
+        // The owner first. In the other order, a crash in between would leave an owner that never hears of
+        // it.
         Self::tell(call, holder.session, name, Some(token.get())).await?;
         let freed = Forced::Freed { token: token.next().unwrap_or(token) };
         let revoke = |found: Option<&Lease>| match found.and_then(|lease| Some((lease, lease.token()?))) {

@@ -18,7 +18,8 @@ use crate::{
 
 /// The [`Backend`] of an [`ObjectStore`]. It needs a tokio runtime with timers.
 ///
-/// A session belongs to the backend that has opened it, and to its clones. So does the time for which it has observed other sessions.
+/// A session belongs to the backend that has opened it, and to its clones. So does the time for which it has
+/// observed other sessions.
 #[derive(Debug)]
 pub struct Observed<S>(Arc<Protocol<S>>);
 

@@ -23,7 +23,8 @@ pub(crate) const AT_ONCE: usize = 16;
 /// The first pause after the store has throttled a request. It doubles.
 const BACKOFF: Duration = Duration::from_millis(200);
 
-/// The pause after a refused write if the object looks unchanged: the read was stale, or another write is in progress.
+/// The pause after a refused write if the object looks unchanged: the read was stale, or another write is in
+/// progress.
 const UNSETTLED: Duration = Duration::from_millis(25);
 
 /// Far beyond any call, and no overflow.
@@ -99,7 +100,8 @@ impl<'a, S: ObjectStore> Call<'a, S> {
         timeout_at(self.deadline, future).await.map_err(|_| self.timed_out())
     }
 
-    /// Sends a request. Repeats it once if its connection broke, and with backoff while the store throttles it.
+    /// Sends a request. Repeats it once if its connection broke, and with backoff while the store throttles
+    /// it.
     pub(crate) async fn request<T, F>(&self, send: impl Fn() -> F + Sync) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>> + Send,
@@ -216,7 +218,8 @@ impl<'a, S: ObjectStore> Call<'a, S> {
         Ok(written)
     }
 
-    /// Reads an object, and writes what `decide` makes of it, if anything. Starts again if another write came between.
+    /// Reads an object, and writes what `decide` makes of it, if anything. Starts again if another write came
+    /// between.
     pub(crate) async fn update<T: Body, R: Send>(
         &self,
         key: &str,
@@ -242,7 +245,8 @@ pub(crate) fn revision<T>(stored: Option<&Stored<T>>) -> Option<&Revision> {
     stored.map(|stored| &stored.revision)
 }
 
-/// The result for one of several objects. It fails alone if the object is unreadable, for example after a manual edit (C10).
+/// The result for one of several objects. It fails alone if the object is unreadable, for example after a
+/// manual edit (C10).
 pub(crate) type Separate<T> = Result<T, Failure>;
 
 pub(crate) async fn separate<T>(
@@ -254,7 +258,8 @@ pub(crate) async fn separate<T>(
     }
 }
 
-/// Runs the futures, [`AT_ONCE`] at a time, and returns their results in order. The first failure cancels the others.
+/// Runs the futures, [`AT_ONCE`] at a time, and returns their results in order. The first failure cancels the
+/// others.
 pub(crate) async fn all<T, F>(futures: Vec<F>) -> Result<Vec<T>, Failure>
 where
     F: Future<Output = Result<T, Failure>>,

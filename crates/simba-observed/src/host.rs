@@ -10,7 +10,8 @@ use tokio::time::Instant;
 
 /// What the protocol needs from its host. Tests replace it to move time.
 pub trait Host: fmt::Debug + Send + Sync + 'static {
-    /// The time since a fixed instant. This clock decides on expiry: it must never jump ahead, but it may stop during a suspend.
+    /// The time since a fixed instant. This clock decides on expiry: it must never jump ahead, but it may
+    /// stop during a suspend.
     fn now(&self) -> Duration;
 
     /// The wall clock, in milliseconds since 1970. It only gives hints.

@@ -1,7 +1,7 @@
 //! Acquires and releases leases.
 //!
-//! A missing lease object is first created free, and then taken. So a create that arrives late grants nothing, and the token can be above
-//! the number of the object's revision, which survives a delete.
+//! A missing lease object is first created free, and then taken. So a create that arrives late grants
+//! nothing, and the token can be above the number of the object's revision, which survives a delete.
 
 use std::collections::BTreeSet;
 
@@ -65,7 +65,8 @@ impl<S: ObjectStore> Protocol<S> {
         let mut found: Option<Stored<Lease>> = found?;
         let _locked = call.in_time(own.lock(name)).await?;
         let key: String = lease_key(name);
-        // A keyed lock's token must exceed those of its whole family, so it needs a revision that is newer than this call.
+        // A keyed lock's token must exceed those of its whole family, so it needs a revision that is newer
+        // than this call.
         let mut is_recent: bool = !name.is_keyed();
         loop {
             if let Some(token) = found
@@ -120,7 +121,8 @@ impl<S: ObjectStore> Protocol<S> {
         }
     }
 
-    /// Why the session may not take this lease; `None` if it may replace the object that `found` is afterwards.
+    /// Why the session may not take this lease; `None` if it may replace the object that `found` is
+    /// afterwards.
     async fn refusal(
         &self,
         call: &Call<'_, S>,
@@ -155,7 +157,8 @@ impl<S: ObjectStore> Protocol<S> {
         }
     }
 
-    /// What a keyed lock adds to the number of its revision. The family's record keeps it, so that an operator can raise it.
+    /// What a keyed lock adds to the number of its revision. The family's record keeps it, so that an
+    /// operator can raise it.
     async fn family_offset(&self, call: &Call<'_, S>, name: &LeaseName) -> Result<u64, Failure> {
         let Some(family) = name.family_record() else { return Ok(0) };
         lock(&self.node.next_keyed_sweep).get_or_insert_default();
@@ -204,10 +207,11 @@ impl<S: ObjectStore> Protocol<S> {
         Ok(was_owned)
     }
 
-    /// Reads some of the session's leases again, to notice objects that somebody has deleted, edited or restored.
+    /// Reads some of the session's leases again, to notice objects that somebody has deleted, edited or
+    /// restored.
     ///
-    /// If one is gone and no operator has announced that, the store may have lost them all. The renewal does not show that on a server
-    /// that replaces a missing object, as MinIO does.
+    /// If one is gone and no operator has announced that, the store may have lost them all. The renewal does
+    /// not show that on a server that replaces a missing object, as MinIO does.
     pub(crate) async fn verify(&self, call: &Call<'_, S>, own: &Own) -> Result<(), Failure> {
         let names: Vec<LeaseName> = own.list().next_to_verify(self.store.features().read_batch);
         let before: Vec<_> = names.iter().map(|name| own.list().token(name)).collect();
@@ -248,10 +252,11 @@ impl<S: ObjectStore> Protocol<S> {
         self.settle(call, own, name, known).await
     }
 
-    /// Makes a lease object and the session's list agree: frees it if it names the session and is not in the list, and takes it out of the
-    /// list if it does not name the session. The caller has locked the name.
+    /// Makes a lease object and the session's list agree: frees it if it names the session and is not in the
+    /// list, and takes it out of the list if it does not name the session. The caller has locked the name.
     ///
-    /// It always writes. Only a successful write proves that the read was current, and that no earlier write can still arrive.
+    /// It always writes. Only a successful write proves that the read was current, and that no earlier write
+    /// can still arrive.
     async fn settle(
         &self,
         call: &Call<'_, S>,

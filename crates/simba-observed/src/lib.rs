@@ -1,17 +1,19 @@
-//! Leases on a store that has conditional writes and no clock. Implement [`ObjectStore`], and [`Observed`] is its
-//! [`Backend`](simba_backend::Backend).
+//! Leases on a store that has conditional writes and no clock. Implement [`ObjectStore`], and [`Observed`] is
+//! its [`Backend`](simba_backend::Backend).
 //!
 //! # The protocol
-//! Each node has one **session object**, which a keep-alive replaces. Each name has one **lease object**, with its token and
-//! the session that holds it. Every write is conditional on the revision that it replaces.
+//! Each node has one **session object**, which a keep-alive replaces. Each name has one **lease object**,
+//! with its token and the session that holds it. Every write is conditional on the revision that it replaces.
 //!
-//! A candidate reads the holder's session object. If that stays the same for a whole lease duration on the candidate's own clock, the
-//! candidate replaces it with a tombstone. Then it replaces the lease object, with its own session and the next token.
+//! A candidate reads the holder's session object. If that stays the same for a whole lease duration on the
+//! candidate's own clock, the candidate replaces it with a tombstone. Then it replaces the lease object, with
+//! its own session and the next token.
 //!
 //! # Why it is safe
-//! The owner counts its deadline from *sending* its last successful renewal. The candidate counts from *receiving* a reply that shows
-//! that renewal, which is later. So if the two clocks run within the drift, the owner's terms are over before the tombstone is written.
-//! A renewal at the last moment changes the revision, and the tombstone fails. A session with a tombstone is never renewed.
+//! The owner counts its deadline from *sending* its last successful renewal. The candidate counts from
+//! *receiving* a reply that shows that renewal, which is later. So if the two clocks run within the drift,
+//! the owner's terms are over before the tombstone is written. A renewal at the last moment changes the
+//! revision, and the tombstone fails. A session with a tombstone is never renewed.
 //!
 //! Timestamps only decide whether an owner is *reported* as alive. A wrong one costs time, never exclusion.
 //!

@@ -1,4 +1,5 @@
-//! Lists leases and records. Timestamps decide whether an owner is shown as alive or as expiring; only a tombstone makes a lease free.
+//! Lists leases and records. Timestamps decide whether an owner is shown as alive or as expiring; only a
+//! tombstone makes a lease free.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -28,7 +29,8 @@ async fn matching<S: ObjectStore>(
 }
 
 impl<S: ObjectStore> Protocol<S> {
-    /// A listing of the whole store skips an unreadable object. Any other one fails, because its caller may count the holders.
+    /// A listing of the whole store skips an unreadable object. Any other one fails, because its caller may
+    /// count the holders.
     async fn read_part<T: Body>(
         &self,
         call: &Call<'_, S>,

@@ -42,7 +42,8 @@ pub(crate) trait Body: Clone + Send + Sync + Serialize + DeserializeOwned {
     }
 }
 
-/// A random number for each write. It tells a writer its own write after a lost reply, and it makes every body unique.
+/// A random number for each write. It tells a writer its own write after a lost reply, and it makes every
+/// body unique.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Stamp(String);
 
@@ -103,7 +104,8 @@ pub(crate) fn encode<T: Body>(body: &T, stamp: &Stamp) -> Result<Content, Failur
 #[serde(rename_all = "snake_case")]
 pub(crate) enum State {
     Live,
-    /// A candidate has created this object in place of a missing one. The node cannot renew it, but its terms may still be valid.
+    /// A candidate has created this object in place of a missing one. The node cannot renew it, but its terms
+    /// may still be valid.
     Vanished,
     /// The tombstone. The session's leases are free.
     Ended,
@@ -136,7 +138,8 @@ impl Body for Session {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Note {
     pub(crate) name: String,
-    /// The term that a forced release has revoked. The node frees it too, in case the operator does not get that far.
+    /// The term that a forced release has revoked. The node frees it too, in case the operator does not get
+    /// that far.
     pub(crate) revoked: Option<u64>,
 }
 

@@ -9,7 +9,8 @@ use simba_backend::{Held, LeaseName, SessionId};
 
 use crate::objects::{Lease, Session, Stamp, State, Stored};
 
-/// How many writes of one session are remembered. A stale read of an earlier one must not restart the count for the last one.
+/// How many writes of one session are remembered. A stale read of an earlier one must not restart the count
+/// for the last one.
 const WRITES: usize = 4;
 
 /// Above this size each table forgets its older half, which only restarts those counts.
@@ -117,7 +118,8 @@ impl Observations {
         }
     }
 
-    /// The refusal for a lease whose object is missing. Its last known holder has one lease duration to restore it.
+    /// The refusal for a lease whose object is missing. Its last known holder has one lease duration to
+    /// restore it.
     pub(crate) fn awaits_restore(&mut self, name: &LeaseName, now: Duration) -> Option<Held> {
         let refusal: &mut Refusal = self.refusals.get_mut(name)?;
         let missing: Duration = now.saturating_sub(*refusal.missing_since.get_or_insert(now));
@@ -126,8 +128,8 @@ impl Observations {
     }
 }
 
-/// The age of a session object by timestamps. The writer's is finer than the server's, and counts if the two agree. One from the future is
-/// no hint, or a clock that is a year ahead would look fresh for a year.
+/// The age of a session object by timestamps. The writer's is finer than the server's, and counts if the two
+/// agree. One from the future is no hint, or a clock that is a year ahead would look fresh for a year.
 fn timestamp_age(stored: &Stored<Session>, unix_millis: u64) -> Option<Duration> {
     let by_writer = unix_millis.checked_sub(stored.body.renewed).map(Duration::from_millis);
     match stored.age {

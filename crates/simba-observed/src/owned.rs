@@ -1,10 +1,11 @@
 //! What a session owns, in the memory of its node.
 //!
-//! A keep-alive reads no lease, so the node keeps the list and its version (C8). A lease enters the list only after a write has succeeded,
-//! and leaves it before its release is sent.
+//! A keep-alive reads no lease, so the node keeps the list and its version (C8). A lease enters the list only
+//! after a write has succeeded, and leaves it before its release is sent.
 //!
-//! A write without a reply may still happen, and leave an object that names this session although no term exists. So a name is **in doubt**
-//! from before each write until one has succeeded, which defeats all earlier ones.
+//! A write without a reply may still happen, and leave an object that names this session although no term
+//! exists. So a name is **in doubt** from before each write until one has succeeded, which defeats all
+//! earlier ones.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -70,7 +71,8 @@ impl Own {
         lock(&self.list)
     }
 
-    /// A session that its own node has not renewed for a lease duration is over, whether or not anybody has observed that.
+    /// A session that its own node has not renewed for a lease duration is over, whether or not anybody has
+    /// observed that.
     pub(crate) fn is_alive(&self, now: Duration) -> bool {
         let mut list = self.list();
         list.is_over |= now.saturating_sub(list.renewed) >= self.lease;
@@ -114,8 +116,8 @@ impl List {
         lost
     }
 
-    /// The step of a call that made this many changes. If another change came between, `before` is not the version that the engine
-    /// knows, and it asks for the list.
+    /// The step of a call that made this many changes. If another change came between, `before` is not the
+    /// version that the engine knows, and it asks for the list.
     pub(crate) const fn step(&self, changes: u64) -> VersionStep {
         VersionStep { before: Version(self.version - changes), after: Version(self.version) }
     }
@@ -138,7 +140,8 @@ impl List {
         self.doubts.get(name).copied().flatten()
     }
 
-    /// Ends the doubt after a successful write, unless an operator has revoked the term that the list has now.
+    /// Ends the doubt after a successful write, unless an operator has revoked the term that the list has
+    /// now.
     pub(crate) fn confirm(&mut self, name: &LeaseName) {
         if !self.is_revoked(name) {
             self.doubts.remove(name);

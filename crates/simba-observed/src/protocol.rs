@@ -106,8 +106,8 @@ impl<S: ObjectStore> Protocol<S> {
 
     /// Writes the holder's tombstone if its session has expired, and returns the session as it is then.
     ///
-    /// A missing session object proves nothing: its node may still run. It is replaced by one that the node cannot renew, and the count
-    /// begins there.
+    /// A missing session object proves nothing: its node may still run. It is replaced by one that the node
+    /// cannot renew, and the count begins there.
     pub(crate) async fn judge(
         &self,
         call: &Call<'_, S>,

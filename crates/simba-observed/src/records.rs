@@ -1,4 +1,5 @@
-//! Claims and records. A claim and the record that guards it are in the lease's object, so one write decides on both.
+//! Claims and records. A claim and the record that guards it are in the lease's object, so one write decides
+//! on both.
 
 use simba_backend::{
     Claim, Claimed, Effect, Failure, FailureKind, Grant, GuardedClaim, LeaseName, PlannedInstant, Record,

@@ -19,11 +19,13 @@ use crate::{
 /// The first open has four writes, and each may take nearly as long as a call.
 const FIRST_OPEN: u32 = 5;
 
-/// A write whose condition is met may be refused while another one is in progress, but not this often in a row.
+/// A write whose condition is met may be refused while another one is in progress, but not this often in a
+/// row.
 const REFUSALS: u32 = 3;
 
 impl<S: ObjectStore> Protocol<S> {
-    /// Opens a session. On a slow store the first open goes on after its call, so that a later one needs no probe.
+    /// Opens a session. On a slow store the first open goes on after its call, so that a later one needs no
+    /// probe.
     pub(crate) async fn open_or_probe(
         self: &Arc<Self>,
         call: &Call<'_, S>,
@@ -154,7 +156,8 @@ impl<S: ObjectStore> Protocol<S> {
         let names = own.list().close();
         let known = call.in_time(own.object.lock()).await?.clone();
         let Some(tombstone) = self.end(call, session, Some(known)).await? else { return Ok(()) };
-        // The tombstone has freed the leases. It can go once no lease names it; otherwise the sweep removes it later.
+        // The tombstone has freed the leases. It can go once no lease names it; otherwise the sweep removes
+        // it later.
         let cleanup = call.half();
         let releases: Vec<_> = names.iter().map(|name| self.settle_locked(&cleanup, &own, name)).collect();
         if all(releases).await.is_ok() {

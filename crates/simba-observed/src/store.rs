@@ -7,13 +7,15 @@ use simba_backend::{Effect, Examination, Failure, FailureKind, Schema};
 
 /// A store of small text objects with conditional writes.
 ///
-/// A key is `DIRECTORY/NAME`, at most 200 characters of `A-Za-z0-9._:-`, and of `@+~=%#` for keyed locks. Keys differ if their bytes do. A body is JSON,
-/// usually below 1 kB and always below 128 kB.
+/// A key is `DIRECTORY/NAME`, at most 200 characters of `A-Za-z0-9._:-`, and of `@+~=%#` for keyed locks.
+/// Keys differ if their bytes do. A body is JSON, usually below 1 kB and always below 128 kB.
 ///
-/// The caller limits the time of each request by dropping its future, and retries what failed. Turn off the driver's own retries.
+/// The caller limits the time of each request by dropping its future, and retries what failed. Turn off the
+/// driver's own retries.
 ///
 /// # Errors
-/// Each request fails with [`FailureKind::Busy`] if the store is throttling, and with [`Effect::Unknown`] if it may have written.
+/// Each request fails with [`FailureKind::Busy`] if the store is throttling, and with [`Effect::Unknown`] if
+/// it may have written.
 pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
     /// Where the objects are, for people. It must not contain a secret.
     fn place(&self) -> String;
@@ -23,7 +25,8 @@ pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
         Features::default()
     }
 
-    /// Reads an object. Use a strongly consistent read: a stale one may cost a term or a scheduled run, although never exclusion.
+    /// Reads an object. Use a strongly consistent read: a stale one may cost a term or a scheduled run,
+    /// although never exclusion.
     fn get(&self, key: &str) -> impl Future<Output = Result<Option<Object>, Failure>> + Send;
 
     /// Reads up to [`Features::read_batch`] objects, in the order of their keys.
@@ -31,10 +34,11 @@ pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
         try_join_all(keys.iter().map(|key| self.get(key)).collect::<Vec<_>>())
     }
 
-    /// Replaces the object if it has the revision `replaces`. Without a revision, creates the object if there is none. The check and the
-    /// write must be one atomic, durable step.
+    /// Replaces the object if it has the revision `replaces`. Without a revision, creates the object if there
+    /// is none. The check and the write must be one atomic, durable step.
     ///
-    /// Returns the new revision, or `None` if the condition failed. No two bodies are equal, so a revision may be a hash of the body.
+    /// Returns the new revision, or `None` if the condition failed. No two bodies are equal, so a revision
+    /// may be a hash of the body.
     fn put(
         &self,
         key: &str,
@@ -45,7 +49,8 @@ pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
     /// Lists all objects of a directory, in any order.
     fn list(&self, directory: &str) -> impl Future<Output = Result<Vec<Listed>, Failure>> + Send;
 
-    /// Lists at least the objects of a directory whose names begin with `prefix`. Implement it if that costs less than listing all.
+    /// Lists at least the objects of a directory whose names begin with `prefix`. Implement it if that costs
+    /// less than listing all.
     fn list_prefix(
         &self,
         directory: &str,
@@ -55,11 +60,12 @@ pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
         self.list(directory)
     }
 
-    /// Deletes the object if it has this revision, and returns whether it did. A store may ignore the revision unless it claims
-    /// [`Features::keyed_locks`].
+    /// Deletes the object if it has this revision, and returns whether it did. A store may ignore the
+    /// revision unless it claims [`Features::keyed_locks`].
     fn delete(&self, key: &str, revision: &Revision) -> impl Future<Output = Result<bool, Failure>> + Send;
 
-    /// Reports the changes in these directories until it cannot continue. Called only if the store claims [`Features::watch`].
+    /// Reports the changes in these directories until it cannot continue. Called only if the store claims
+    /// [`Features::watch`].
     fn watch(
         &self,
         directories: &[&str],
@@ -69,7 +75,8 @@ pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
         std::future::ready(Failure::new(FailureKind::Unsuitable, Effect::None, "this store has no watch"))
     }
 
-    /// A request got no reply in time. Later requests should use new connections, because the pooled ones may be half-open.
+    /// A request got no reply in time. Later requests should use new connections, because the pooled ones may
+    /// be half-open.
     fn reconnect(&self) {}
 
     /// Checks the store's settings and permissions for `simba doctor`, and says what its tokens survive.
@@ -87,14 +94,15 @@ pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
 pub struct Features {
     /// The store implements [`ObjectStore::watch`].
     pub watch: bool,
-    /// Objects can be deleted without losing their tokens: deletes are conditional, a deleted object cannot be replaced, and each
-    /// revision has a [`number`](Revision::number).
+    /// Objects can be deleted without losing their tokens: deletes are conditional, a deleted object cannot
+    /// be replaced, and each revision has a [`number`](Revision::number).
     pub keyed_locks: bool,
     /// How many objects one request of [`ObjectStore::get_many`] reads. The default is 1.
     pub read_batch: usize,
     /// The least time between two attempts for a lease. The default is one second.
     pub min_poll_interval: Duration,
-    /// Every server of this kind obeys the conditions of writes. Otherwise each process tests that with three more writes.
+    /// Every server of this kind obeys the conditions of writes. Otherwise each process tests that with three
+    /// more writes.
     pub obeys_conditions: bool,
 }
 
@@ -116,7 +124,8 @@ impl Default for Features {
 pub struct Revision {
     /// What the store needs for a conditional write.
     pub tag: String,
-    /// The number of the write, if the store numbers all its writes in rising order. Tokens then rise even if an object is deleted.
+    /// The number of the write, if the store numbers all its writes in rising order. Tokens then rise even if
+    /// an object is deleted.
     pub number: Option<u64>,
 }
 
@@ -135,8 +144,8 @@ pub struct Object {
     pub body: String,
     /// Its revision.
     pub revision: Revision,
-    /// The time since its last write by the server's own timestamps, rounded up by at most two seconds. It is only a hint. Without it the
-    /// writer's wall clock is compared with the reader's.
+    /// The time since its last write by the server's own timestamps, rounded up by at most two seconds. It is
+    /// only a hint. Without it the writer's wall clock is compared with the reader's.
     pub age: Option<Duration>,
 }
 

@@ -1,5 +1,5 @@
-//! Removes what crashed nodes have left behind. Exclusion does not depend on it: a session object that is deleted by mistake ends its
-//! session, and its leases are taken only after a whole observation.
+//! Removes what crashed nodes have left behind. Exclusion does not depend on it: a session object that is
+//! deleted by mistake ends its session, and its leases are taken only after a whole observation.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,7 +13,8 @@ use crate::{
     protocol::{ObservedSessions, Protocol},
 };
 
-/// A session object stays for this many lease durations after its last write, and a node sweeps that often: 10 minutes by default.
+/// A session object stays for this many lease durations after its last write, and a node sweeps that often:
+/// 10 minutes by default.
 const KEPT: u32 = 40;
 
 /// No session object is removed sooner.

@@ -32,7 +32,8 @@ struct Inner {
     prefix: String,
     scripts: Scripts,
     link: Arc<Link>,
-    /// For all calls. The server runs one script at a time, so a second connection would let none pass another.
+    /// For all calls. The server runs one script at a time, so a second connection would let none pass
+    /// another.
     pool: ConnectionPool,
     channel: Arc<NotifyChannel>,
 }
@@ -52,8 +53,8 @@ impl RedisBackend {
         Self::on(config, Arc::default(), Arc::default())
     }
 
-    /// The same store with other credentials, other certificates or more hosts. Running sessions continue, and a master that `self` knows
-    /// as replaced stays replaced.
+    /// The same store with other credentials, other certificates or more hosts. Running sessions continue,
+    /// and a master that `self` knows as replaced stays replaced.
     ///
     /// # Errors
     /// None at present.
@@ -387,7 +388,8 @@ impl Backend for RedisBackend {
 
     /// Redis has no tables. The grants are for servers with users.
     fn schema(&self) -> Option<Schema> {
-        // The SHA-256 of the placeholder. Redis refuses to remove a password that is not there, so the command adds it first.
+        // The SHA-256 of the placeholder. Redis refuses to remove a password that is not there, so the
+        // command adds it first.
         const UNSET: &str = "0be64ae89ddd24e225434de95d501711339baeee18f009ba9b4369af27d30d60";
         let grants = format!(
             "# A user with exactly the permissions that Simba needs. An existing user keeps its passwords.\n\
@@ -421,7 +423,8 @@ impl Backend for RedisBackend {
 mod tests {
     use super::*;
 
-    /// An old master may serve for a while after its replacement, and would renew a session that the new one has ended.
+    /// An old master may serve for a while after its replacement, and would renew a session that the new one
+    /// has ended.
     #[test]
     fn a_store_with_another_login_knows_which_master_was_replaced() {
         let config = |url| RedisConfig::from_url(url).expect("a URL");

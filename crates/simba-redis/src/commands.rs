@@ -1,7 +1,7 @@
 //! Sends commands over a connection, and fails them as soon as it is closed.
 //!
-//! The `redis` crate queues a command for its I/O task in a Tokio channel. A command that is queued at the moment when that task
-//! ends is neither sent nor dropped, so its caller would wait until the timeout.
+//! The `redis` crate queues a command for its I/O task in a Tokio channel. A command that is queued at the
+//! moment when that task ends is neither sent nor dropped, so its caller would wait until the timeout.
 
 use std::{future::Future, io, pin::pin};
 

@@ -9,8 +9,8 @@ pub enum Tokens {
     /// The last token plus one.
     #[default]
     Counter,
-    /// The server's time in microseconds, or the last token plus one if that is higher. Such tokens rise even if the server has
-    /// lost writes, unless its clock is behind by more than the length of a term.
+    /// The server's time in microseconds, or the last token plus one if that is higher. Such tokens rise even
+    /// if the server has lost writes, unless its clock is behind by more than the length of a term.
     Clock,
 }
 

@@ -38,7 +38,8 @@ impl Connector for RedisConnector {
         self.config.shown()
     }
 
-    /// Asks the master something first. If it is frozen or wants a password, the caller learns that before it sends its call.
+    /// Asks the master something first. If it is frozen or wants a password, the caller learns that before it
+    /// sends its call.
     async fn connect(&self) -> Result<Self::Connection, Failure> {
         let (config, hosts) = (&*self.config, &self.link.hosts);
         let master = locate::master(config, hosts).await?;
@@ -66,7 +67,8 @@ impl Connector for RedisConnector {
         Some(master)
     }
 
-    /// The library notices a closed connection at once, but says so only to the next command. Nobody waits for the reply to this one.
+    /// The library notices a closed connection at once, but says so only to the next command. Nobody waits
+    /// for the reply to this one.
     async fn is_open((connection, _): &mut Self::Connection, idle: Duration) -> bool {
         idle < SHORTEST_IDLE
             || redis::cmd("PING").set_no_response(true).exec_async(&mut connection.commands).await.is_ok()

@@ -11,7 +11,8 @@ pub(crate) fn before(config: &RedisConfig, error: &RedisError) -> Failure {
     Failure { effect: Effect::None, ..during(config, error) }
 }
 
-/// An error of a login. Servers refuse passwords in many words, and every answer but a passing one is a refusal.
+/// An error of a login. Servers refuse passwords in many words, and every answer but a passing one is a
+/// refusal.
 pub(crate) fn of_auth(config: &RedisConfig, error: &RedisError) -> Failure {
     let failure = before(config, error);
     if failure.kind != FailureKind::Unsuitable {
@@ -76,8 +77,8 @@ fn is_of_a_cluster(error: &RedisError) -> bool {
         || error.detail().is_some_and(|text| words.iter().any(|words| text.contains(words)))
 }
 
-/// The error in the form of Redis 7. Before version 7, the error of a command in a script has the code ERR, and its own code
-/// follows the line of the script.
+/// The error in the form of Redis 7. Before version 7, the error of a command in a script has the code ERR,
+/// and its own code follows the line of the script.
 pub(crate) fn as_of_7(error: RedisError) -> RedisError {
     error.detail().and_then(of_line).map_or(error, RedisError::from)
 }
@@ -123,8 +124,9 @@ fn of_words(text: &str) -> Option<(FailureKind, &'static str)> {
     KNOWN.iter().find(|(words, ..)| text.contains(words)).map(|&(_, kind, advice)| (kind, advice))
 }
 
-/// What an error of the server proves. A server that is full, loading or a replica refuses a script before its first write. A
-/// missing right or a key of another type can stop a script in the middle, and its earlier writes stay.
+/// What an error of the server proves. A server that is full, loading or a replica refuses a script before
+/// its first write. A missing right or a key of another type can stop a script in the middle, and its earlier
+/// writes stay.
 fn proof(error: &RedisError, kind: FailureKind) -> Effect {
     let inside = error.detail().is_some_and(|text| text.contains("script: "));
     match kind {
@@ -187,8 +189,8 @@ const fn of_code(code: Option<&str>) -> (FailureKind, &'static str) {
     }
 }
 
-/// Whether the connection is still good after this error: the server answered, and is the right one. A server that misses its
-/// replicas, or cannot serve for another reason, may have been replaced.
+/// Whether the connection is still good after this error: the server answered, and is the right one. A server
+/// that misses its replicas, or cannot serve for another reason, may have been replaced.
 pub(crate) fn keeps_connection(error: &RedisError) -> bool {
     let ErrorKind::Server(kind) = error.kind() else { return false };
     matches!(kind, ServerErrorKind::ResponseError | ServerErrorKind::NoScript | ServerErrorKind::NoPerm)

@@ -1,7 +1,8 @@
 //! Fenced writes: a stale owner cannot change a hash of yours.
 //!
-//! The field `fencing_token` of the hash records the highest token that it has accepted. One script compares the token, sets the
-//! fields and records the token. A retry within a term has the same token, and the hash accepts it again.
+//! The field `fencing_token` of the hash records the highest token that it has accepted. One script compares
+//! the token, sets the fields and records the token. A retry within a term has the same token, and the hash
+//! accepts it again.
 //!
 //! ```no_run
 //! # async fn example() -> redis::RedisResult<()> {
@@ -11,7 +12,8 @@
 //! let client = redis::Client::open("redis://cache.example")?;
 //! let mut connection = client.get_multiplexed_async_connection().await?;
 //! let (seven, eight) = (FencingToken::new(7).unwrap(), FencingToken::new(8).unwrap());
-//! assert_eq!(fence::write(&mut connection, "ledger:eu", eight, &[("batch", "42")]).await?, Written::Accepted);
+//! let written = fence::write(&mut connection, "ledger:eu", eight, &[("batch", "42")]).await?;
+//! assert_eq!(written, Written::Accepted);
 //! // The paused owner of the earlier term resumes.
 //! let late = fence::write(&mut connection, "ledger:eu", seven, &[("batch", "99")]).await?;
 //! assert_eq!(late, Written::Stale { highest: eight });
@@ -33,13 +35,16 @@ const TOKEN: &str = "fencing_token";
 /// Sets fields of the hash `key`, unless it has accepted a higher token.
 ///
 /// # Errors
-/// * [`InvalidClientConfig`](redis::ErrorKind::InvalidClientConfig): `set` has the field `fencing_token`. Nothing was written.
-/// * [`UnexpectedReturnType`](redis::ErrorKind::UnexpectedReturnType): the recorded value is not a valid token, so another program has
-///   written the field. Nothing was written.
-/// * Any other error of the library: the fields may or may not have been written. It says nothing about the token.
+/// * [`InvalidClientConfig`](redis::ErrorKind::InvalidClientConfig): `set` has the field `fencing_token`.
+///   Nothing was written.
+/// * [`UnexpectedReturnType`](redis::ErrorKind::UnexpectedReturnType): the recorded value is not a valid
+///   token, so another program has written the field. Nothing was written.
+/// * Any other error of the library: the fields may or may not have been written. It says nothing about the
+///   token.
 ///
 /// # Cancel safety
-/// If the future is dropped, the fields may or may not have been written. Writing again with the same token is harmless.
+/// If the future is dropped, the fields may or may not have been written. Writing again with the same token
+/// is harmless.
 pub async fn write(
     connection: &mut impl ConnectionLike,
     key: &str,

@@ -1,7 +1,8 @@
 //! Finds the master.
 //!
-//! Each new connection asks again, because a failover makes the earlier answer wrong. A Sentinel may be behind, so the caller
-//! checks the role of the server that it names. In a Cluster all keys are in one slot, and every node knows the slot's master.
+//! Each new connection asks again, because a failover makes the earlier answer wrong. A Sentinel may be
+//! behind, so the caller checks the role of the server that it names. In a Cluster all keys are in one slot,
+//! and every node knows the slot's master.
 
 use redis::{Cmd, RedisConnectionInfo, RedisError, RedisResult, Value, aio::PubSub};
 use simba_backend::{Effect, Failure, FailureKind};
@@ -25,8 +26,8 @@ pub(crate) enum Login {
     UserInDatabase,
 }
 
-/// A connection for subscriptions, on which the driver logs in. It reports every refusal of a login as a wrong password, so
-/// [`connect`] logs in by its own commands.
+/// A connection for subscriptions, on which the driver logs in. It reports every refusal of a login as a
+/// wrong password, so [`connect`] logs in by its own commands.
 pub(crate) async fn subscriber(config: &RedisConfig, at: &Endpoint) -> Result<PubSub, Failure> {
     config
         .password_source
@@ -45,7 +46,8 @@ async fn subscriber_as(config: &RedisConfig, at: &Endpoint) -> Result<PubSub, Fa
     PubSub::new(&who, dial(config, at).await?).await.map_err(|error| before(config, &error))
 }
 
-/// The user, if there is one, and the password. A user can have none: then every password is right, also an empty one.
+/// The user, if there is one, and the password. A user can have none: then every password is right, also an
+/// empty one.
 fn credentials(config: &RedisConfig, login: Login) -> Option<(Option<&str>, &str)> {
     let (user, password) = (config.user.as_deref(), config.password.as_ref().map(|password| &*password.0));
     let wanted = login != Login::Anonymous && (user.is_some() || password.is_some());
@@ -135,7 +137,8 @@ async fn ask_sentinel(config: &RedisConfig, at: &Endpoint, master: &str) -> Resu
     let mut connection = connect(config, at, Login::Anonymous).await?;
     let mut answer: Result<Option<(String, u16)>, RedisError> =
         question.query_async(&mut connection.commands).await;
-    // A Sentinel that wants a password usually has that of the servers. Only a Sentinel that asks for it gets it.
+    // A Sentinel that wants a password usually has that of the servers. Only a Sentinel that asks for it gets
+    // it.
     let has_password: bool = config.password.is_some() || config.password_source.is_set();
     if has_password && answer.as_ref().is_err_and(|error| error.code() == Some("NOAUTH")) {
         let commands: &Commands = &connection.commands;
@@ -192,7 +195,8 @@ fn owner_of(slots: &Value, slot: i64, asked: &Endpoint) -> Option<Master> {
         if !(*from..=*to).contains(&slot) {
             return None;
         }
-        // No host stands for the one that was asked. A node that should announce a host name, and has none, gives "?".
+        // No host stands for the one that was asked. A node that should announce a host name, and has none,
+        // gives "?".
         let host = match (text(host).filter(|host| !["", "?"].contains(&host.as_str())), asked) {
             (Some(host), _) => host,
             (None, Endpoint::Tcp(asked)) => asked.host.clone(),

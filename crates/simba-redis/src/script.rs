@@ -56,8 +56,8 @@ impl Scripts {
     }
 }
 
-/// A script and its hash. The library's own type would need the right to `SCRIPT LOAD`, which `simba schema grants` never
-/// listed.
+/// A script and its hash. The library's own type would need the right to `SCRIPT LOAD`, which
+/// `simba schema grants` never listed.
 #[derive(Debug)]
 pub(crate) struct Script {
     text: String,

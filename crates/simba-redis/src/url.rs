@@ -206,7 +206,8 @@ impl RedisConfig {
     /// | `ca` | with `rediss`: a PEM file of the CAs to trust instead of those of the system |
     /// | `cert`, `key` | with `rediss`: PEM files of the client certificate and its key |
     ///
-    /// The parameters of `redis-py` and `redis-rs` for the database, the credentials and TLS work too, and so does `#insecure`.
+    /// The parameters of `redis-py` and `redis-rs` for the database, the credentials and TLS work too, and so
+    /// does `#insecure`.
     ///
     /// # Errors
     /// [`UrlError`] says what is wrong with the URL. It does not show the URL, which may hold a password.
@@ -243,7 +244,8 @@ impl RedisConfig {
         Ok(config)
     }
 
-    /// The shortest URL of the same leases, without credentials and without TLS. It is the same for every URL of them with these hosts.
+    /// The shortest URL of the same leases, without credentials and without TLS. It is the same for every URL
+    /// of them with these hosts.
     ///
     /// ```
     /// use simba_redis::RedisConfig;

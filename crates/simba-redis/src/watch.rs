@@ -1,7 +1,7 @@
 //! Subscribes to releases and to the notifications of queues.
 //!
-//! A subscription has its own connection. A connection that was lost without notice looks like a quiet store, so the watch pings
-//! the server after a quiet time.
+//! A subscription has its own connection. A connection that was lost without notice looks like a quiet store,
+//! so the watch pings the server after a quiet time.
 
 use std::{future::poll_fn, pin::pin, time::Duration};
 

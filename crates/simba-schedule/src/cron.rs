@@ -1,14 +1,14 @@
 //! Cron patterns in a time zone.
 //!
 //! # The problem
-//! A pattern names local times. Once a year the local clock skips some times, and once it repeats some. A nightly job
-//! must run on both nights, once each. An hourly job must not stop, nor run in a burst.
+//! A pattern names local times. Once a year the local clock skips some times, and once it repeats some. A
+//! nightly job must run on both nights, once each. An hourly job must not stop, nor run in a burst.
 //!
 //! # The idea
-//! [`When::cron`](crate::When::cron) states the rule. The search for a pattern with given hours uses a calendar
-//! without clock changes, and then maps each time to a real instant: a skipped time to the end of the gap, and a
-//! repeated one to its first occurrence. This keeps the order of times, so the search finds the next and the last one
-//! in that order. The search for an hourly pattern uses the real clock.
+//! [`When::cron`](crate::When::cron) states the rule. The search for a pattern with given hours uses a
+//! calendar without clock changes, and then maps each time to a real instant: a skipped time to the end of
+//! the gap, and a repeated one to its first occurrence. This keeps the order of times, so the search finds
+//! the next and the last one in that order. The search for an hourly pattern uses the real clock.
 
 use croner::{
     errors::CronError,
@@ -24,8 +24,8 @@ use std::{cmp::Ordering, fmt, sync::LazyLock};
 
 use crate::{ScheduleError, fields::Fields, text::nearest};
 
-/// The rules of the time zones are built in. If two hosts used different rules of their own, they would plan the same
-/// night at two instants, and run it twice.
+/// The rules of the time zones are built in. If two hosts used different rules of their own, they would plan
+/// the same night at two instants, and run it twice.
 static ZONES: LazyLock<TimeZoneDatabase> = LazyLock::new(TimeZoneDatabase::bundled);
 
 /// A pattern and its zone.

@@ -7,11 +7,11 @@ use jiff::{SignedDuration, Span, SpanRelativeTo};
 /// Ends a refusal that has no better advice.
 const ADVICE: &str = "write a number with its unit, like 500ms, 15s, 2m or 1d";
 
-/// Reads a duration such as `500ms`, `15s`, `1m 30s`, `2d` or `PT15S`. It needs a unit and cannot be negative. A day
-/// has 24 hours.
+/// Reads a duration such as `500ms`, `15s`, `1m 30s`, `2d` or `PT15S`. It needs a unit and cannot be
+/// negative. A day has 24 hours.
 ///
-/// A point or a comma begins a fraction: `1.5s`, `1.500s`, `1,5s`. Before exactly three digits it may also separate
-/// thousands, so `1,500ms`, `1,500s` and `1.500ms` are refused.
+/// A point or a comma begins a fraction: `1.5s`, `1.500s`, `1,5s`. Before exactly three digits it may also
+/// separate thousands, so `1,500ms`, `1,500s` and `1.500ms` are refused.
 ///
 /// # Errors
 /// What is wrong, and what to do.

@@ -1,7 +1,8 @@
-//! When a schedule runs ([`When`]), and the settings of jobs as text: in attributes, files and environment variables.
+//! When a schedule runs ([`When`]), and the settings of jobs as text: in attributes, files and environment
+//! variables.
 //!
-//! The attribute macros run in the compiler, and the client runs in the program. Both use this crate, so a job that
-//! compiles also starts. Users find it in `simba::schedule` and `simba::jobs`.
+//! The attribute macros run in the compiler, and the client runs in the program. Both use this crate, so a
+//! job that compiles also starts. Users find it in `simba::schedule` and `simba::jobs`.
 
 #[cfg(feature = "cron")]
 mod cron;

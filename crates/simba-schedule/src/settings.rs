@@ -299,7 +299,8 @@ impl Partitioned {
     }
 }
 
-/// Checks a value without the other settings of its job. Returns what is wrong; `None` also for an unknown key.
+/// Checks a value without the other settings of its job. Returns what is wrong; `None` also for an unknown
+/// key.
 ///
 /// ```
 /// use simba_schedule::settings::fault_of;

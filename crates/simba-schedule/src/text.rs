@@ -64,8 +64,8 @@ pub fn distance(one: &str, other: &str) -> usize {
     row[other.len()]
 }
 
-/// Whether two names differ by one slip of the fingers: a letter that is wrong, missing, too many, or swapped with the
-/// next one.
+/// Whether two names differ by one slip of the fingers: a letter that is wrong, missing, too many, or swapped
+/// with the next one.
 ///
 /// ```
 /// use simba_schedule::text::is_slip;

@@ -42,8 +42,8 @@ enum Rule {
 }
 
 impl When {
-    /// At a fixed rate: at the multiples of `period` since the Unix epoch, which are the same for all nodes. A period of one day means
-    /// midnight UTC. For local times use `When::cron`, with the feature `cron`.
+    /// At a fixed rate: at the multiples of `period` since the Unix epoch, which are the same for all nodes.
+    /// A period of one day means midnight UTC. For local times use `When::cron`, with the feature `cron`.
     ///
     /// # Errors
     /// [`ScheduleError::Period`].
@@ -63,22 +63,26 @@ impl When {
         Ok(Self(Rule::Grid { period: period_millis, offset }))
     }
 
-    /// By a cron expression of five fields: minute, hour, day, month and weekday, where Sunday is 0 or 7. `zone` is the name of a time zone
-    /// in the IANA database. The fields are those of crontab(5), with names such as `MON` and `@midnight`.
+    /// By a cron expression of five fields: minute, hour, day, month and weekday, where Sunday is 0 or 7.
+    /// `zone` is the name of a time zone in the IANA database. The fields are those of crontab(5), with names
+    /// such as `MON` and `@midnight`.
     ///
     /// # Day and weekday
-    /// If both are given, one of them is enough: `0 9 1 * MON` runs on the first of the month and on each Monday. If one of them begins
-    /// with `*`, a day must match both: `0 9 */2 * MON` runs on Mondays with an odd date. Cron has the same rule.
+    /// If both are given, one of them is enough: `0 9 1 * MON` runs on the first of the month and on each
+    /// Monday. If one of them begins with `*`, a day must match both: `0 9 */2 * MON` runs on Mondays with an
+    /// odd date. Cron has the same rule.
     ///
     /// # Days on which the clock changes
-    /// * **An expression with fixed hours** (`30 2 * * *`, `0 2,14 * * *`, `*/10 1-3 * * *`) runs once for each of its times. If a DST
-    ///   change skips a time, it runs at the end of the gap: 02:30 in Berlin runs at 03:00 on that night in spring. Several skipped times
-    ///   are one run. If the clock shows a time twice, it runs the first time.
-    /// * **An expression with `*` as its hour, or a step of it** (`15 * * * *`, `0 */2 * * *`) runs whenever the clock shows a matching
-    ///   time. It does not run in a skipped hour, and runs twice in a repeated one.
+    /// * **An expression with fixed hours** (`30 2 * * *`, `0 2,14 * * *`, `*/10 1-3 * * *`) runs once for
+    ///   each of its times. If a DST change skips a time, it runs at the end of the gap: 02:30 in Berlin runs
+    ///   at 03:00 on that night in spring. Several skipped times are one run. If the clock shows a time
+    ///   twice, it runs the first time.
+    /// * **An expression with `*` as its hour, or a step of it** (`15 * * * *`, `0 */2 * * *`) runs whenever
+    ///   the clock shows a matching time. It does not run in a skipped hour, and runs twice in a repeated
+    ///   one.
     ///
-    /// The time zone rules are built in, so that all hosts have the same. If a country changes them, rebuild the program. Then make sure
-    /// that no node with the old rules leads on the night in question.
+    /// The time zone rules are built in, so that all hosts have the same. If a country changes them, rebuild
+    /// the program. Then make sure that no node with the old rules leads on the night in question.
     ///
     /// ```
     /// use simba_schedule::When;
@@ -114,7 +118,8 @@ impl When {
         }
     }
 
-    /// Returns a scheduled time in the local time of the schedule's time zone, such as `2026-12-24T03:00:00+01:00`. `None` without a time zone.
+    /// Returns a scheduled time in the local time of the schedule's time zone, such as
+    /// `2026-12-24T03:00:00+01:00`. `None` without a time zone.
     #[must_use]
     pub fn local(&self, instant: PlannedInstant) -> Option<String> {
         match &self.0 {
@@ -127,8 +132,8 @@ impl When {
         }
     }
 
-    /// With a fixed delay after the end of each run. Such runs have no scheduled times that another leader could continue, and claim
-    /// nothing. A new leader starts again.
+    /// With a fixed delay after the end of each run. Such runs have no scheduled times that another leader
+    /// could continue, and claim nothing. A new leader starts again.
     ///
     /// # Errors
     /// [`ScheduleError::Period`].
@@ -180,7 +185,8 @@ impl fmt::Display for When {
 /// use simba_schedule::When;
 /// use std::time::Duration;
 ///
-/// for when in [When::every_at(Duration::from_secs(90), Duration::from_millis(500))?, When::cron("0 3 * * *", "Europe/Berlin")?] {
+/// let interval = When::every_at(Duration::from_secs(90), Duration::from_millis(500))?;
+/// for when in [interval, When::cron("0 3 * * *", "Europe/Berlin")?] {
 ///     let text = when.to_string();
 ///     assert_eq!(text.parse::<When>()?.to_string(), text);
 /// }

@@ -1,7 +1,8 @@
 //! Optional tables and functions of PostgreSQL and MySQL, each with a version of its own in `simba_meta`.
 //!
-//! Older processes refuse any other number of the base schema, and some roles may not change tables. So a feature looks for its addition
-//! at its first call, installs it if it may, and otherwise says who can. All other features work without it.
+//! Older processes refuse any other number of the base schema, and some roles may not change tables. So a
+//! feature looks for its addition at its first call, installs it if it may, and otherwise says who can. All
+//! other features work without it.
 
 use std::{
     future::Future,
@@ -20,7 +21,8 @@ pub(crate) struct Addition {
     pub(crate) feature: &'static str,
     /// Selects a row of text if the addition has this version or a later one, and the user may use it.
     pub(crate) find: &'static str,
-    /// Statements that change nothing. One of them selects a row, or is denied, if the user lacks a privilege that `find` does not check.
+    /// Statements that change nothing. One of them selects a row, or is denied, if the user lacks a privilege
+    /// that `find` does not check.
     pub(crate) probes: &'static [&'static str],
     /// Installs or upgrades it. It can be repeated, and records the version last.
     pub(crate) sql: &'static str,
@@ -54,7 +56,8 @@ impl Optional {
         self.is_found.load(Ordering::Relaxed)
     }
 
-    /// Returns whether the addition can be used, after installing it if `create` allows that. Once it is found, this makes no call.
+    /// Returns whether the addition can be used, after installing it if `create` allows that. Once it is
+    /// found, this makes no call.
     pub(crate) async fn require<D: Installer>(
         &self,
         pool: &Pool<D>,
@@ -77,7 +80,8 @@ impl Optional {
         failure
     }
 
-    /// Makes a call of records, if this addition has them. Only writers may `create` it: a claim must not wait for a change of the schema.
+    /// Makes a call of records, if this addition has them. Only writers may `create` it: a claim must not
+    /// wait for a change of the schema.
     pub(crate) async fn with_records<D: Installer, T, F: Future<Output = Result<T, Failure>>>(
         &self,
         pool: &Pool<D>,
@@ -125,7 +129,8 @@ async fn find_or_install<D: Installer>(
     }
 }
 
-/// Installs the additions that are missing. A user who may not do that can still use the base schema, and so only gets a warning.
+/// Installs the additions that are missing. A user who may not do that can still use the base schema, and so
+/// only gets a warning.
 pub(crate) async fn apply<D: Installer>(
     pool: &Pool<D>,
     additions: &[&Addition],

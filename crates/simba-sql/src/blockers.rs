@@ -1,8 +1,8 @@
 //! Finds the transactions of former owners that block the next one, and terminates their connections.
 //!
-//! A fenced transaction marks itself with its fence and token (see `statements.rs`), and the mark counts until the transaction finishes.
-//! A termination needs the mark of a term that is over, and somebody who waits for that fence right now. Other blockers are reported.
-//! Decision 37 goes through the races.
+//! A fenced transaction marks itself with its fence and token (see `statements.rs`), and the mark counts
+//! until the transaction finishes. A termination needs the mark of a term that is over, and somebody who
+//! waits for that fence right now. Other blockers are reported. Decision 37 goes through the races.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -50,7 +50,8 @@ pub(crate) trait Dialect: Connector + Sized {
     /// Deletes the session of a lease if it has expired. Until then a renewal may be about to commit.
     fn expire(lease: &str) -> String;
 
-    /// Repeats the proof for a blocker, and terminates its connection in the same request. Selects a row if it did.
+    /// Repeats the proof for a blocker, and terminates its connection in the same request. Selects a row if
+    /// it did.
     fn terminate(scope: &Scope, connection: u64, mark: &str) -> String;
 
     /// Describes who blocks the rows of fenced tables.
@@ -75,7 +76,8 @@ pub(crate) enum Scope {
 }
 
 impl Scope {
-    /// The condition that the lease `l` is in the scope, and that its term is over. `is_alive` is a condition on its session `s`.
+    /// The condition that the lease `l` is in the scope, and that its term is over. `is_alive` is a condition
+    /// on its session `s`.
     pub(crate) fn is_over(&self, is_alive: &str) -> String {
         let has_no_owner =
             format!("not exists (select 1 from simba_session s where s.id = l.session and {is_alive})");
@@ -160,7 +162,8 @@ async fn settle(deadline: Deadline) {
     sleep(SETTLE.min(deadline.left() / 4)).await;
 }
 
-/// The transactions that block, and still do a moment later. One that is about to finish is not worth the risk of hitting the next one.
+/// The transactions that block, and still do a moment later. One that is about to finish is not worth the
+/// risk of hitting the next one.
 async fn find<D: Dialect>(
     pool: &Pool<D>,
     scope: &Scope,
@@ -211,7 +214,8 @@ pub(crate) async fn examine<D: Dialect>(pool: &Pool<D>, deadline: Deadline) -> V
     reports.into_iter().flat_map(|report| report.unwrap_or_else(unknown)).collect()
 }
 
-/// Terminates the marked blockers, and returns whether there were any blockers. It fails only to name one that remains.
+/// Terminates the marked blockers, and returns whether there were any blockers. It fails only to name one
+/// that remains.
 pub(crate) async fn unblock<D: Dialect>(
     pool: &Pool<D>,
     scope: &Scope,
@@ -318,7 +322,8 @@ impl Searches {
         Ok(acquired)
     }
 
-    /// Makes a release. If transactions have blocked it for a while, the work hangs in them, and the session would keep the leases for ever.
+    /// Makes a release. If transactions have blocked it for a while, the work hangs in them, and the session
+    /// would keep the leases for ever.
     pub(crate) async fn release<D: Dialect, F: Future<Output = Result<Released, Failure>>>(
         &self,
         pool: &Pool<D>,
@@ -370,7 +375,8 @@ impl Searches {
         self.has_overflowed.fetch_or(grants.len() == REMEMBERED, Ordering::Relaxed);
     }
 
-    /// Forgets grants that their owner gives up. Only PostgreSQL does: on MySQL the renewals of former owners also delete old marks.
+    /// Forgets grants that their owner gives up. Only PostgreSQL does: on MySQL the renewals of former owners
+    /// also delete old marks.
     #[cfg(feature = "postgres")]
     pub(crate) fn forget(&self, released: &[Grant]) {
         let mut grants: MutexGuard<'_, HashSet<Grant>> = self.grants();
@@ -379,8 +385,8 @@ impl Searches {
         }
     }
 
-    /// Whether a renewal should also ask if a fenced write may be waiting. Only an owner has a token to write with, and on PostgreSQL the
-    /// question reads the locks of all connections.
+    /// Whether a renewal should also ask if a fenced write may be waiting. Only an owner has a token to write
+    /// with, and on PostgreSQL the question reads the locks of all connections.
     pub(crate) fn may_own(&self) -> bool {
         self.has_overflowed.load(Ordering::Relaxed) || !self.grants().is_empty()
     }

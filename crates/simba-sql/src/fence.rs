@@ -52,8 +52,8 @@ pub enum FenceError<E> {
     /// `admit` was called outside a transaction.
     #[error("`admit` protects only writes of the same transaction; begin one, or use `write`")]
     NoTransaction,
-    /// The row exists and its token is not higher, but the database did not change it. The table may be a view, a trigger may
-    /// ignore the change, or another transaction has just created the row.
+    /// The row exists and its token is not higher, but the database did not change it. The table may be a
+    /// view, a trigger may ignore the change, or another transaction has just created the row.
     #[error(
         "the table {table:?} did not accept the write; try again, and check that it is an ordinary table without a \
          trigger that ignores changes"

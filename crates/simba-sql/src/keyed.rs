@@ -1,7 +1,8 @@
 //! Keyed locks on PostgreSQL and MySQL (C18).
 //!
-//! They are rows of `simba_lease`, so keep-alives, queues, forced releases and fenced transactions treat them like any lease. Only the
-//! acquire differs, and a free row is deleted. `keyed.sql` of each server has the statements.
+//! They are rows of `simba_lease`, so keep-alives, queues, forced releases and fenced transactions treat them
+//! like any lease. Only the acquire differs, and a free row is deleted. `keyed.sql` of each server has the
+//! statements.
 
 use std::{
     borrow::Cow,
@@ -72,7 +73,8 @@ impl<D: Installer> KeyedLocks<D> {
             return acquire_keys.await;
         }
         let (mut steps, mut both) = (Steps::default(), [Vec::new().into_iter(), Vec::new().into_iter()]);
-        // If only the keys fail, the reply must still report the leases that were won. The version reveals a key whose reply was lost.
+        // If only the keys fail, the reply must still report the leases that were won. The version reveals a
+        // key whose reply was lost.
         let replies = [Some(call(named.into(), limit).await?), acquire_keys.await.ok()];
         for (reply, kind) in replies.into_iter().flatten().zip(&mut both) {
             let Acquired::Judged { step, outcomes } = reply else { return Ok(Acquired::Expired) };
@@ -98,7 +100,8 @@ impl<D: Installer> KeyedLocks<D> {
         }
     }
 
-    /// Deletes the rows of sessions that are over. A row that stays is free all the same, and the next sweep deletes it.
+    /// Deletes the rows of sessions that are over. A row that stays is free all the same, and the next sweep
+    /// deletes it.
     pub(crate) async fn sweep(&self, deadline: Deadline) {
         if self.addition.require(&self.pool, false, deadline.left()).await == Ok(true) {
             drop(D::query(&self.pool, self.sweep.clone(), deadline.left()).await);

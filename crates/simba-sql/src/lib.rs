@@ -1,4 +1,5 @@
-//! Leases on SQL stores. Each module is one implementation of `simba_backend::Backend`, and documents its promises and limits.
+//! Leases on SQL stores. Each module is one implementation of `simba_backend::Backend`, and documents its
+//! promises and limits.
 //!
 //! | module | feature | store | shared by |
 //! |---|---|---|---|

@@ -1,15 +1,17 @@
 //! Calls for many leases on a server, in several transactions.
 //!
-//! A transaction locks the row of its session, and a renewal waits for that row. If one transaction released 100,000 leases, the
-//! session could end meanwhile, with the leases that its owner still needs. So each transaction has a part of the leases. What is
-//! done stays done if the rest does not fit into the limit of the call.
+//! A transaction locks the row of its session, and a renewal waits for that row. If one transaction released
+//! 100,000 leases, the session could end meanwhile, with the leases that its owner still needs. So each
+//! transaction has a part of the leases. What is done stays done if the rest does not fit into the limit of
+//! the call.
 
 use std::{future::Future, time::Duration};
 
 use simba_backend::{Acquired, Effect, Failure, FailureKind, Grant, LeaseName, Released};
 use simba_store::{Deadline, Steps};
 
-/// The most leases in one transaction. It takes some milliseconds, and about as long as a round trip to a distant server.
+/// The most leases in one transaction. It takes some milliseconds, and about as long as a round trip to a
+/// distant server.
 const PART: usize = 250;
 
 /// An empty call has one part, which finds out whether the session is alive.
@@ -46,8 +48,8 @@ where
     Ok(Acquired::Judged { step, outcomes: all })
 }
 
-/// `call` also returns how many leases it did not release because transactions use them. It does not say which, so the engine must learn it
-/// from the list of the next keep-alive, and release them again.
+/// `call` also returns how many leases it did not release because transactions use them. It does not say
+/// which, so the engine must learn it from the list of the next keep-alive, and release them again.
 pub(crate) async fn release<'a, F>(
     at: &str,
     grants: &'a [Grant],

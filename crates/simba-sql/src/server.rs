@@ -7,7 +7,8 @@ use simba_backend::{
     SchemaState, Version, VersionStep,
 };
 
-/// The failure to create missing tables. A user without that right also needs to know why the tables are wanted.
+/// The failure to create missing tables. A user without that right also needs to know why the tables are
+/// wanted.
 pub(crate) fn not_made(failure: Failure) -> Failure {
     if failure.kind != FailureKind::Denied {
         return failure;
@@ -100,7 +101,8 @@ pub(crate) fn examine_schema(
     Some(Examination::failed(text, advice))
 }
 
-/// The examination of a server on which the first session can create the tables. `split` says if the URL has several primaries.
+/// The examination of a server on which the first session can create the tables. `split` says if the URL has
+/// several primaries.
 pub(crate) fn examine_unborn(at: &str, split: Option<Finding>) -> Examination {
     let text = format!("{at} reachable; Simba's tables are missing, and this user may create them");
     let advice = "the first `simba run` creates them, as does `simba schema apply`; then run `simba doctor` again for all checks";

@@ -1,5 +1,5 @@
-//! The statements of the fenced writers, and what their answers mean. All drivers of a database use the same, also those of other crates,
-//! such as `simba-sqlx`.
+//! The statements of the fenced writers, and what their answers mean. All drivers of a database use the same,
+//! also those of other crates, such as `simba-sqlx`.
 
 use std::fmt::Write;
 
@@ -13,7 +13,8 @@ use crate::fence::{FenceError, Written};
 pub struct Names {
     /// The table.
     pub table: String,
-    /// The table's schema, which MySQL and SQLite call a database. Without one, the connection finds the table.
+    /// The table's schema, which MySQL and SQLite call a database. Without one, the connection finds the
+    /// table.
     pub schema: Option<String>,
     /// The column that identifies a row.
     pub key: String,
@@ -22,8 +23,8 @@ pub struct Names {
 }
 
 impl Names {
-    /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records the token. Names may have
-    /// any characters.
+    /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records
+    /// the token. Names may have any characters.
     #[must_use]
     pub fn new(table: &str, key: &str) -> Self {
         Self { table: table.to_owned(), schema: None, key: key.to_owned(), token: "fencing_token".to_owned() }
@@ -91,11 +92,13 @@ fn quoted(name: &str) -> String {
 
 /// For PostgreSQL.
 ///
-/// A transaction marks its fences with shared advisory locks, which end with it. They let the next owner terminate it.
+/// A transaction marks its fences with shared advisory locks, which end with it. They let the next owner
+/// terminate it.
 pub mod postgres {
     use super::{FenceError, FencingToken, Names, Write, parsed, quoted};
 
-    /// Counts a mark, and is true if it is one too many. All transactions share one lock table of a fixed size.
+    /// Counts a mark, and is true if it is one too many. All transactions share one lock table of a fixed
+    /// size.
     macro_rules! has_too_many_marks {
         () => {
             "length(set_config('simba.marks', left(concat(current_setting('simba.marks', true), 'x'), 33), true)) > 32"
@@ -112,14 +115,14 @@ pub mod postgres {
     #[cfg(feature = "postgres")]
     pub(crate) const LEASE_MARK: &str = lease_mark!();
 
-    /// A write marks itself with two locks before it waits for the row, each with a hash of the row and half of the token. The hashes differ
-    /// by these bits, which tells them from the locks of other programs.
+    /// A write marks itself with two locks before it waits for the row, each with a hash of the row and half
+    /// of the token. The hashes differ by these bits, which tells them from the locks of other programs.
     pub(crate) const MARK_PAIR: i32 = 0x7369_6d70;
     /// A third lock, whose hash differs by these bits, says that the transaction has got the row.
     pub(crate) const MARK_HELD: i32 = 0x7369_6d68;
 
-    /// The hash of the row of the alias `row`. Tables of other schemas have the same name, and a row may have a token column for each of
-    /// two leases.
+    /// The hash of the row of the alias `row`. Tables of other schemas have the same name, and a row may have
+    /// a token column for each of two leases.
     fn row_hash(names: &Names, row: &str) -> String {
         let text = |text: &str| format!("e'{}'", text.replace('\\', "\\\\").replace('\'', "''"));
         let (table, key) = (text(&names.qualified(quoted)), quoted(&names.key));
@@ -127,16 +130,16 @@ pub mod postgres {
         format!("hashtext({table}::regclass::oid::text || {columns} || {row}.{key}::text)")
     }
 
-    /// Creates the row of the key `$1` if it is missing. [Look](look) first: the server checks the new row's constraints even if the key
-    /// exists.
+    /// Creates the row of the key `$1` if it is missing. [Look](look) first: the server checks the new row's
+    /// constraints even if the key exists.
     #[must_use]
     pub fn ensure(names: &Names) -> String {
         let (table, column) = (names.qualified(quoted), quoted(&names.key));
         format!("insert into {table} ({column}) values ($1) on conflict do nothing")
     }
 
-    /// Writes with the token `$1` to the row of the key `$2`. The values of the columns begin at `$3`. If it changes one row, the write is
-    /// accepted.
+    /// Writes with the token `$1` to the row of the key `$2`. The values of the columns begin at `$3`. If it
+    /// changes one row, the write is accepted.
     ///
     /// # Errors
     /// [`FenceError::Reserved`].
@@ -190,8 +193,9 @@ pub mod postgres {
         if matches!(&*kind, "bigint" | "integer") { Ok(parsed(token)) } else { Err(names.wrong_kind(kind)) }
     }
 
-    /// Selects whether the term with the token `$2` owns the lease `$1`, and keeps the lease until the transaction ends. The leases of a
-    /// session without a row are free. If the term was already over, it selects no row, and locks nothing.
+    /// Selects whether the term with the token `$2` owns the lease `$1`, and keeps the lease until the
+    /// transaction ends. The leases of a session without a row are free. If the term was already over, it
+    /// selects no row, and locks nothing.
     pub const CHECK_LEASE: &str = concat!(
         "select l.token = $2 and exists (select from simba_session s where s.id = l.session), case when ",
         has_too_many_marks!(),
@@ -206,23 +210,26 @@ pub mod postgres {
 pub mod mysql {
     use super::{FenceError, FencingToken, Names, Write, Written, parsed};
 
-    /// The errors of a [`mark`] that change nothing: the database has no tables of Simba, or the connection may not write them. Go on
-    /// without the mark.
+    /// The errors of a [`mark`] that change nothing: the database has no tables of Simba, or the connection
+    /// may not write them. Go on without the mark.
     pub const CANNOT_MARK: [u16; 4] = [1100, 1142, 1143, 1146];
 
-    /// The errors with which [`ensure`] rejects the new row before it looks for the key: missing values, constraints, triggers, generated
-    /// columns and privileges. They do not matter if a [`look`] with a lock then finds the row. A look beforehand would either lock the gap
-    /// of a missing row, or fix the transaction's snapshot before the previous owner has committed.
+    /// The errors with which [`ensure`] rejects the new row before it looks for the key: missing values,
+    /// constraints, triggers, generated columns and privileges. They do not matter if a [`look`] with a lock
+    /// then finds the row. A look beforehand would either lock the gap of a missing row, or fix the
+    /// transaction's snapshot before the previous owner has committed.
     pub const NEW_ROW_REJECTED: [u16; 11] =
         [1048, 1142, 1143, 1364, 1423, 1471, 1644, 1906, 3105, 3819, 4025];
 
     /// Microseconds since 1970, in any time zone.
     pub(crate) const NOW: &str = "timestampdiff(microsecond, '1970-01-01', utc_timestamp(6))";
 
-    /// Locks a lease, and in the same step marks the transaction, so that the next owner can terminate it. The values are the token and the
-    /// name of the lease. Pass `None`: the rows of a `table` have no marks, and the statement for one does nothing.
+    /// Locks a lease, and in the same step marks the transaction, so that the next owner can terminate it.
+    /// The values are the token and the name of the lease. Pass `None`: the rows of a `table` have no marks,
+    /// and the statement for one does nothing.
     ///
-    /// The mark is a row of `simba_session` with a lease duration of 0. It owns nothing, and an owner deletes it soon after it has committed.
+    /// The mark is a row of `simba_session` with a lease duration of 0. It owns nothing, and an owner deletes
+    /// it soon after it has committed.
     #[must_use]
     pub fn mark(table: Option<&Names>) -> String {
         if table.is_some() {
@@ -249,8 +256,8 @@ pub mod mysql {
         format!("insert into {table} ({column}) values (?) on duplicate key update {column} = {column}")
     }
 
-    /// Writes. Its values are the token, those of the columns, the key, and the token again. If it changes a row, the write is accepted.
-    /// Otherwise ask [`unchanged`].
+    /// Writes. Its values are the token, those of the columns, the key, and the token again. If it changes a
+    /// row, the write is accepted. Otherwise ask [`unchanged`].
     ///
     /// [Look](look) with a lock first: a real column rounds, and a text one compares as text.
     ///
@@ -263,7 +270,8 @@ pub mod mysql {
         set(names, "?", columns)
     }
 
-    /// Like [`write()`]. If the write is accepted, and the table has no trigger, the last inserted ID is the token.
+    /// Like [`write()`]. If the write is accepted, and the table has no trigger, the last inserted ID is the
+    /// token.
     ///
     /// # Errors
     /// [`FenceError::Reserved`].
@@ -293,7 +301,8 @@ pub mod mysql {
         Ok(sql)
     }
 
-    /// Says why a write changed no row, by the token that a [`look`] with a lock finds afterwards. It may have repeated the same values.
+    /// Says why a write changed no row, by the token that a [`look`] with a lock finds afterwards. It may
+    /// have repeated the same values.
     ///
     /// # Errors
     /// As [`Names::refusal`].
@@ -305,9 +314,9 @@ pub mod mysql {
         if highest == Some(token) { Ok(Written::Accepted) } else { names.refusal(highest, token) }
     }
 
-    /// Selects the token as text, and the kind of its column, of the first two rows with a key. The values are the table, the token column
-    /// and the key, after the schema if there is one. Without a lock, a transaction would read the row as of its start, and accept a stale
-    /// token.
+    /// Selects the token as text, and the kind of its column, of the first two rows with a key. The values
+    /// are the table, the token column and the key, after the schema if there is one. Without a lock, a
+    /// transaction would read the row as of its start, and accept a stale token.
     #[must_use]
     pub fn look(names: &Names, with_lock: bool) -> String {
         let (table, column, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));
@@ -335,25 +344,28 @@ pub mod mysql {
         }
     }
 
-    /// Selects a row if a term is certainly over. The values are the name of the lease and the token, and then both again. Send it first,
-    /// because it locks nothing: a lock on the missing row of a released key would lock a gap, and stall the other keys of its family.
+    /// Selects a row if a term is certainly over. The values are the name of the lease and the token, and
+    /// then both again. Send it first, because it locks nothing: a lock on the missing row of a released key
+    /// would lock a gap, and stall the other keys of its family.
     ///
-    /// The transaction's snapshot may be older than the term. The row that counts the tokens shows whether it is.
+    /// The transaction's snapshot may be older than the term. The row that counts the tokens shows whether it
+    /// is.
     pub const IS_OVER: &str = "select 1 from simba_lease f where f.name = substring_index(?, '=', 1) and f.token >= ? and not exists (\
         select 1 from simba_lease l join simba_session s on s.id = l.session where l.name = ? and l.token = ?)";
 
     /// Selects the token and the session of the lease `?`, and keeps the lease until the transaction ends.
     pub const LEASE: &str = "select token, session from simba_lease where name = ? for update";
 
-    /// Counts the rows of the session `?`. The leases of a session without a row are free. The session's row is not locked, so that the owner
-    /// can renew. The lock on the lease's row is enough, even if the session ends meanwhile.
+    /// Counts the rows of the session `?`. The leases of a session without a row are free. The session's row
+    /// is not locked, so that the owner can renew. The lock on the lease's row is enough, even if the session
+    /// ends meanwhile.
     pub const SESSION: &str = "select count(*) from simba_session where id = ?";
 }
 
 /// For SQLite.
 ///
-/// It takes a quoted name that is not a column for a text, but not after an alias. So columns have the table's alias wherever the syntax
-/// allows one.
+/// It takes a quoted name that is not a column for a text, but not after an alias. So columns have the
+/// table's alias wherever the syntax allows one.
 pub mod sqlite {
     use super::{FenceError, FencingToken, Names, Write, quoted};
 
@@ -367,8 +379,8 @@ pub mod sqlite {
         )
     }
 
-    /// Writes with the token `?1` to the row of the key `?2`. The values of the columns begin at `?3`. If it changes one row, the write is
-    /// accepted.
+    /// Writes with the token `?1` to the row of the key `?2`. The values of the columns begin at `?3`. If it
+    /// changes one row, the write is accepted.
     ///
     /// # Errors
     /// [`FenceError::Reserved`].
@@ -394,8 +406,9 @@ pub mod sqlite {
         Ok(sql)
     }
 
-    /// Selects the declared type of the token column if that type changes tokens. An empty column does not show it otherwise. It is part
-    /// of the update, because a transaction that has read first cannot wait for the write lock.
+    /// Selects the declared type of the token column if that type changes tokens. An empty column does not
+    /// show it otherwise. It is part of the update, because a transaction that has read first cannot wait for
+    /// the write lock.
     #[must_use]
     pub fn spoilt_column(names: &Names) -> String {
         let text = |name: &str| format!("'{}'", name.replace('\'', "''"));
@@ -410,7 +423,8 @@ pub mod sqlite {
         )
     }
 
-    /// Selects the kind of the token and the token, if it is a whole number, of the first two rows of the key `?1`.
+    /// Selects the kind of the token and the token, if it is a whole number, of the first two rows of the key
+    /// `?1`.
     #[must_use]
     pub fn look(names: &Names) -> String {
         let (table, column, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));

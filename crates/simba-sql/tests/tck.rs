@@ -55,7 +55,8 @@ mod sqlite {
         }
 
         fn reopen(&self) -> bool {
-            // Each handle is a connection of its own, so that the file is all that is kept: as after a reboot.
+            // Each handle is a connection of its own, so that the file is all that is kept: as after a
+            // reboot.
             self.boots.fetch_add(1, Ordering::SeqCst);
             true
         }

@@ -1,5 +1,5 @@
-//! The conformance suite against MariaDB. The thorough run repeats it in a namespace and on MySQL, and with mistakes in the
-//! procedures, each of which a case must catch.
+//! The conformance suite against MariaDB. The thorough run repeats it in a namespace and on MySQL, and with
+//! mistakes in the procedures, each of which a case must catch.
 
 mod conformance;
 #[path = "mysql/stage.rs"]

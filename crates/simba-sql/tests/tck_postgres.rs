@@ -1,5 +1,5 @@
-//! The conformance suite against PostgreSQL. The thorough run repeats it in a namespace and through PgBouncer, and with
-//! mistakes in the functions, each of which a case must catch.
+//! The conformance suite against PostgreSQL. The thorough run repeats it in a namespace and through
+//! PgBouncer, and with mistakes in the functions, each of which a case must catch.
 
 mod conformance;
 #[path = "postgres/stage.rs"]

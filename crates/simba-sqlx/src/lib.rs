@@ -1,7 +1,7 @@
 //! Fenced writes with [`sqlx`] 0.9: a stale owner of a lease cannot change your tables.
 //!
-//! A column of the table records the highest token that each row has accepted. A write is one conditional update: unless the recorded
-//! token is higher, it changes the row and records the token of the term.
+//! A column of the table records the highest token that each row has accepted. A write is one conditional
+//! update: unless the recorded token is higher, it changes the row and records the token of the term.
 //!
 //! ```no_run
 //! # #[cfg(feature = "postgres")]
@@ -10,7 +10,11 @@
 //! use simba_sqlx::postgres::FencedTable;
 //! use sqlx::PgPool;
 //!
-//! async fn settle(pool: &PgPool, token: FencingToken, batch: i64) -> Result<(), Box<dyn std::error::Error>> {
+//! async fn settle(
+//!     pool: &PgPool,
+//!     token: FencingToken,
+//!     batch: i64,
+//! ) -> Result<(), Box<dyn std::error::Error>> {
 //!     // create table ledger (id text primary key, last_batch bigint, fencing_token bigint)
 //!     let ledger = FencedTable::new("ledger", "id");
 //!     let mut db = pool.acquire().await?;
@@ -29,8 +33,8 @@
 //!
 //! For statements of your own, bind a [`Token`].
 //!
-//! The statements are those of `simba-sql`, which has the writers for the drivers that Simba itself uses. Your program chooses the runtime
-//! and TLS of sqlx.
+//! The statements are those of `simba-sql`, which has the writers for the drivers that Simba itself uses.
+//! Your program chooses the runtime and TLS of sqlx.
 
 #[cfg(feature = "mysql")]
 pub mod mysql;

@@ -13,7 +13,8 @@ impl FencedTable {
     /// Creates the row of `key` if it is missing, with the other columns at their defaults.
     ///
     /// # Errors
-    /// [`FenceError`], for example if the row is missing, and another column has no default and must not be null.
+    /// [`FenceError`], for example if the row is missing, and another column has no default and must not be
+    /// null.
     pub async fn ensure(&self, db: &mut MySqlConnection, key: Value<'_>) -> Result<(), FenceError> {
         match query_with(AssertSqlSafe(statements::ensure(&self.0)), values([key])?).execute(&mut *db).await {
             Err(error) if is_among(&error, &statements::NEW_ROW_REJECTED) => {
@@ -25,10 +26,12 @@ impl FencedTable {
 
     /// Sets columns of the row of `key`, unless the row has accepted a higher token.
     ///
-    /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the token.
+    /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the
+    /// token.
     ///
     /// # Cancel safety
-    /// If the future is dropped, the row may or may not have changed. Writing again with the same token is harmless.
+    /// If the future is dropped, the row may or may not have changed. Writing again with the same token is
+    /// harmless.
     ///
     /// # Errors
     /// [`FenceError`]: the token may or may not be stale. A stale token is no error.
@@ -76,9 +79,10 @@ impl FencedTable {
     }
 }
 
-/// Checks in the transaction of the work that the term with `token` owns the lease. No other client can acquire the lease before the
-/// transaction ends. The connection must use the database of the leases. Call this first, and keep the transaction short, because
-/// a release of the lease waits for it. If it still blocks the lease when the term is over, Simba terminates the connection.
+/// Checks in the transaction of the work that the term with `token` owns the lease. No other client can
+/// acquire the lease before the transaction ends. The connection must use the database of the leases. Call
+/// this first, and keep the transaction short, because a release of the lease waits for it. If it still
+/// blocks the lease when the term is over, Simba terminates the connection.
 ///
 /// # Errors
 /// Those of the database.

@@ -13,7 +13,8 @@ impl FencedTable {
     /// Creates the row of `key` if it is missing, with the other columns at their defaults.
     ///
     /// # Errors
-    /// [`FenceError`], for example if the row is missing, and another column has no default and must not be null.
+    /// [`FenceError`], for example if the row is missing, and another column has no default and must not be
+    /// null.
     pub async fn ensure(&self, db: &mut SqliteConnection, key: Value<'_>) -> Result<(), FenceError> {
         query_with(AssertSqlSafe(statements::ensure(&self.0)), values([key])?).execute(db).await?;
         Ok(())
@@ -21,10 +22,12 @@ impl FencedTable {
 
     /// Sets columns of the row of `key`, unless the row has accepted a higher token.
     ///
-    /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the token.
+    /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the
+    /// token.
     ///
     /// # Cancel safety
-    /// If the future is dropped, the row may or may not have changed. Writing again with the same token is harmless.
+    /// If the future is dropped, the row may or may not have changed. Writing again with the same token is
+    /// harmless.
     ///
     /// # Errors
     /// [`FenceError`]: the token may or may not be stale. A stale token is no error.

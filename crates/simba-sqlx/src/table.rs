@@ -1,6 +1,7 @@
 //! What the fenced tables of all databases share.
 
-/// Defines `FencedTable`, with the `statements` of the calling module. That module adds `ensure`, `write` and `highest`.
+/// Defines `FencedTable`, with the `statements` of the calling module. That module adds `ensure`, `write` and
+/// `highest`.
 macro_rules! fenced_table {
     ($database:ty, $connection:ty) => {
         type Value<'v> = &'v dyn crate::Value<$database>;
@@ -10,8 +11,8 @@ macro_rules! fenced_table {
         pub struct FencedTable(Names);
 
         impl FencedTable {
-            /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records the token. Names may have
-            /// any characters.
+            /// The table `table`, in which the column `key` identifies a row and the column `fencing_token`
+            /// records the token. Names may have any characters.
             #[must_use]
             pub fn new(table: &str, key: &str) -> Self {
                 Self(Names::new(table, key))
@@ -24,9 +25,10 @@ macro_rules! fenced_table {
                 self
             }
 
-            /// Records `token` for the row of `key`, to protect the other writes of the transaction. After [`Written::Stale`], roll the
-            /// transaction back. A later owner's write waits until the transaction ends. If the leases are in the same
-            /// PostgreSQL database, that owner terminates the transaction's connection at its next renewal.
+            /// Records `token` for the row of `key`, to protect the other writes of the transaction. After
+            /// [`Written::Stale`], roll the transaction back. A later owner's write waits until the
+            /// transaction ends. If the leases are in the same PostgreSQL database, that owner terminates the
+            /// transaction's connection at its next renewal.
             ///
             /// # Errors
             /// As [`write`](Self::write).

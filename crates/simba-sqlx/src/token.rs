@@ -8,7 +8,9 @@ use sqlx::{Database, Decode, Encode, Type, encode::IsNull, error::BoxDynError};
 /// ```no_run
 /// # #[cfg(feature = "postgres")]
 /// # async fn settle(db: &sqlx::PgPool, token: simba_backend::FencingToken) -> sqlx::Result<bool> {
-/// let update = sqlx::query("update ledger set settled = true, fencing_token = $1 where id = 'eu' and fencing_token <= $1");
+/// let update = sqlx::query(
+///     "update ledger set settled = true, fencing_token = $1 where id = 'eu' and fencing_token <= $1",
+/// );
 /// let is_accepted = update.bind(simba_sqlx::Token(token)).execute(db).await?.rows_affected() == 1;
 /// # Ok(is_accepted)
 /// # }

@@ -22,7 +22,8 @@ fn token(value: u64) -> FencingToken {
     FencingToken::new(value).expect("a token")
 }
 
-/// Tests of one writer. Each call of the kit has a connection to itself, as if each writer were another process.
+/// Tests of one writer. Each call of the kit has a connection to itself, as if each writer were another
+/// process.
 macro_rules! on {
     ($module:ident, $connection:ty, $fence:ident, $server:ty) => {
         mod $module {
@@ -218,7 +219,8 @@ fn a_transaction_learns_whether_its_term_owns_the_lease() {
     });
 }
 
-/// A former owner is paused in one transaction after `check_lease`, and in another after `admit`. Only PostgreSQL terminates the second.
+/// A former owner is paused in one transaction after `check_lease`, and in another after `admit`. Only
+/// PostgreSQL terminates the second.
 macro_rules! paused_on {
     ($test:ident, $connection:ty, $fence:ident, $server:ty, $backend:ident, $config:ident, $terminates_admit:literal) => {
         #[test]

@@ -1,5 +1,6 @@
-//! What the stores share. With the feature `server` that is the connection layer: a store supplies a `Connector` and its statements, and
-//! gets host selection, reconnects, hedged keep-alives and the check for two primaries. `simba-backend` says what a store promises.
+//! What the stores share. With the feature `server` that is the connection layer: a store supplies a
+//! `Connector` and its statements, and gets host selection, reconnects, hedged keep-alives and the check for
+//! two primaries. `simba-backend` says what a store promises.
 
 #[cfg(feature = "credentials")]
 pub mod credentials;

@@ -53,7 +53,8 @@ impl Drop for Listener<'_> {
     }
 }
 
-/// Parses a notification: the session, 0 if it is its turn or 1 if it is the next, and the name. No lease name has a space.
+/// Parses a notification: the session, 0 if it is its turn or 1 if it is the next, and the name. No lease
+/// name has a space.
 pub fn read_turn(text: &str, name: impl FnOnce(&str) -> Option<LeaseName>) -> Option<Turn> {
     let mut words = text.splitn(3, ' ');
     let session = words.next()?.replace('-', "").parse().ok()?;

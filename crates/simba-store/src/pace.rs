@@ -1,6 +1,7 @@
 //! How long renewals take, and when the next one is late.
 //!
-//! Renewals take the same time for any number of leases, so a late one says something about the way to the server.
+//! Renewals take the same time for any number of leases, so a late one says something about the way to the
+//! server.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},

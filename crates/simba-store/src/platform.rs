@@ -5,8 +5,9 @@ use std::{fs::Metadata, process::Command};
 /// The environment variable that names the user's home directory.
 pub const HOME: &str = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
 
-/// Reads the clock of deadlines and of leases in SQLite, in nanoseconds. It never steps back, and on Linux, macOS and Windows it counts
-/// the time for which the host sleeps. On Unix, all processes of a host read the same clock.
+/// Reads the clock of deadlines and of leases in SQLite, in nanoseconds. It never steps back, and on Linux,
+/// macOS and Windows it counts the time for which the host sleeps. On Unix, all processes of a host read the
+/// same clock.
 ///
 /// ```
 /// use simba_store::platform::boot_nanos;
@@ -36,11 +37,12 @@ fn read_clock() -> (u64, u64) {
     (time.tv_sec.unsigned_abs(), time.tv_nsec.unsigned_abs())
 }
 
-/// Apple's clock_gettime(3) calls `CLOCK_MONOTONIC_RAW` "unaffected by frequency or time adjustments". Libc (`gen/clock_gettime.c`) reads
-/// it from `mach_continuous_time`, which "advances during sleep" (XNU, `mach/mach_time.h`), and adds no offset of the process.
+/// Apple's clock_gettime(3) calls `CLOCK_MONOTONIC_RAW` "unaffected by frequency or time adjustments". Libc
+/// (`gen/clock_gettime.c`) reads it from `mach_continuous_time`, which "advances during sleep" (XNU,
+/// `mach/mach_time.h`), and adds no offset of the process.
 ///
-/// The same file computes `CLOCK_MONOTONIC` as the wall clock minus the time of the boot, which can step back. `CLOCK_UPTIME_RAW`, the
-/// clock of Rust's `Instant`, stops during sleep.
+/// The same file computes `CLOCK_MONOTONIC` as the wall clock minus the time of the boot, which can step
+/// back. `CLOCK_UPTIME_RAW`, the clock of Rust's `Instant`, stops during sleep.
 #[cfg(target_vendor = "apple")]
 #[inline]
 fn read_clock() -> (u64, u64) {
@@ -49,7 +51,8 @@ fn read_clock() -> (u64, u64) {
     (time.as_secs(), time.subsec_nanos().into())
 }
 
-/// On Windows, `Instant` reads the performance counter, which counts sleep. Rust does not promise to keep using it.
+/// On Windows, `Instant` reads the performance counter, which counts sleep. Rust does not promise to keep
+/// using it.
 #[cfg(not(unix))]
 #[expect(clippy::disallowed_methods, reason = "the one place where the clock is read")]
 fn read_clock() -> (u64, u64) {
@@ -63,7 +66,8 @@ fn read_clock() -> (u64, u64) {
 #[must_use]
 pub fn shell(line: &str) -> Command {
     let mut command = Command::new(if cfg!(windows) { "cmd" } else { "sh" });
-    // With /S, cmd removes the outer quotes and keeps all others. It does not understand the escapes that `arg` would add.
+    // With /S, cmd removes the outer quotes and keeps all others. It does not understand the escapes that
+    // `arg` would add.
     #[cfg(windows)]
     std::os::windows::process::CommandExt::raw_arg(&mut command, format!("/D /S /C \"{line}\""));
     #[cfg(not(windows))]

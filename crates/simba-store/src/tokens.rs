@@ -17,13 +17,15 @@ fn no_higher(token: FencingToken) -> Failure {
 
 /// The era of a name, for stores whose tokens are the numbers of their transactions.
 ///
-/// An emptied store numbers its transactions from the beginning. Nobody can set that number. So a name whose token is
-/// raised begins a new era, in which its tokens are the numbers of the transactions plus a multiple of 2^50.
+/// An emptied store numbers its transactions from the beginning. Nobody can set that number. So a name whose
+/// token is raised begins a new era, in which its tokens are the numbers of the transactions plus a multiple
+/// of 2^50.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Era(u16);
 
 impl Era {
-    /// Far more transactions than a store ever makes, and so few that scripts can still count eight eras exactly.
+    /// Far more transactions than a store ever makes, and so few that scripts can still count eight eras
+    /// exactly.
     const LENGTH: i64 = 1 << 50;
     /// The last era whose tokens fit into 63 bits.
     const LAST: u16 = 8_190;

@@ -58,7 +58,8 @@ fn connect(tls: &Tls, host: &str, to: &Certificates) -> Result<(), String> {
     handshake(tls, host, server(to, to, &TLS13))
 }
 
-// Guarantee: With a CA file, a server needs a valid certificate from one of its CAs, and the key of that certificate.
+// Guarantee: With a CA file, a server needs a valid certificate from one of its CAs, and the key of that
+// certificate.
 #[test]
 fn a_valid_certificate_needs_its_ca_and_its_name() {
     let stranger = Certificates::new();

@@ -1,7 +1,7 @@
 //! The fencing kit: does your resource refuse a former owner?
 //!
-//! The resource accepts a write exactly if its token is at least the highest one that it has accepted. Then it
-//! records the token. Check, write and record must be one atomic step.
+//! The resource accepts a write exactly if its token is at least the highest one that it has accepted. Then
+//! it records the token. Check, write and record must be one atomic step.
 //!
 //! ```
 //! use simba_backend::FencingToken;
@@ -121,8 +121,8 @@ pub fn judge(make: impl Fn() -> Box<dyn FencedResource>) -> Vec<Judged> {
     judge_each(make).collect()
 }
 
-/// As [`judge`], but runs each case only when the iterator reaches it, so that a slow resource shows its first
-/// results early.
+/// As [`judge`], but runs each case only when the iterator reaches it, so that a slow resource shows its
+/// first results early.
 pub fn judge_each(make: impl Fn() -> Box<dyn FencedResource>) -> impl Iterator<Item = Judged> {
     CASES.iter().map(move |case| Judged { name: case.name, verdict: (case.body)(make().into()) })
 }
@@ -211,8 +211,8 @@ fn large_tokens_are_kept_apart(resource: Resource) -> Verdict {
     Ok(())
 }
 
-/// Eight writers with different tokens write at once, in many rounds. The highest token must win in any order. It
-/// does not if the resource first reads the highest token and then writes.
+/// Eight writers with different tokens write at once, in many rounds. The highest token must win in any
+/// order. It does not if the resource first reads the highest token and then writes.
 fn check_and_write_are_one_step(resource: Resource) -> Verdict {
     const WRITERS: u64 = 8;
     const ROUNDS: u64 = 200;
@@ -246,8 +246,8 @@ fn check_and_write_are_one_step(resource: Resource) -> Verdict {
     Ok(())
 }
 
-/// Eight writers write continuously, with rising and interleaved tokens. Each value is its token. So a read shows
-/// whose write it sees, and that must never be a lower token than an accepted one.
+/// Eight writers write continuously, with rising and interleaved tokens. Each value is its token. So a read
+/// shows whose write it sees, and that must never be a lower token than an accepted one.
 fn an_accepted_write_is_never_undone(resource: Resource) -> Verdict {
     const WRITERS: u64 = 8;
     const TURNS: u64 = 200;

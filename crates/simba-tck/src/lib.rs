@@ -1,8 +1,8 @@
 //! Test kits: one for authors of a backend, and one for owners of a resource that leases protect.
 //!
 //! # A backend
-//! [`backend`] is the conformance suite. It has a named test case for each promise of the clauses C1 to C18 in
-//! `simba-backend`. Run it from a test file of your own with `harness = false`:
+//! [`backend`] is the conformance suite. It has a named test case for each promise of the clauses C1 to C18
+//! in `simba-backend`. Run it from a test file of your own with `harness = false`:
 //!
 //! ```no_run
 //! # use std::{sync::Arc, time::Duration};
@@ -30,8 +30,8 @@
 //! [`fencing`] checks that your resource refuses a former owner, atomically and for all tokens.
 //!
 //! # Failing servers
-//! [`rig`] helps to test a backend on a real server that fails, and [`trouble`] has the failures that each backend
-//! must survive.
+//! [`rig`] helps to test a backend on a real server that fails, and [`trouble`] has the failures that each
+//! backend must survive.
 //!
 //! The suite prints the cases that it leaves out because the backend does not claim their capability.
 
@@ -91,8 +91,8 @@ type Ready = (&'static str, Box<dyn FnOnce() -> Verdict + Send>);
 /// How many of the slowest cases are named with their times.
 const SLOWEST: usize = 10;
 
-/// Runs cases as a test program does, `at_once` together unless the command line says another number. Prints the
-/// lines of cargo's own test runner, then the slowest cases.
+/// Runs cases as a test program does, `at_once` together unless the command line says another number. Prints
+/// the lines of cargo's own test runner, then the slowest cases.
 fn conclude(cases: impl Iterator<Item = Ready>, at_once: Option<usize>) -> ExitCode {
     let times = Arc::new(Mutex::new(Vec::new()));
     let trial = |(name, body): Ready| {

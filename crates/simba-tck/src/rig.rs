@@ -1,5 +1,5 @@
-//! Helpers for tests on a real server that fails: sessions, blocking calls, retries as the engine makes them, and a
-//! watch that restarts.
+//! Helpers for tests on a real server that fails: sessions, blocking calls, retries as the engine makes them,
+//! and a watch that restarts.
 
 use std::{
     cell::Cell,
@@ -184,8 +184,8 @@ pub fn give_up_acquires(node: &Node, times: u64) {
     });
 }
 
-/// Lets `nodes` acquire and release leases of the same fifty names, for this many rounds. Each takes ten at once, in
-/// an order of its own, while the store removes expired sessions. Returns the failures.
+/// Lets `nodes` acquire and release leases of the same fifty names, for this many rounds. Each takes ten at
+/// once, in an order of its own, while the store removes expired sessions. Returns the failures.
 ///
 /// # Panics
 /// If one of their sessions ends.

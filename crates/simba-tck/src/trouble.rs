@@ -1,5 +1,5 @@
-//! Failures of a real server that each backend must survive. The test causes them on its own servers, and its session
-//! does not expire.
+//! Failures of a real server that each backend must survive. The test causes them on its own servers, and its
+//! session does not expire.
 
 use std::{sync::Arc, time::Duration};
 
@@ -37,8 +37,8 @@ pub fn a_restart_ends_no_term<S>(
     assert!(next > token, "tokens rise across the restart: {next} after {token}");
 }
 
-/// Two servers that know nothing of each other stand in one URL. Clients that begin with either learn that they are two stores, and
-/// so does the doctor. `stores` are two clients with the servers `names`.
+/// Two servers that know nothing of each other stand in one URL. Clients that begin with either learn that
+/// they are two stores, and so does the doctor. `stores` are two clients with the servers `names`.
 ///
 /// # Panics
 /// If one does not.
@@ -48,7 +48,8 @@ pub fn separate_servers_in_one_url_are_found(stores: [Arc<dyn DynBackend>; 2], n
         let attempt = || {
             let begun = now();
             let found = wait(store.identify(Some(StoreId::new(new)), PLENTY)).expect("an identity");
-            // A client does not wait for a server that answers 700 ms after the first, as one may on a loaded machine.
+            // A client does not wait for a server that answers 700 ms after the first, as one may on a loaded
+            // machine.
             let was_in_time = begun.elapsed() < Duration::from_millis(700);
             (was_in_time || matches!(found.state, IdentityState::Split(_))).then_some(found)
         };
@@ -61,9 +62,9 @@ pub fn separate_servers_in_one_url_are_found(stores: [Arc<dyn DynBackend>; 2], n
     }
 }
 
-/// A frozen server does not reply, but its kernel still accepts connections and data. Each call must end within its
-/// limit. A call without a connection must send nothing, and a late acquire must count once. `stranger` is a client
-/// of the same store that has not connected yet.
+/// A frozen server does not reply, but its kernel still accepts connections and data. Each call must end
+/// within its limit. A call without a connection must send nothing, and a late acquire must count once.
+/// `stranger` is a client of the same store that has not connected yet.
 ///
 /// # Panics
 /// If it is otherwise.
@@ -79,7 +80,8 @@ pub fn a_frozen_server_outlives_no_limit(
     let other = Node::open(node.store.clone()).expect("a session");
     let second = other.take("o", PLENTY).expect("a free lease");
     freeze();
-    // The first calls use a working connection, so their effect is unknown. They go out together, because a timeout closes it.
+    // The first calls use a working connection, so their effect is unknown. They go out together, because a
+    // timeout closes it.
     let (store, names, mut taken) = (&node.store, [name("b")], None);
     let renewed = fails(SHORT, |limit| {
         let both = wait(async {
@@ -149,8 +151,8 @@ pub fn a_silence_costs_no_renewal(node: &Node, silence: impl Fn()) {
 /// A failure of a server: its name, and how to cause it.
 pub type Trouble<'a, S> = (&'a str, &'a dyn Fn(&mut S));
 
-/// After each failure the watch reports that it may have missed announcements, and then reports releases again.
-/// `open` connects to the server in a way that the failure does not affect.
+/// After each failure the watch reports that it may have missed announcements, and then reports releases
+/// again. `open` connects to the server in a way that the failure does not affect.
 ///
 /// # Panics
 /// If an announcement does not arrive.
@@ -207,8 +209,8 @@ pub fn a_release_during_a_cut_is_heard_of_later(
     assert!(again("an acquire", |limit| waiter.take("a", limit)) > token);
 }
 
-/// For stores whose clients find out by themselves that it is their turn: a client that waits in a queue hears of no other lease.
-/// Otherwise each release would cost as much as there are clients.
+/// For stores whose clients find out by themselves that it is their turn: a client that waits in a queue
+/// hears of no other lease. Otherwise each release would cost as much as there are clients.
 ///
 /// # Panics
 /// If it does.
@@ -221,7 +223,8 @@ pub fn who_waits_in_a_queue_hears_of_no_other_release(owner: &Node, waiter: &Nod
     assert!(!watcher.has_heard(&Hint::Freed(name("b"))), "it does not wait for b");
 }
 
-/// For the same stores, which limit the places of a client. It hears of the release of each lease that it waits for, and gets it.
+/// For the same stores, which limit the places of a client. It hears of the release of each lease that it
+/// waits for, and gets it.
 ///
 /// # Panics
 /// If it does not.

@@ -1,4 +1,5 @@
-//! The kit against a right resource and against wrong ones: each mistake is caught by the case that is named for it.
+//! The kit against a right resource and against wrong ones: each mistake is caught by the case that is named
+//! for it.
 
 use std::{
     sync::{

@@ -83,8 +83,8 @@ impl Call<'_> {
         Ok(owners)
     }
 
-    /// The servers' clock, from a write to a node that ends with this connection. `None` if no lease was ever kept
-    /// here.
+    /// The servers' clock, from a write to a node that ends with this connection. `None` if no lease was ever
+    /// kept here.
     async fn time(&self) -> Result<Option<ServerTime>, Fault> {
         let beat = self.shared.layout.beat(self.connection.id());
         let set = [Op::Set(beat.clone(), Vec::new(), ANY)];
@@ -193,8 +193,8 @@ pub(crate) async fn force_release(
     Err(Fault::contended())
 }
 
-/// Raises the token of a name above `above`: its next term begins a later era. If a session has the name, its node gets
-/// the new era too.
+/// Raises the token of a name above `above`: its next term begins a later era. If a session has the name, its
+/// node gets the new era too.
 pub(crate) async fn raise_token(
     call: Call<'_>,
     name: &LeaseName,
@@ -266,7 +266,8 @@ async fn owned(
     Ok(all.filter(|(.., held)| held.ephemeral_owner == id).collect())
 }
 
-/// Frees the keyed locks of a session that is over. Those that stay go when its node closes the connection, or times out.
+/// Frees the keyed locks of a session that is over. Those that stay go when its node closes the connection,
+/// or times out.
 async fn free_keys(call: &Call<'_>, id: i64) -> Result<(), Fault> {
     let [_, keys] = call.shared.layout.keyed_directories();
     for part in owned(call, &keys, id).await?.chunks(PART) {

@@ -62,7 +62,8 @@ impl ZooKeeperBackend {
         Ok(Self(Arc::new(Inner { sessions, shared, free, places, last_tick })))
     }
 
-    /// The same store with other credentials, other certificates or more hosts. Running sessions continue, with both sets of credentials.
+    /// The same store with other credentials, other certificates or more hosts. Running sessions continue,
+    /// with both sets of credentials.
     ///
     /// # Errors
     /// None at present.

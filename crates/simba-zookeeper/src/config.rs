@@ -56,9 +56,10 @@ impl ZooKeeperConfig {
     /// Parses a URL: `zk://[USER:PASSWORD@]HOST[:PORT][,HOST[:PORT]..][/PATH]`.
     ///
     /// * Without a path all znodes are below `/simba`.
-    /// * With a user the connection uses the scheme `digest`, and only that user has access to the znodes that it creates.
-    /// * With `zks` the connection uses TLS and the servers' `secureClientPort`, 2281 by default. The server's
-    ///   certificate must name the host.
+    /// * With a user the connection uses the scheme `digest`, and only that user has access to the znodes
+    ///   that it creates.
+    /// * With `zks` the connection uses TLS and the servers' `secureClientPort`, 2281 by default. The
+    ///   server's certificate must name the host.
     ///
     /// | parameter | default | meaning |
     /// |---|---|---|

@@ -1,8 +1,8 @@
 //! A connection with its session on the servers, whose requests end in time.
 //!
-//! The client library queues requests while it is disconnected, and cannot cancel one. So each request first waits for
-//! the connection, within the limit of its call. A request that was sent and not answered in time may have been done or
-//! not.
+//! The client library queues requests while it is disconnected, and cannot cancel one. So each request first
+//! waits for the connection, within the limit of its call. A request that was sent and not answered in time
+//! may have been done or not.
 
 use std::{
     fmt,
@@ -163,13 +163,14 @@ impl Connection {
         }
     }
 
-    /// Gives the session the permissions of another user too. The servers check no password here, only at the nodes.
+    /// Gives the session the permissions of another user too. The servers check no password here, only at the
+    /// nodes.
     pub(crate) fn log_in_too(&self, config: &ZooKeeperConfig) {
         let Some(digest) = digest(config, None).filter(|_| !config.password_source.is_set()) else { return };
         let client = self.client.clone();
         let mut login = Box::pin(async move { client.auth("digest", digest.as_bytes()).await.is_ok() });
-        // The first poll sends it, and so before the calls that need it. The library sends it again on each new connection of the
-        // session, but only if somebody has waited for the answer.
+        // The first poll sends it, and so before the calls that need it. The library sends it again on each
+        // new connection of the session, but only if somebody has waited for the answer.
         if login.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
             tokio::spawn(login);
         }
@@ -328,8 +329,8 @@ impl Connection {
         Ok(found)
     }
 
-    /// Reads nodes as they are after everything that was written before, in one round trip. `effect` is what a call has
-    /// done so far that times out here.
+    /// Reads nodes as they are after everything that was written before, in one round trip. `effect` is what
+    /// a call has done so far that times out here.
     pub(crate) async fn read(
         &self,
         reads: &[Read],
@@ -470,7 +471,8 @@ impl Connection {
         Ok(set(self.committed(writer.commit(), deadline).await?))
     }
 
-    /// Carries out all steps or none. Returns `false` if a node is missing, exists already, or has another version.
+    /// Carries out all steps or none. Returns `false` if a node is missing, exists already, or has another
+    /// version.
     pub(crate) async fn try_commit(&self, ops: &[Op], deadline: Deadline) -> Result<bool, Fault> {
         match self.commit(ops, deadline).await {
             Err(Fault::Node { .. }) => Ok(false),

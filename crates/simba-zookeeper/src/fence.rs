@@ -1,7 +1,8 @@
 //! A fenced writer: it writes to a znode of your own, and rejects stale owners.
 //!
-//! A second znode `path.fence` next to `path` holds the highest accepted token. One transaction checks the token, writes the data and
-//! records the token. A retry within a term has the same token, and is accepted again.
+//! A second znode `path.fence` next to `path` holds the highest accepted token. One transaction checks the
+//! token, writes the data and records the token. A retry within a term has the same token, and is accepted
+//! again.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), simba_zookeeper::fence::Error> {
@@ -23,7 +24,8 @@ use simba_backend::FencingToken;
 pub use simba_backend::Written;
 use zookeeper_client::{Acls, Client, CreateMode, Error as ZkError, MultiWriteError};
 
-/// Why a fenced write failed. It proves nothing about the token, and the data may or may not have been written.
+/// Why a fenced write failed. It proves nothing about the token, and the data may or may not have been
+/// written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// An error of the client library.
@@ -41,8 +43,8 @@ pub enum Error {
     Reserved,
 }
 
-/// Writes `data` to the znode `path` if `token` is at least the highest accepted one. Creates both znodes with `acls` if they are missing;
-/// their parent must exist.
+/// Writes `data` to the znode `path` if `token` is at least the highest accepted one. Creates both znodes
+/// with `acls` if they are missing; their parent must exist.
 ///
 /// # Errors
 /// An [`Error`] leaves open whether the data was written, except for [`Error::Reserved`].

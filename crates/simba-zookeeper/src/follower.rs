@@ -1,6 +1,7 @@
 //! The requests with which a waiter follows a queue. [`simba_store::queue`] decides when to make them.
 //!
-//! A watch of a place or of a lease reports one event. So after each event the follower reads again, which opens new watches.
+//! A watch of a place or of a lease reports one event. So after each event the follower reads again, which
+//! opens new watches.
 
 use std::{convert::Infallible, future::poll_fn, pin::Pin, sync::Arc, task::Poll, time::Duration};
 
@@ -134,8 +135,8 @@ impl Queues for ZooKeeperQueues {
                     sink.send(Hint::Freed(name));
                 }
                 (EventType::NodeCreated, Some(name)) => self.free.reported(&name, false),
-                // Whatever its documentation says, the library does not register a watch of this kind with the next server. So the
-                // watch ends with its connection.
+                // Whatever its documentation says, the library does not register a watch of this kind with
+                // the next server. So the watch ends with its connection.
                 (EventType::Session, _) if event.session_state != SessionState::SyncConnected => {
                     return Err(Fault::Over);
                 }

@@ -36,7 +36,8 @@ async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin, word: &str) -> 
     stream.write_all(word.as_bytes()).await.ok()?;
     stream.flush().await.ok()?;
     let mut text = Vec::new();
-    // A server closes a TLS connection without the final message that TLS wants. Its answer counts all the same.
+    // A server closes a TLS connection without the final message that TLS wants. Its answer counts all the
+    // same.
     let ended = stream.take(MOST).read_to_end(&mut text).await;
     if ended.is_err() && text.is_empty() { None } else { String::from_utf8(text).ok() }
 }

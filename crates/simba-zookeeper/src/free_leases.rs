@@ -1,9 +1,9 @@
 //! Remembers leases that have become free, so that an acquire needs one round trip instead of two.
 //!
-//! A refused acquire has read the version of the lease's node, and a release does not change that version. So after the
-//! watch has reported the release, or after this process has released the lease itself, an acquire can write at that
-//! version without a read. If the memory is old, the transaction fails as a whole, and the acquire reads after all. So
-//! the memory saves time, and decides nothing.
+//! A refused acquire has read the version of the lease's node, and a release does not change that version. So
+//! after the watch has reported the release, or after this process has released the lease itself, an acquire
+//! can write at that version without a read. If the memory is old, the transaction fails as a whole, and the
+//! acquire reads after all. So the memory saves time, and decides nothing.
 
 use std::{collections::BTreeMap, sync::Mutex};
 

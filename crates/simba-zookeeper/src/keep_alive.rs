@@ -59,8 +59,8 @@ impl Session {
         [Op::Check(self.layout.session(self.id), ANY), Op::Set(self.layout.beat(self.id), Vec::new(), ANY)]
     }
 
-    /// Forgets a lease that the session owned and that is gone. If this library took it away, the version has risen. If
-    /// a person deleted it at the servers' own prompt, the version rises here.
+    /// Forgets a lease that the session owned and that is gone. If this library took it away, the version has
+    /// risen. If a person deleted it at the servers' own prompt, the version rises here.
     async fn miss(
         &self,
         connection: &Connection,
@@ -86,7 +86,8 @@ impl Session {
     ) -> Result<KeepAlive, Failure> {
         let set = self.layout.set(self.id);
         for _ in 0..ROUNDS {
-            // A busy session changes during every round trip, so the tokens of its running calls are read together with the list.
+            // A busy session changes during every round trip, so the tokens of its running calls are read
+            // together with the list.
             let busy: BTreeSet<LeaseName> = self.order.names();
             let mut reads = vec![Read::Stat(set.clone()), Read::Ephemerals(self.layout.all_held())];
             reads.extend(busy.iter().map(|name| self.layout.held(name)).chain([set.clone()]).map(Read::Stat));
@@ -124,7 +125,8 @@ impl Session {
         Err(timed_out(&self.config, Effect::Unknown))
     }
 
-    /// The leases at these paths with their tokens at this state of `set`; `None` if one has changed before its token was known.
+    /// The leases at these paths with their tokens at this state of `set`; `None` if one has changed before
+    /// its token was known.
     async fn list(
         &self,
         connection: &Connection,
@@ -140,7 +142,8 @@ impl Session {
         self.forget_unless_at(at);
         {
             let mut owned = self.owned();
-            // A lease that is missing from the list was taken away, unless the session has won it again since.
+            // A lease that is missing from the list was taken away, unless the session has won it again
+            // since.
             for (name, old) in owned_before.iter().filter(|(name, _)| !names.contains(*name)) {
                 if owned.get(name) == Some(old) {
                     owned.remove(name);

@@ -6,13 +6,14 @@
 //! | `keyed/~FAMILY` | persistent | the era of the family's tokens. An acquire checks its version |
 //! | `keyed/~FAMILY=KEY` | container | the queue, while somebody waits. A release deletes an empty one, and otherwise the servers do |
 //!
-//! A key has no persistent znode whose version could tell its terms apart. So an owner reads its znode, and deletes it only if
-//! nobody else has changed the session's `set` since. An operator first writes the znode, which shows whether it is still the same one, and deletes
-//! that version.
+//! A key has no persistent znode whose version could tell its terms apart. So an owner reads its znode, and
+//! deletes it only if nobody else has changed the session's `set` since. An operator first writes the znode,
+//! which shows whether it is still the same one, and deletes that version.
 //!
-//! The session's own calls change `set` all the time. So they write the session's znode equally often, and only the changes of others
-//! widen the difference between the two versions. A release checks that both have risen by the same number. It guesses that number from
-//! what the session has sent since the read. A wrong guess only fails the transaction, which then runs again as the only call.
+//! The session's own calls change `set` all the time. So they write the session's znode equally often, and
+//! only the changes of others widen the difference between the two versions. A release checks that both have
+//! risen by the same number. It guesses that number from what the session has sent since the read. A wrong
+//! guess only fails the transaction, which then runs again as the only call.
 
 use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed};
 
@@ -31,14 +32,16 @@ use crate::{
 };
 
 impl Session {
-    /// The steps that mark so many writes of `set` in the same transaction as the session's own. Without keys it needs none.
+    /// The steps that mark so many writes of `set` in the same transaction as the session's own. Without keys
+    /// it needs none.
     pub(crate) fn own_changes(&self, count: usize) -> Vec<Op> {
         let count = if lock(&self.families).is_empty() { 0 } else { count };
         self.sent_changes.fetch_add(i32::try_from(count).unwrap_or_default(), Relaxed);
         vec![Op::Set(self.layout.session(self.id), self.record.clone(), ANY); count]
     }
 
-    /// The steps that precede the creation of a key's `held` node, and the era of its token. `queue` is the state of its container.
+    /// The steps that precede the creation of a key's `held` node, and the era of its token. `queue` is the
+    /// state of its container.
     pub(crate) async fn prepare_key(
         &self,
         connection: &Connection,
@@ -50,7 +53,8 @@ impl Session {
         let family = self.family(connection, &record, deadline).await?;
         let (mut ops, path) =
             (vec![Op::Check(self.layout.lease(&record), family.version)], self.layout.lease(name));
-        // Waiters tell terms apart by the version of the container. Without one, the transaction proves that there still is none.
+        // Waiters tell terms apart by the version of the container. Without one, the transaction proves that
+        // there still is none.
         match queue.filter(|queue| queue.version != ANY) {
             Some(queue) => ops.push(Op::Set(path, Vec::new(), queue.version)),
             None => ops.extend([Op::Create(path.clone(), Vec::new()), Op::Delete(path, ANY)]),
@@ -80,7 +84,8 @@ impl Session {
         }
     }
 
-    /// Carries out `ops`, which create places in the queues of `names`, after creating the containers that keys lack. Returns the places.
+    /// Carries out `ops`, which create places in the queues of `names`, after creating the containers that
+    /// keys lack. Returns the places.
     pub(crate) async fn create_places(
         &self,
         connection: &Connection,
@@ -171,7 +176,8 @@ impl Session {
     }
 }
 
-/// Deletes exactly these terms of keys, for an operator, in one transaction with `also`. Returns `false` if one of them has changed.
+/// Deletes exactly these terms of keys, for an operator, in one transaction with `also`. Returns `false` if
+/// one of them has changed.
 pub(crate) async fn delete_terms(
     call: &Call<'_>,
     terms: &[(&LeaseName, Stat)],

@@ -21,18 +21,20 @@ use crate::{
     session::{BATCH, OwnedLease, Session, version},
 };
 
-/// How often a call tries a batch as a whole. Then it tries each name alone: so another node that wants some of them
-/// makes one name fail, and not all.
+/// How often a call tries a batch as a whole. Then it tries each name alone: so another node that wants some
+/// of them makes one name fail, and not all.
 const WHOLE: u32 = 2;
 
 /// How many bytes the paths of a session's leases may take.
 ///
-/// When a session ends, ZooKeeper writes one transaction with the paths of all its ephemeral nodes. It cannot read a
-/// transaction above 2 MB (`jute.maxbuffer`, twice). A longer one stops the leader, each of its successors, and every
-/// later start of a server (ZOOKEEPER-4306). Half of the limit is left for leases whose answers were lost.
+/// When a session ends, ZooKeeper writes one transaction with the paths of all its ephemeral nodes. It cannot
+/// read a transaction above 2 MB (`jute.maxbuffer`, twice). A longer one stops the leader, each of its
+/// successors, and every later start of a server (ZOOKEEPER-4306). Half of the limit is left for leases whose
+/// answers were lost.
 const MOST_PATHS: usize = 1_000_000;
 
-/// How many owners of refused leases an acquire reads at once with the leases, because they may still be the owners.
+/// How many owners of refused leases an acquire reads at once with the leases, because they may still be the
+/// owners.
 const RIVALS: usize = 64;
 
 /// What an acquire has done so far.
@@ -119,7 +121,8 @@ impl Session {
         let refused = outcomes.iter().filter(|(_, outcome)| matches!(outcome, Outcome::Held(_)));
         let refused = refused.map(|(name, _)| name).filter(|name| waits(name));
         self.join(&connection, refused.cloned().collect(), deadline).await;
-        // A lease that was left out counts as held by an unknown owner. So the engine tries it again at the usual pace.
+        // A lease that was left out counts as held by an unknown owner. So the engine tries it again at the
+        // usual pace.
         let outcome = |name| outcomes.get(name).cloned().unwrap_or(Outcome::Held(Held::default()));
         Ok(Acquired::Judged {
             step: steps.step().unwrap_or(unchanged(seen)),
@@ -152,7 +155,8 @@ impl Session {
         Ok(seen)
     }
 
-    /// Those of the free leases that are not kept for others. The session may take the rest after a turn, unless a term begins.
+    /// Those of the free leases that are not kept for others. The session may take the rest after a turn,
+    /// unless a term begins.
     fn open_to_us(&self, mut free: Vec<LeaseNodes>, progress: &mut Progress) -> Vec<LeaseNodes> {
         free.retain(|LeaseNodes { name, lease, waiting, .. }| {
             let Some(version) = lease.map(|lease| i64::from(lease.version)) else { return true };
@@ -177,7 +181,8 @@ impl Session {
         free
     }
 
-    /// Makes the session wait for another turn before it takes these leases. Returns the version at which the first one was free.
+    /// Makes the session wait for another turn before it takes these leases. Returns the version at which the
+    /// first one was free.
     fn cancel_reservations(&self, names: &[LeaseName]) -> Option<i64> {
         let cancel = |name| self.places.reservation(self.id, name, Option::take);
         let cancelled: Vec<Option<Reservation>> = names.iter().map(cancel).collect();
@@ -251,7 +256,8 @@ impl Session {
         let mut at = Version::default();
         for round in 0..ROUNDS {
             let rivals = lock(&self.rivals).clone();
-            // Without contention a name is probably new. The read follows in the same round trip, in case it is not.
+            // Without contention a name is probably new. The read follows in the same round trip, in case it
+            // is not.
             let new = if round == 0 && rivals.is_empty() { self.as_new(&open) } else { Vec::new() };
             let (taken, looked) = tokio::join!(
                 biased;
@@ -329,7 +335,8 @@ impl Session {
                         let holder = Some(Arc::new(record.owner.clone()));
                         Outcome::Held(Held { holder, token, remaining: Some(*left) })
                     }
-                    // An eviction has ended its session. Only the eviction can delete the node of a keyed lock safely.
+                    // An eviction has ended its session. Only the eviction can delete the node of a keyed
+                    // lock safely.
                     Some(None) if !nodes.name.is_keyed() => {
                         free.push(nodes);
                         continue;
@@ -406,7 +413,8 @@ impl Session {
                 self.places.leave(self.id, name);
             }
         })?;
-        // The last step has written the session's own `set`. Its transaction number gives the token of each lease.
+        // The last step has written the session's own `set`. Its transaction number gives the token of each
+        // lease.
         let Some(last) = set.last() else { return Ok(()) };
         progress.steps.add(part.len() as u64, version(last));
         self.count(version(last));

@@ -1,6 +1,7 @@
 //! The sorted names of all leases, kept between listings.
 //!
-//! ZooKeeper returns all children of a node or none, in no order. Fetching and sorting them for each page makes a listing quadratic.
+//! ZooKeeper returns all children of a node or none, in no order. Fetching and sorting them for each page
+//! makes a listing quadratic.
 
 use std::{
     sync::{Arc, Mutex},
@@ -34,7 +35,8 @@ struct Cache {
 }
 
 impl Names {
-    /// The names for a page that continues a listing. They may lack names that were created since its first page.
+    /// The names for a page that continues a listing. They may lack names that were created since its first
+    /// page.
     pub(crate) fn continued(&self, query: &InspectQuery) -> Option<Sorted> {
         let mut cache = lock(&self.0);
         cache.cursors.retain(|(_, until)| !until.left().is_zero());

@@ -52,7 +52,8 @@ impl Session {
         Ok((version(&set), leases))
     }
 
-    /// As [`look`](Self::look), and adds these sessions to `owners`. Returns the session's `set` and its own znode, read in this order.
+    /// As [`look`](Self::look), and adds these sessions to `owners`. Returns the session's `set` and its own
+    /// znode, read in this order.
     pub(crate) async fn look_with_owners(
         &self,
         connection: &Connection,
@@ -62,8 +63,8 @@ impl Session {
         deadline: Deadline,
     ) -> Result<([Stat; 2], Vec<LeaseNodes>), Fault> {
         let mut reads = vec![Read::Stat(self.layout.set(self.id)), Read::Stat(self.layout.session(self.id))];
-        // The version of a lease comes first. A term that begins after that read raises it, and the transaction of this
-        // call fails.
+        // The version of a lease comes first. A term that begins after that read raises it, and the
+        // transaction of this call fails.
         reads.extend(
             names.iter().flat_map(|name| [self.layout.lease(name), self.layout.held(name)]).map(Read::Stat),
         );
@@ -92,8 +93,8 @@ impl Session {
         Ok(([set, session], leases))
     }
 
-    /// Creates the node of an owned lease again after a person has deleted it. Without the node nothing could be done
-    /// with the lease.
+    /// Creates the node of an owned lease again after a person has deleted it. Without the node nothing could
+    /// be done with the lease.
     async fn restore(
         &self,
         connection: &Connection,
@@ -156,8 +157,8 @@ impl Session {
     }
 }
 
-/// The remaining time of a session that was renewed so long ago, rounded up. If its process has died, it lives until
-/// the servers end it, and that takes about a tick more.
+/// The remaining time of a session that was renewed so long ago, rounded up. If its process has died, it
+/// lives until the servers end it, and that takes about a tick more.
 fn left(record: &SessionRecord, passed: Duration, tick: Duration) -> Duration {
     const MILLI: Duration = Duration::from_millis(1);
     match record.granted.checked_sub(passed) {

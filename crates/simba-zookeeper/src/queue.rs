@@ -22,8 +22,8 @@ pub(crate) async fn list(
     Ok(places.iter().map(|place| format!("{queue}/{place}")).collect())
 }
 
-/// The places of a queue in their order. Their numbers begin again from the lowest after two thousand million, so only
-/// the distance counts.
+/// The places of a queue in their order. Their numbers begin again from the lowest after two thousand
+/// million, so only the distance counts.
 fn in_order(mut places: Vec<String>) -> Vec<String> {
     let number = |place: &str| place.split_once('-').and_then(|(_, number)| number.parse::<i32>().ok());
     let Some(first) = places.iter().find_map(|place| number(place)) else { return Vec::new() };
@@ -38,7 +38,8 @@ impl Session {
         Some(self.places.position(self.id, name)?.place?.key)
     }
 
-    /// Joins the queues of these names, as far as it may. Nothing depends on it: without a place the session polls.
+    /// Joins the queues of these names, as far as it may. Nothing depends on it: without a place the session
+    /// polls.
     pub(crate) async fn join(&self, connection: &Connection, mut names: Vec<LeaseName>, deadline: Deadline) {
         names.retain(|name| self.place(name).is_none() && self.places.begin_join(self.id, name));
         if names.is_empty() {
@@ -77,7 +78,8 @@ pub(crate) async fn remove_first(
     connection.try_commit(&[Op::Delete(first, ANY)], deadline).await
 }
 
-/// Removes the first place of a queue after a while, unless it is `own`, or a term begins after the lease was free at `version`.
+/// Removes the first place of a queue after a while, unless it is `own`, or a term begins after the lease was
+/// free at `version`.
 pub(crate) async fn pass_first(
     connection: &Connection,
     queue: &str,

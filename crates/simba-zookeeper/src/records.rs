@@ -25,8 +25,8 @@ pub(crate) fn waiting(lease: &Stat) -> usize {
     usize::try_from(lease.num_children).unwrap_or_default()
 }
 
-/// The data of `lease/<name>` and `held/<name>`: one byte for each era before this one. So the state of the node tells
-/// the era, and nobody has to read its data.
+/// The data of `lease/<name>` and `held/<name>`: one byte for each era before this one. So the state of the
+/// node tells the era, and nobody has to read its data.
 pub(crate) fn write_era(era: Era) -> Vec<u8> {
     vec![b'+'; era.number()]
 }

@@ -1,16 +1,18 @@
 //! Encrypts the traffic of the client library.
 //!
-//! The library can speak TLS itself. But then it brings a second provider of cryptography into every program, and
-//! libraries that take the only provider panic. It also hides why a handshake failed. So it speaks to a port of this
-//! process on the loopback interface, and the relay behind that port speaks TLS with the server.
+//! The library can speak TLS itself. But then it brings a second provider of cryptography into every program,
+//! and libraries that take the only provider panic. It also hides why a handshake failed. So it speaks to a
+//! port of this process on the loopback interface, and the relay behind that port speaks TLS with the server.
 //!
 //! Such a port needs two protections:
 //!
-//! * **Nobody else on this host may use it**, and with it the certificate that the relay shows. So the library begins
-//!   each connection with a secret of this process, in a request of the scheme `ip`. Every server accepts that scheme,
-//!   and it gives no right. The relay connects to no server before it has read the secret.
-//! * **Nobody else may get the port while the library still uses it**, because the library would send its password
-//!   there. So the relay keeps the port until the library has ended its session, and makes no more connections.
+//! * **Nobody else on this host may use it**, and with it the certificate that the relay shows. So the
+//!   library begins each connection with a secret of this process, in a request of the scheme `ip`. Every
+//!   server accepts that scheme, and it gives no right. The relay connects to no server before it has read
+//!   the secret.
+//! * **Nobody else may get the port while the library still uses it**, because the library would send its
+//!   password there. So the relay keeps the port until the library has ended its session, and makes no more
+//!   connections.
 
 use std::{
     io,

@@ -1,7 +1,8 @@
 //! Keeps silent servers from the client library.
 //!
-//! The library tries servers in random order, and waits seconds for a silent one. So a new connection first sends all of them a
-//! four-letter word, and leaves out a minority that neither answers nor refuses. Its session fails over among the others only.
+//! The library tries servers in random order, and waits seconds for a silent one. So a new connection first
+//! sends all of them a four-letter word, and leaves out a minority that neither answers nor refuses. Its
+//! session fails over among the others only.
 
 use std::{sync::PoisonError, time::Duration};
 

@@ -1,9 +1,9 @@
 //! A session of this process: how it begins, lives and ends.
 //!
-//! The client library keeps a session alive for as long as its connection lives. The contract wants it to end when
-//! nobody renews it. So each session has a task that ends it one lease time after the last keep-alive. Another task
-//! sends the beats that [`Renewals`] needs. If this process stands still, so do both tasks, and the servers end the
-//! session.
+//! The client library keeps a session alive for as long as its connection lives. The contract wants it to end
+//! when nobody renews it. So each session has a task that ends it one lease time after the last keep-alive.
+//! Another task sends the beats that [`Renewals`] needs. If this process stands still, so do both tasks, and
+//! the servers end the session.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,8 +36,8 @@ use crate::{
     timeout_check::{AskAgain, GrantedNow, granted_now},
 };
 
-/// How many names go into one transaction, and into all that are in flight. A server takes no request above a megabyte, and the limit on
-/// a session's paths counts only the leases that have their reply.
+/// How many names go into one transaction, and into all that are in flight. A server takes no request above a
+/// megabyte, and the limit on a session's paths counts only the leases that have their reply.
 pub(crate) const BATCH: usize = 400;
 
 /// A lease that the session is known to own.
@@ -220,8 +220,8 @@ impl Session {
         }
     }
 
-    /// Ends the session for this process. The servers learn it when the last promise is over: until then nobody else
-    /// gets its leases.
+    /// Ends the session for this process. The servers learn it when the last promise is over: until then
+    /// nobody else gets its leases.
     fn run_out(&self) {
         self.places.forget(self.id);
         let mut state = lock(&self.state);
@@ -250,7 +250,8 @@ impl Session {
         Ok(())
     }
 
-    /// Handles the fault of a call: returns `answer` if the session is over, and the call's failure otherwise.
+    /// Handles the fault of a call: returns `answer` if the session is over, and the call's failure
+    /// otherwise.
     pub(crate) fn over<T>(&self, fault: Fault, answer: T) -> Result<T, Failure> {
         match fault {
             Fault::Over => {
@@ -261,15 +262,15 @@ impl Session {
         }
     }
 
-    /// The time that a keep-alive promises that is sent now. It must be asked for before the answer comes: an answer
-    /// may take so long that the beats that prove it are forgotten.
+    /// The time that a keep-alive promises that is sent now. It must be asked for before the answer comes: an
+    /// answer may take so long that the beats that prove it are forgotten.
     pub(crate) fn promise(&self) -> Duration {
         let sent = since_boot();
         lock(&self.state).renewals.promise(sent).min(self.granted)
     }
 
-    /// Counts a keep-alive that has succeeded, and returns what it has `promised`; `None` if the session is over all
-    /// the same.
+    /// Counts a keep-alive that has succeeded, and returns what it has `promised`; `None` if the session is
+    /// over all the same.
     pub(crate) async fn renewed(
         &self,
         connection: &Connection,
@@ -316,8 +317,8 @@ impl Session {
         state.renewals.is_doubtful()
     }
 
-    /// Whether the connection belongs to this session. A server may have given it another session, which the library
-    /// would only log.
+    /// Whether the connection belongs to this session. A server may have given it another session, which the
+    /// library would only log.
     async fn is_own(&self, connection: &Connection, deadline: Deadline) -> Result<bool, Failure> {
         let node = self.layout.session(self.id);
         match connection.read(&[Read::Ephemerals(node.clone())], Effect::Unknown, deadline).await {

@@ -61,7 +61,8 @@ impl SharedConnection {
         result.map_err(|fault| self.failed(&connection, fault))
     }
 
-    /// Makes a call that may be done twice. If its connection has gone, the call is made once more within the same limit.
+    /// Makes a call that may be done twice. If its connection has gone, the call is made once more within the
+    /// same limit.
     pub(crate) async fn call_with_retry<'a, T, F: Future<Output = Result<T, Fault>>>(
         &'a self,
         limit: Duration,
@@ -89,8 +90,8 @@ impl SharedConnection {
         self.call(deadline.left(), act).await
     }
 
-    /// The failure of a call. The next call connects again: this connection may belong to a runtime that has ended, and
-    /// then it would stay silent.
+    /// The failure of a call. The next call connects again: this connection may belong to a runtime that has
+    /// ended, and then it would stay silent.
     pub(crate) fn failed(&self, connection: &Connection, fault: Fault) -> Failure {
         if matches!(fault, Fault::Over | Fault::Failed(_)) {
             connection.retire();

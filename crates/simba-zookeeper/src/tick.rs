@@ -2,11 +2,12 @@
 //!
 //! The URL may name it. Otherwise the store finds it out before each session:
 //!
-//! * **Every server of the URL reports it** (`conf`, if `4lw.commands.whitelist` allows it). The longest one counts.
-//! * **The shortest session that a server grants** has two ticks, unless `minSessionTimeout` is set. So half of it
-//!   counts, and never less than the servers' default: a person may have set a shorter one.
-//! * **The longest session** has twenty ticks, unless `maxSessionTimeout` is set. A server that grants less than was
-//!   asked for shows it. If both fit the same tick, nobody has set them, and that tick counts.
+//! * **Every server of the URL reports it** (`conf`, if `4lw.commands.whitelist` allows it). The longest one
+//!   counts.
+//! * **The shortest session that a server grants** has two ticks, unless `minSessionTimeout` is set. So half
+//!   of it counts, and never less than the servers' default: a person may have set a shorter one.
+//! * **The longest session** has twenty ticks, unless `maxSessionTimeout` is set. A server that grants less
+//!   than was asked for shows it. If both fit the same tick, nobody has set them, and that tick counts.
 
 use std::{
     sync::{Arc, Mutex},
@@ -42,8 +43,8 @@ pub(crate) enum Tick {
     Guessed { shortest: Duration },
 }
 
-/// The tick that was found last. A slow server may need the whole time of a call for it, and then the next call goes on
-/// from there. Later sessions ask again, because people change the settings of servers.
+/// The tick that was found last. A slow server may need the whole time of a call for it, and then the next
+/// call goes on from there. Later sessions ask again, because people change the settings of servers.
 #[derive(Debug, Default)]
 pub(crate) struct LastTick(Mutex<Option<(Instant, Tick)>>);
 

@@ -2,31 +2,31 @@
 //!
 //! # The problem
 //! At each connection the server decides again how long the session may live. A server with a smaller
-//! `maxSessionTimeout` or `tickTime` makes an older session shorter. The client library learns that, and does not
-//! report it. So the last promise could end seconds after somebody else has the leases.
+//! `maxSessionTimeout` or `tickTime` makes an older session shorter. The client library learns that, and does
+//! not report it. So the last promise could end seconds after somebody else has the leases.
 //!
 //! # What does not help
 //! * To ask the server: the protocol has no request for that.
 //! * To give the session up with each lost connection: every restart of a server would change all leaders.
 //!
 //! # The idea
-//! After a new connection, the store asks each server of the URL for another session of the same length. If one grants
-//! less, the session is over, and the next session begins with the shorter time. Its leases stay with it until the last
-//! promise has ended.
+//! After a new connection, the store asks each server of the URL for another session of the same length. If
+//! one grants less, the session is over, and the next session begins with the shorter time. Its leases stay
+//! with it until the last promise has ended.
 //!
 //! # Servers without an answer
 //! The session's own server has just answered. So these are other servers:
 //! * a server that refuses connections, or whose name does not resolve.
-//! * a server that is silent for much longer than that answer took, while another one grants the same time. Otherwise a
-//!   dead host would delay each renewal.
+//! * a server that is silent for much longer than that answer took, while another one grants the same time.
+//!   Otherwise a dead host would delay each renewal.
 //!
-//! A server that refuses the session, because of too many connections say, may be the one. So may all servers if the
-//! call ends too soon. Then the keep-alive counts, because no term should end on a guess, and the next keep-alive asks
-//! again. Later ones ask less and less often, because all servers write down each session.
+//! A server that refuses the session, because of too many connections say, may be the one. So may all servers
+//! if the call ends too soon. Then the keep-alive counts, because no term should end on a guess, and the next
+//! keep-alive asks again. Later ones ask less and less often, because all servers write down each session.
 //!
 //! # Limits
-//! * The first keep-alive on the new connection asks. A node that is cut off before that, or before the servers have
-//!   answered, has a promise that is too long.
+//! * The first keep-alive on the new connection asks. A node that is cut off before that, or before the
+//!   servers have answered, has a promise that is too long.
 //! * If several servers share one name, the question may reach another server than the session's.
 //!
 //! So shorten timeouts only while no leader matters.
@@ -59,8 +59,8 @@ enum ServerAnswer {
     Refused,
 }
 
-/// A server is another one than the session's if it is silent for this many times as long as the session's server took
-/// to answer.
+/// A server is another one than the session's if it is silent for this many times as long as the session's
+/// server took to answer.
 const TIMES: u32 = 8;
 /// The shortest such silence: the server may have started just now.
 const LEAST: Duration = Duration::from_millis(500);
@@ -84,8 +84,8 @@ impl AskAgain {
     }
 }
 
-/// Asks all servers for a session with the timeout `granted`. The session's own server `took` this long for its last
-/// answer.
+/// Asks all servers for a session with the timeout `granted`. The session's own server `took` this long for
+/// its last answer.
 pub(crate) async fn granted_now(
     config: &ZooKeeperConfig,
     granted: Duration,
@@ -100,8 +100,8 @@ pub(crate) async fn granted_now(
         let one = ZooKeeperConfig { addresses: vec![address.clone()], ..config.clone() };
         asked.spawn(ask(Arc::new(one), address.clone(), granted, last));
     }
-    // How long the others have after one has granted the same. A new session takes them longer than an answer, and
-    // about as long as it took that one.
+    // How long the others have after one has granted the same. A new session takes them longer than an
+    // answer, and about as long as it took that one.
     let mut silent: Option<Deadline> = None;
     let mut is_refused = false;
     loop {

@@ -14,7 +14,8 @@ fn node_version(version: RecordVersion) -> Option<i32> {
     version.0.checked_sub(1).map(|version| i32::try_from(version).unwrap_or(i32::MAX))
 }
 
-/// The steps of a transaction that fail unless a record has this version. Only a create can check that a node is missing.
+/// The steps of a transaction that fail unless a record has this version. Only a create can check that a node
+/// is missing.
 pub(crate) fn check(node: String, version: RecordVersion) -> Vec<Op> {
     match node_version(version) {
         Some(version) => vec![Op::Check(node, version)],

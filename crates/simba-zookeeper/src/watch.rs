@@ -1,5 +1,5 @@
-//! The watch, on the shared connection. A release, a close and an expiry all delete a node `held/<name>`, and the servers report that to every
-//! watch of it. `follower.rs` has the requests.
+//! The watch, on the shared connection. A release, a close and an expiry all delete a node `held/<name>`, and
+//! the servers report that to every watch of it. `follower.rs` has the requests.
 
 use std::sync::Arc;
 

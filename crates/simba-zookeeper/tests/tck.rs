@@ -1,8 +1,9 @@
-//! The conformance suite on real ZooKeeper servers. Nobody can move the clock of their sessions, so the cases wait.
+//! The conformance suite on real ZooKeeper servers. Nobody can move the clock of their sessions, so the cases
+//! wait.
 //!
 //! # Left out
-//! * A clock that steps back, and cases that depend on one instant (`exact`): the servers and the tasks of sessions
-//!   measure by clocks that only run.
+//! * A clock that steps back, and cases that depend on one instant (`exact`): the servers and the tasks of
+//!   sessions measure by clocks that only run.
 //! * Consecutive tokens: the store does not claim them, because they are numbers of transactions.
 
 use std::{
@@ -102,8 +103,9 @@ impl Store for Stage {
         Arc::new(ZooKeeperBackend::new(self.config.clone()).expect("a configuration that fits"))
     }
 
-    /// This process closes its expired sessions, and the server removes their nodes, later under load. So a wait that a
-    /// session should not survive lasts until a probe session that expires after it has lost its lease.
+    /// This process closes its expired sessions, and the server removes their nodes, later under load. So a
+    /// wait that a session should not survive lasts until a probe session that expires after it has lost its
+    /// lease.
     fn advance(&self, by: Duration) {
         // Sessions have tasks on this runtime.
         block_in_place(|| {

@@ -1,7 +1,8 @@
 //! Using Simba without async code: [`wait`] blocks a plain thread on any future of this library.
 //!
-//! You need no runtime. The client runs on a dedicated thread, and so does an [`Inspector`](crate::Inspector) without a client. There are
-//! two exceptions: direct calls to a [`Backend`](crate::backend::Backend), and the cluster of `testing`. Both need a tokio runtime.
+//! You need no runtime. The client runs on a dedicated thread, and so does an [`Inspector`](crate::Inspector)
+//! without a client. There are two exceptions: direct calls to a [`Backend`](crate::backend::Backend), and
+//! the cluster of `testing`. Both need a tokio runtime.
 //!
 //! ```
 //! use simba::{Simba, blocking::wait};
@@ -36,12 +37,13 @@ use crate::error::Error;
 
 /// Blocks this thread until a future completes.
 ///
-/// It is meant for the futures of this library. Your own futures work too, unless they need tokio's timers, sockets or
-/// tasks.
+/// It is meant for the futures of this library. Your own futures work too, unless they need tokio's timers,
+/// sockets or tasks.
 ///
 /// # Errors
-/// [`Error::InAsyncContext`] on a thread of a tokio runtime, including its blocking thread pool: waiting there could stall other tasks.
-/// Await the future instead, or use a dedicated thread. The future has not been polled then.
+/// [`Error::InAsyncContext`] on a thread of a tokio runtime, including its blocking thread pool: waiting
+/// there could stall other tasks. Await the future instead, or use a dedicated thread. The future has not
+/// been polled then.
 ///
 /// # Panics
 /// If the future panics.
@@ -57,15 +59,16 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     block_on_while(future, || Some(Duration::MAX)).expect("the wait has no limit")
 }
 
-/// Like [`block_on`], but gives up when `rest` returns `None`. Otherwise that is how long the thread may sleep before it asks again.
+/// Like [`block_on`], but gives up when `rest` returns `None`. Otherwise that is how long the thread may
+/// sleep before it asks again.
 pub(crate) fn block_on_while<T>(
     future: impl Future<Output = T>,
     rest: impl Fn() -> Option<Duration>,
 ) -> Option<T> {
     struct Sleeper {
         thread: Thread,
-        /// The thread's own permit is not enough: code within the future may use it up, as a scope of threads, a blocking
-        /// receive and a nested wait do.
+        /// The thread's own permit is not enough: code within the future may use it up, as a scope of
+        /// threads, a blocking receive and a nested wait do.
         woken: AtomicBool,
     }
     impl Wake for Sleeper {

@@ -1,7 +1,7 @@
 //! The clock of a client, and clocks for tests.
 //!
-//! A term must read invalid on the first check after any process pause, even if the machine was suspended. So a client needs a clock that
-//! runs while the machine sleeps and that nobody can set back:
+//! A term must read invalid on the first check after any process pause, even if the machine was suspended. So
+//! a client needs a clock that runs while the machine sleeps and that nobody can set back:
 //!
 //! | system | clock |
 //! |---|---|
@@ -25,20 +25,20 @@ use crate::{error::Error, runtime};
 
 /// A clock for a client; see [`Builder::clock`](crate::Builder::clock).
 ///
-/// A clock must never go back, and should run while the machine is suspended. By default a client uses [`BootClock`]; the
-/// others are for tests.
+/// A clock must never go back, and should run while the machine is suspended. By default a client uses
+/// [`BootClock`]; the others are for tests.
 pub trait Clock: fmt::Debug + Send + Sync + 'static {
     /// Returns the current instant.
     fn now(&self) -> Instant;
 
-    /// Returns the wall clock, in milliseconds since the Unix epoch. It may step: only [schedules](crate::schedule) use it, for their
-    /// scheduled times.
+    /// Returns the wall clock, in milliseconds since the Unix epoch. It may step: only
+    /// [schedules](crate::schedule) use it, for their scheduled times.
     fn unix_millis(&self) -> u64 {
         system_millis()
     }
 
-    /// Registers a function that the clock must call whenever somebody moves it manually. The function never blocks. A clock that runs by
-    /// itself can ignore it.
+    /// Registers a function that the clock must call whenever somebody moves it manually. The function never
+    /// blocks. A clock that runs by itself can ignore it.
     fn on_move(&self, wake: Arc<dyn Fn() + Send + Sync>) {
         drop(wake);
     }
@@ -169,7 +169,8 @@ impl fmt::Debug for ManualClock {
 }
 
 /// The clock of a tokio runtime, for tests with paused time. Use it together with
-/// [`ambient_runtime`](crate::Builder::ambient_runtime). It may stop while the machine is suspended, so it is for tests only.
+/// [`ambient_runtime`](crate::Builder::ambient_runtime). It may stop while the machine is suspended, so it is
+/// for tests only.
 #[derive(Clone, Debug)]
 pub struct RuntimeClock {
     runtime: tokio::runtime::Handle,
@@ -201,8 +202,8 @@ impl Clock for RuntimeClock {
     }
 }
 
-/// The current instant of the timers of the caller's runtime, which a test may have paused. It measures a caller's time limits, and
-/// never a term.
+/// The current instant of the timers of the caller's runtime, which a test may have paused. It measures a
+/// caller's time limits, and never a term.
 pub(crate) fn timer_now() -> tokio::time::Instant {
     tokio::time::Instant::now()
 }

@@ -1,15 +1,17 @@
 //! A count on which all nodes must agree: the partitions of a group, or the slots of a semaphore.
 //!
 //! # The problem
-//! Two members with different counts would work on the same key, each in a partition of its own. A node with too many slots would exceed
-//! the limit. Asking the live nodes does not help: after an outage nobody is alive, and a misconfigured node may return first.
+//! Two members with different counts would work on the same key, each in a partition of its own. A node with
+//! too many slots would exceed the limit. Asking the live nodes does not help: after an outage nobody is
+//! alive, and a misconfigured node may return first.
 //!
 //! # The idea
-//! The count is the last claim of the fire ledger under a lease, such as `GROUP.m:`. Its instant encodes a version and the count, so each
-//! change is a later instant. Only the holder of that lease can write it. The first node writes its own count, and only a resize changes it.
+//! The count is the last claim of the fire ledger under a lease, such as `GROUP.m:`. Its instant encodes a
+//! version and the count, so each change is a later instant. Only the holder of that lease can write it. The
+//! first node writes its own count, and only a resize changes it.
 //!
-//! `register.rs` says what a crash, a delay or a lost reply leaves behind. `group/gate.rs` and [`simba_core::semaphore`] say why a
-//! resize is safe.
+//! `register.rs` says what a crash, a delay or a lost reply leaves behind. `group/gate.rs` and
+//! [`simba_core::semaphore`] say why a resize is safe.
 
 use simba_backend::{Effect, Failure, FailureKind, LeaseName, PlannedInstant};
 use simba_core::semaphore::Count;
@@ -33,7 +35,8 @@ async fn read(client: &Simba, name: &LeaseName) -> Result<Option<Count>, Error> 
     Ok(register::read(client, name).await?.map(decode))
 }
 
-/// Returns the count under the lease `name`, and records `ours` if there is none. Returns `None` if another task is about to write it.
+/// Returns the count under the lease `name`, and records `ours` if there is none. Returns `None` if another
+/// task is about to write it.
 pub(crate) async fn settle(client: &Simba, name: &str, ours: u32) -> Result<Option<Count>, LockError> {
     let lock = client.lock(name)?.note();
     if let Some(count) = read(client, lock.name()).await? {

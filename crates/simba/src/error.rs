@@ -159,7 +159,8 @@ pub struct TermExpired {
     pub name: LeaseName,
     /// The token of the term.
     pub token: FencingToken,
-    /// Why the term ended. `None` if the term is valid but too short, or if the client has not recorded the end yet.
+    /// Why the term ended. `None` if the term is valid but too short, or if the client has not recorded the
+    /// end yet.
     pub reason: Option<RevokeReason>,
     /// The time left, or zero if the term has ended.
     pub remaining: Duration,
@@ -194,8 +195,8 @@ pub enum LeadError<E> {
     /// The election could not start, or the client was closed.
     #[error("{0}")]
     Simba(#[from] Error),
-    /// The work failed, and the policy is [`OnError::Stop`](crate::OnError::Stop). Your error need not implement `Error`, so it is not
-    /// the `source` of this one: match on this variant.
+    /// The work failed, and the policy is [`OnError::Stop`](crate::OnError::Stop). Your error need not
+    /// implement `Error`, so it is not the `source` of this one: match on this variant.
     #[error("the leader's work failed: {0}")]
     Work(E),
 }

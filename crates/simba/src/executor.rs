@@ -21,7 +21,8 @@ pub trait Executor: Send + Sync + 'static {
     fn spawn(&self, task: Task);
 }
 
-/// A future for an [`Executor`]: the callbacks of one election, its async work, or the membership in a group. It lasts as long as those.
+/// A future for an [`Executor`]: the callbacks of one election, its async work, or the membership in a group.
+/// It lasts as long as those.
 ///
 /// It needs no tokio runtime, unless your own code does.
 #[must_use = "its election stops if nobody runs it"]
@@ -36,7 +37,8 @@ impl Task {
         Self { future: Box::pin(future), is_callbacks: true }
     }
 
-    /// Async work, which should not block: it is polled often, and leaving the runtime's thread costs some microseconds.
+    /// Async work, which should not block: it is polled often, and leaving the runtime's thread costs some
+    /// microseconds.
     pub(crate) fn work(future: impl Future<Output = ()> + Send + 'static) -> Self {
         Self { future: Box::pin(future), is_callbacks: false }
     }
@@ -56,7 +58,8 @@ impl fmt::Debug for Task {
     }
 }
 
-/// While a callback blocks a thread of a runtime with several threads, another thread takes over that one's tasks.
+/// While a callback blocks a thread of a runtime with several threads, another thread takes over that one's
+/// tasks.
 impl Executor for Handle {
     fn spawn(&self, mut task: Task) {
         drop(if task.is_callbacks && self.runtime_flavor() == RuntimeFlavor::MultiThread {

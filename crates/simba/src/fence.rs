@@ -9,8 +9,9 @@ use simba_backend::FencingToken;
 
 /// In-process state that rejects writes with a stale fencing token.
 ///
-/// It accepts the highest token that it has seen, and any higher one. So writes within one term succeed. State outside of this
-/// process needs a check in its own store. For a row in SQLite, `sqlite::fence` does it.
+/// It accepts the highest token that it has seen, and any higher one. So writes within one term succeed.
+/// State outside of this process needs a check in its own store. For a row in SQLite, `sqlite::fence` does
+/// it.
 ///
 /// ```
 /// use simba::{FencedCell, FencingToken};
@@ -54,8 +55,8 @@ impl<T> FencedCell<T> {
 
     /// Records the token and calls `change` with the state, unless a higher token has written before.
     ///
-    /// Other readers and writers wait while `change` runs. If it panics, the token stays recorded, and the state stays as the panic left
-    /// it.
+    /// Other readers and writers wait while `change` runs. If it panics, the token stays recorded, and the
+    /// state stays as the panic left it.
     ///
     /// # Errors
     /// [`Stale`]. Then `change` was not called.

@@ -41,9 +41,9 @@ pub fn name(family: &str, key: impl AsRef<[u8]>) -> Result<LeaseName, Error> {
 impl Simba {
     /// Returns the lock for `key` in `family`, without acquiring it.
     ///
-    /// A key is any byte string of up to 4,096 bytes. A family is a lease name of up to 60 characters, and is unrelated to a
-    /// [`lock`](Self::lock) of the same name. The store keeps one record for each family, so use a fixed set of them. The tokens of a key
-    /// increase, but are not consecutive.
+    /// A key is any byte string of up to 4,096 bytes. A family is a lease name of up to 60 characters, and is
+    /// unrelated to a [`lock`](Self::lock) of the same name. The store keeps one record for each family, so
+    /// use a fixed set of them. The tokens of a key increase, but are not consecutive.
     ///
     /// # Errors
     /// [`Error::Name`], [`Error::NoKeyedLocks`], [`Error::Closed`], [`Error::Forked`].
@@ -66,7 +66,8 @@ impl Simba {
         )
     }
 
-    /// Returns a builder for an election on the lease of a [keyed lock](Self::keyed_lock), such as a leader for each tenant.
+    /// Returns a builder for an election on the lease of a [keyed lock](Self::keyed_lock), such as a leader
+    /// for each tenant.
     ///
     /// # Errors
     /// As for [`keyed_lock`](Self::keyed_lock).
@@ -94,7 +95,8 @@ pub struct Family {
     pub longest: Option<Duration>,
 }
 
-/// Returns the families in a result of [`Inspector::leases`] for the prefix [`LeaseName::KEYED`], sorted by name.
+/// Returns the families in a result of [`Inspector::leases`] for the prefix [`LeaseName::KEYED`], sorted by
+/// name.
 #[must_use]
 pub fn families(records: &[LeaseRecord]) -> Vec<Family> {
     let mut families: BTreeMap<&str, (Family, BTreeSet<SessionId>)> = BTreeMap::new();
@@ -117,7 +119,8 @@ pub fn families(records: &[LeaseRecord]) -> Vec<Family> {
 
 /// Keyed locks, which [`leases`](Self::leases) omits.
 impl Inspector {
-    /// Returns every family that was ever used, sorted by name. The cost depends only on the number of keys that are held.
+    /// Returns every family that was ever used, sorted by name. The cost depends only on the number of keys
+    /// that are held.
     ///
     /// # Errors
     /// As for [`page`](Self::page).
@@ -128,8 +131,8 @@ impl Inspector {
         Ok(families(&self.leases(LeaseName::KEYED).await?))
     }
 
-    /// Like [`leases`](Self::leases), followed by the keyed locks that are held. A keyed lock matches if its name or its family begins
-    /// with `prefix`.
+    /// Like [`leases`](Self::leases), followed by the keyed locks that are held. A keyed lock matches if its
+    /// name or its family begins with `prefix`.
     ///
     /// # Errors
     /// As for [`page`](Self::page).

@@ -1,8 +1,9 @@
 //! Leader election, distributed locks and run-once schedules on the database that you already have.
 //!
-//! Several instances of your service run, but only one may do a given piece of work at a time. Simba grants that instance a **lease** in a
-//! shared store, and reports immediately when the lease is no longer safe to rely on. Each lease comes with a **fencing token**, so that
-//! the resource that you protect can reject writes from a stale owner.
+//! Several instances of your service run, but only one may do a given piece of work at a time. Simba grants
+//! that instance a **lease** in a shared store, and reports immediately when the lease is no longer safe to
+//! rely on. Each lease comes with a **fencing token**, so that the resource that you protect can reject
+//! writes from a stale owner.
 //!
 //! ```
 //! use simba::{Flow, LeadError, Simba};
@@ -35,15 +36,18 @@
 //! ```
 //!
 //! # Concepts
-//! * A [client](Simba) has one **session** on the store. One keep-alive (a heartbeat) renews it, however many leases the client holds. The
-//!   client runs on a dedicated thread, so your code cannot delay a keep-alive, even if it blocks every other thread.
+//! * A [client](Simba) has one **session** on the store. One keep-alive (a heartbeat) renews it, however many
+//!   leases the client holds. The client runs on a dedicated thread, so your code cannot delay a keep-alive,
+//!   even if it blocks every other thread.
 //! * An [election](Simba::election) keeps competing for a named lease until you stop it.
-//! * A [`Term`] is one period in which this node owns the lease. It has a [token](Term::token), and ends once, with a
-//!   [reason](RevokeReason). [`Term::is_valid`] is accurate on the first call after any process pause, even if the machine was suspended.
+//! * A [`Term`] is one period in which this node owns the lease. It has a [token](Term::token), and ends
+//!   once, with a [reason](RevokeReason). [`Term::is_valid`] is accurate on the first call after any process
+//!   pause, even if the machine was suspended.
 //!
 //! # What Simba does not promise
-//! A valid term tells you when to *start* a step. It never proves that nobody else owns the lease, because your process may pause after the
-//! check. Only the resource can reject a stale owner, so pass the token with every write.
+//! A valid term tells you when to *start* a step. It never proves that nobody else owns the lease, because
+//! your process may pause after the check. Only the resource can reject a stale owner, so pass the token with
+//! every write.
 //!
 //! # Ways to run an election
 //!
@@ -115,9 +119,9 @@
 //! * A partition [`group`] distributes partitions of work across all nodes.
 //!
 //! # Settings and records in JSON
-//! With the feature `serde`, [`Timing`], [`Snapshot`] and [`LeaseRecord`] implement its traits, and so do the types that they contain.
-//! Their field names match `simba.toml` and `simba status --json`. Tokens are strings, because JavaScript and others round numbers above
-//! 2^53.
+//! With the feature `serde`, [`Timing`], [`Snapshot`] and [`LeaseRecord`] implement its traits, and so do the
+//! types that they contain. Their field names match `simba.toml` and `simba status --json`. Tokens are
+//! strings, because JavaScript and others round numbers above 2^53.
 //!
 //! ```
 //! # #[cfg(feature = "serde")] {
@@ -141,17 +145,20 @@
 //! * [`rules`]: dropped futures and handles, panics, and calls from inside your own work.
 //! * [`Interrupt`] and [`OnError`]: what happens to work when its term ends or it fails.
 //! * [`Timing`]: the lease duration (TTL), the renew interval and related settings.
-//! * [`Event`] and [`Builder::on_event`]: what happens in a client. Simba logs the same events with `tracing`. The span `simba.term` around
-//!   your work carries the lease and its token. The span `simba.lock.wait` covers the wait for a lock or a permit.
+//! * [`Event`] and [`Builder::on_event`]: what happens in a client. Simba logs the same events with
+//!   `tracing`. The span `simba.term` around your work carries the lease and its token. The span
+//!   `simba.lock.wait` covers the wait for a lock or a permit.
 //! * [`Simba::metrics`]: a client's Prometheus metrics. [`Loss`]: why a term was lost.
 //! * [`blocking`]: Simba without async code.
-//! * [`clock`]: the clock of a client, and clocks for tests. `testing` (feature `memory`): an in-process cluster for testing your own service.
+//! * [`clock`]: the clock of a client, and clocks for tests. `testing` (feature `memory`): an in-process
+//!   cluster for testing your own service.
 //! * [`Inspector`]: who holds which lease.
 //! * [`Builder::drainable`]: lets `simba drain` and `simba step-down` reach your process.
 //!
 //! # Stores
-//! Each store is a feature and has a module of the same name: `sqlite`, `postgres`, `mysql`, `redis`, `etcd`, `zookeeper`, `kubernetes`,
-//! `bucket`, `memory`. None is enabled by default. You can also implement [`backend::Backend`]; see [`Simba::builder`].
+//! Each store is a feature and has a module of the same name: `sqlite`, `postgres`, `mysql`, `redis`, `etcd`,
+//! `zookeeper`, `kubernetes`, `bucket`, `memory`. None is enabled by default. You can also implement
+//! [`backend::Backend`]; see [`Simba::builder`].
 
 #![cfg_attr(windows, expect(dead_code, unused_imports, reason = "only the control socket uses these"))]
 

@@ -1,8 +1,9 @@
 //! Presence markers, which make a standby appear in the list of nodes, and show whether a node is drained.
 //!
-//! A store lists nodes by the leases that they hold, and a standby holds none. So each service of the `simba` command holds one of the
-//! leases `simba.node:1`, `simba.node:2` and so on. No work runs under them, and a service works without one. Their number is the peak
-//! number of concurrent services. While its host is drained, a node writes the end of the drain into a record next to its marker.
+//! A store lists nodes by the leases that they hold, and a standby holds none. So each service of the `simba`
+//! command holds one of the leases `simba.node:1`, `simba.node:2` and so on. No work runs under them, and a
+//! service works without one. Their number is the peak number of concurrent services. While its host is
+//! drained, a node writes the end of the drain into a record next to its marker.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -52,8 +53,8 @@ pub async fn drained(inspector: &Inspector, leases: &[LeaseRecord]) -> Result<Ve
     Ok(nodes.collect())
 }
 
-/// Holds a marker, and publishes the [drains](crate::Builder::drainable) of this client, until you [close](Simba::close) it. Spawn it to
-/// show your service in `simba nodes` while it stands by.
+/// Holds a marker, and publishes the [drains](crate::Builder::drainable) of this client, until you
+/// [close](Simba::close) it. Spawn it to show your service in `simba nodes` while it stands by.
 pub async fn hold(client: Simba) {
     while client.shared().check().is_ok() {
         // A call that failed is repeated, as is one that another service has forestalled.

@@ -1,10 +1,12 @@
-//! A number in the store that only the holder of a lease changes: the last claim of the fire ledger under that lease.
+//! A number in the store that only the holder of a lease changes: the last claim of the fire ledger under
+//! that lease.
 //!
 //! Each new number is higher, and the store checks in one step that the writer still holds the lease.
 //!
-//! What a crash, a delay or a lost reply leaves behind: before the claim, nothing, and the lease ends with the session. If the reply of a
-//! claim is lost, the number may be written; the same claim under the same token is granted again, and a later holder reads what is there.
-//! A claim that arrives late is refused, because its lease belongs to another holder.
+//! What a crash, a delay or a lost reply leaves behind: before the claim, nothing, and the lease ends with
+//! the session. If the reply of a claim is lost, the number may be written; the same claim under the same
+//! token is granted again, and a later holder reads what is there. A claim that arrives late is refused,
+//! because its lease belongs to another holder.
 
 use simba_backend::{Claim, Claimed, Effect, Grant, LeaseName, PlannedInstant, Repeat};
 

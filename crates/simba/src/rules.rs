@@ -1,4 +1,5 @@
-//! What happens in edge cases: dropped futures and handles, calls outside of a runtime, panics, and calls from inside your own work.
+//! What happens in edge cases: dropped futures and handles, calls outside of a runtime, panics, and calls
+//! from inside your own work.
 //!
 //! This module has no code. Tests check each rule.
 //!
@@ -29,54 +30,61 @@
 //! | [`Term::sleep_blocking`] | – | works; it blocks the thread, so do not call it in async code | – |
 //! | [`inspect`] | Nothing changes. | works | – |
 //!
-//! "Works" means on any executor, and on a plain thread with [`blocking::wait`]. A client with an [executor] of its own returns
-//! [`Error::NoRuntime`] only for the tasks of a term.
+//! "Works" means on any executor, and on a plain thread with [`blocking::wait`]. A client with an [executor]
+//! of its own returns [`Error::NoRuntime`] only for the tasks of a term.
 //!
 //! # Calls from inside your work
-//! You may call [`stop`], [`step_down`] and [`close`] from a callback, from leader work, and from a sub-task of its term. This holds for any
-//! election of the same client. Awaited there, they start the operation and resolve at once, because they would wait for themselves.
+//! You may call [`stop`], [`step_down`] and [`close`] from a callback, from leader work, and from a sub-task
+//! of its term. This holds for any election of the same client. Awaited there, they start the operation and
+//! resolve at once, because they would wait for themselves.
 //!
 //! Simba does not recognise tasks from plain `tokio::spawn`. Use [`Term::spawn`], or a timeout.
 //!
 //! # Callbacks
 //! * Each `elected` is followed by exactly one `revoked` for the same term, even after a panic.
-//! * They run on the [executor] of the client, or else on the tokio runtime from which you started the election.
-//! * The callbacks of one election run in order and never overlap. A slow callback delays only the later callbacks of its own election. The
-//!   same holds for one that blocks its thread, except on a single-threaded runtime. The term still ends in time, and the lease is released
-//!   without waiting for the callback.
-//! * A stop or a step-down is complete after the last callback. After a completed stop no callback runs, and you can use the name again.
-//! * If the runtime of a listener or of work is shut down, or the executor drops its task, the client gives up its term
-//!   at once, and the election stops.
+//! * They run on the [executor] of the client, or else on the tokio runtime from which you started the
+//!   election.
+//! * The callbacks of one election run in order and never overlap. A slow callback delays only the later
+//!   callbacks of its own election. The same holds for one that blocks its thread, except on a
+//!   single-threaded runtime. The term still ends in time, and the lease is released without waiting for the
+//!   callback.
+//! * A stop or a step-down is complete after the last callback. After a completed stop no callback runs, and
+//!   you can use the name again.
+//! * If the runtime of a listener or of work is shut down, or the executor drops its task, the client gives
+//!   up its term at once, and the election stops.
 //!
 //! # Work
-//! * The client keeps a lease until the work and the sub-tasks of its term have ended. After a stop or a step-down it waits until the
-//!   deadline at that moment at most. It does not wait for the work of a lost term.
-//! * Two runs of one election never overlap in one process, even if the first ignores its interrupt. But a stop completes at the deadline
-//!   at the latest. Work that ignores it may still run when you start an election of the same name.
-//! * Simba cannot drop async work that blocks its thread, and cannot run callbacks of its election meanwhile. A stop completes when the
-//!   work stops blocking the thread. The term still ends in time, and other nodes may lead. Run such work on a thread: use
-//!   [`run_while_leader_blocking`] or [`Term::spawn_blocking`].
-//! * Simba ignores what work returns after its term has ended, and runs it again in the next term. So a plain `return` upon
-//!   [`Term::cancelled`] does not stop the election.
-//! * Running work, listeners, schedules and groups keep the client open, whatever handles you drop. To stop them, call [`stop`] or [`close`].
+//! * The client keeps a lease until the work and the sub-tasks of its term have ended. After a stop or a
+//!   step-down it waits until the deadline at that moment at most. It does not wait for the work of a lost
+//!   term.
+//! * Two runs of one election never overlap in one process, even if the first ignores its interrupt. But a
+//!   stop completes at the deadline at the latest. Work that ignores it may still run when you start an
+//!   election of the same name.
+//! * Simba cannot drop async work that blocks its thread, and cannot run callbacks of its election meanwhile.
+//!   A stop completes when the work stops blocking the thread. The term still ends in time, and other nodes
+//!   may lead. Run such work on a thread: use [`run_while_leader_blocking`] or [`Term::spawn_blocking`].
+//! * Simba ignores what work returns after its term has ended, and runs it again in the next term. So a plain
+//!   `return` upon [`Term::cancelled`] does not stop the election.
+//! * Running work, listeners, schedules and groups keep the client open, whatever handles you drop. To stop
+//!   them, call [`stop`] or [`close`].
 //!
 //! # Locks
 //! * Simba does not acquire a lost lock again for its [`LockTerm`], neither while the value lives nor later.
 //! * The tasks of one client get a lock in FIFO order. Between clients there is no order.
-//! * Poll the future of `acquire`, or drop it. If you keep it without polling it, it holds the lock when its turn comes, and nobody else gets
-//!   it.
-//! * A lock is not reentrant. A task that acquires a lock it already holds waits for itself until its timeout. The error says that this
-//!   client holds the lock.
+//! * Poll the future of `acquire`, or drop it. If you keep it without polling it, it holds the lock when its
+//!   turn comes, and nobody else gets it.
+//! * A lock is not reentrant. A task that acquires a lock it already holds waits for itself until its
+//!   timeout. The error says that this client holds the lock.
 //! * You cannot acquire a lock while an election of the same name is running on this client, and vice versa.
 //! * A release is always awaited, even inside leader work. After it the name is free.
-//! * Work under [`Lock::with`] is not "inside" (see above), unless its caller is. So it waits for a [`stop`] that it awaits. If it awaits a
-//!   [`close`], the close revokes the lock, and the work is dropped.
-//! * A [`close`] revokes the term of a held lock. Then it waits for you to drop the [`LockTerm`], but not beyond the deadline. Tasks that
-//!   wait for a lock get [`Error::Closed`].
+//! * Work under [`Lock::with`] is not "inside" (see above), unless its caller is. So it waits for a [`stop`]
+//!   that it awaits. If it awaits a [`close`], the close revokes the lock, and the work is dropped.
+//! * A [`close`] revokes the term of a held lock. Then it waits for you to drop the [`LockTerm`], but not
+//!   beyond the deadline. Tasks that wait for a lock get [`Error::Closed`].
 //!
 //! # If the engine fails
-//! If the engine panics, or the runtime that it runs on is shut down, every term reads invalid at once. Every wait ends, and the client is
-//! closed. The session expires after the lease duration.
+//! If the engine panics, or the runtime that it runs on is shut down, every term reads invalid at once. Every
+//! wait ends, and the client is closed. The session expires after the lease duration.
 //!
 //! [`connect`]: crate::Simba::connect
 //! [`ready`]: crate::Simba::ready

@@ -12,7 +12,8 @@ pub(crate) fn of_the_caller(call: &'static str) -> Result<Handle, Error> {
 
 /// Starts a thread with a runtime of its own, and returns a handle to that. Both stop when `main` returns.
 pub(crate) fn spawn_with_own(name: &str, main: impl Future + Send + 'static) -> Result<Handle, Error> {
-    // The thread comes first. A runtime without one would be dropped here, and tokio panics if that happens within another runtime.
+    // The thread comes first. A runtime without one would be dropped here, and tokio panics if that happens
+    // within another runtime.
     let (own, runtime) = std::sync::mpsc::sync_channel::<Runtime>(1);
     spawn(name, move || {
         if let Ok(runtime) = runtime.recv() {
@@ -21,8 +22,8 @@ pub(crate) fn spawn_with_own(name: &str, main: impl Future + Send + 'static) -> 
             runtime.shutdown_background();
         }
     })?;
-    // Looking up a host's name takes a thread of the runtime, which panics if the system refuses the first one. So that one starts now,
-    // after a trial that can fail, and stays.
+    // Looking up a host's name takes a thread of the runtime, which panics if the system refuses the first
+    // one. So that one starts now, after a trial that can fail, and stays.
     let trial = std::thread::Builder::new().spawn(|| ()).map_err(|error| refused(&error))?;
     drop(trial.join());
     let runtime = Builder::new_current_thread().enable_all().thread_keep_alive(Duration::MAX).build();

@@ -9,8 +9,8 @@ use crate::toml_entry::TomlEntry;
 /// The start of a variable's name.
 const PREFIX: &str = "SIMBA_SESSION__";
 
-/// Reads a [`Timing`] from the same settings that the `simba` command uses, so that services and commands can share a file. If a key is set
-/// twice, the last setting wins.
+/// Reads a [`Timing`] from the same settings that the `simba` command uses, so that services and commands can
+/// share a file. If a key is set twice, the last setting wins.
 ///
 /// ```
 /// use simba::{SessionSettings, Simba};
@@ -22,7 +22,8 @@ const PREFIX: &str = "SIMBA_SESSION__";
 /// assert_eq!(timing.lease(), Duration::from_secs(30));
 /// let simba = Simba::builder_from_url("memory:")?.timing(timing).build()?;
 ///
-/// let error = SessionSettings::new().toml("[session]\nlease = \"30s\"\n", "simba.toml").timing().unwrap_err();
+/// let error =
+///     SessionSettings::new().toml("[session]\nlease = \"30s\"\n", "simba.toml").timing().unwrap_err();
 /// assert_eq!(
 ///     error.to_string(),
 ///     "simba.toml:2: \"lease\" is not a session setting; did you mean \"lease_duration\"?"
@@ -69,7 +70,8 @@ impl SessionSettings {
         Self::default()
     }
 
-    /// Adds the table `[session]` of a TOML document, and ignores the rest of it. `source` is its name in error messages.
+    /// Adds the table `[session]` of a TOML document, and ignores the rest of it. `source` is its name in
+    /// error messages.
     #[must_use]
     pub fn toml(mut self, text: &str, source: &str) -> Self {
         let all = TomlEntry::parse(text, source).map_err(|fault| self.unread.push(fault)).unwrap_or_default();
@@ -87,8 +89,8 @@ impl SessionSettings {
         self
     }
 
-    /// Adds the environment variables `SIMBA_SESSION__KEY` of this process, such as `SIMBA_SESSION__LEASE_DURATION`. Empty variables have
-    /// no effect.
+    /// Adds the environment variables `SIMBA_SESSION__KEY` of this process, such as
+    /// `SIMBA_SESSION__LEASE_DURATION`. Empty variables have no effect.
     #[must_use]
     pub fn env(self) -> Self {
         self.variables(environment())
@@ -140,7 +142,8 @@ impl SessionSettings {
         timing.build().map_err(|error| SettingsError { faults: vec![error.to_string()] })
     }
 
-    /// Sets one of the [`KEYS`](Self::KEYS) in a builder, from its value as text. For programs that load their own configuration.
+    /// Sets one of the [`KEYS`](Self::KEYS) in a builder, from its value as text. For programs that load
+    /// their own configuration.
     ///
     /// # Errors
     /// What is wrong with the key or the value, and what to write.
@@ -157,7 +160,8 @@ impl SessionSettings {
     }
 }
 
-/// The variables of this process. A name that is no text is no setting. A value that is none is a fault of its setting.
+/// The variables of this process. A name that is no text is no setting. A value that is none is a fault of
+/// its setting.
 pub(crate) fn environment() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.to_string_lossy().into_owned())))

@@ -3,14 +3,14 @@
 //! [`term`], [`tick`] and [`partition`] return what a function under a lease expects, without a cluster.
 //!
 //! # A cluster
-//! Its nodes share one memory store and one clock, which only your test moves. You can disconnect each node from the store. So a lease of
-//! fifteen seconds expires in less than one.
+//! Its nodes share one memory store and one clock, which only your test moves. You can disconnect each node
+//! from the store. So a lease of fifteen seconds expires in less than one.
 //!
 //! * The limits of [`ready`](crate::Simba::ready) and of waits for a lock are in real time.
 //! * Do not pause the time of the test's runtime.
 //! * To jump to a scheduled time, set the wall clock with [`Cluster::clock`].
-//! * A close or a stop waits for held locks and running work until their deadline at most. That deadline comes only when you advance the
-//!   clock. So drop the locks first, or advance the clock meanwhile.
+//! * A close or a stop waits for held locks and running work until their deadline at most. That deadline
+//!   comes only when you advance the clock. So drop the locks first, or advance the clock meanwhile.
 //!
 //! ```
 //! use simba::testing::Cluster;
@@ -94,7 +94,8 @@ impl Cluster {
         Self { clock, store, wires: Arc::default() }
     }
 
-    /// Returns the clock of the store and all nodes. Move it with [`advance`](Self::advance), so that the nodes can do what is due.
+    /// Returns the clock of the store and all nodes. Move it with [`advance`](Self::advance), so that the
+    /// nodes can do what is due.
     #[must_use]
     pub const fn clock(&self) -> &ManualClock {
         &self.clock
@@ -106,7 +107,8 @@ impl Cluster {
         &self.store
     }
 
-    /// Returns a builder for a node with this label. Nodes with the same label share their connection to the store.
+    /// Returns a builder for a node with this label. Nodes with the same label share their connection to the
+    /// store.
     pub fn node(&self, label: &str) -> Builder {
         let wire = Wire { store: self.store.clone(), cut: self.wire(label).subscribe() };
         Simba::builder(wire).node(label).clock(Arc::new(self.clock.clone()))
@@ -155,8 +157,8 @@ impl Cluster {
         }
     }
 
-    /// One small step of time, and real time enough for the nodes to do what is due. When the machine is so busy that this
-    /// thread itself comes late, the nodes get longer.
+    /// One small step of time, and real time enough for the nodes to do what is due. When the machine is so
+    /// busy that this thread itself comes late, the nodes get longer.
     async fn step(&self) {
         self.clock.advance(STEP);
         let before = BootClock.now();

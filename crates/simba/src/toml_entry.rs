@@ -1,9 +1,11 @@
-//! The one reader of settings files. The timing, the jobs and the command each take their keys from its entries.
+//! The one reader of settings files. The timing, the jobs and the command each take their keys from its
+//! entries.
 
 use simba_schedule::text::line_numbers;
 use toml::de::{DeTable, DeValue};
 
-/// A key of a TOML document, with its value and its line. For programs that keep their own settings beside those of Simba.
+/// A key of a TOML document, with its value and its line. For programs that keep their own settings beside
+/// those of Simba.
 #[derive(Clone, Debug)]
 pub struct TomlEntry {
     /// The key, without the names of the tables around it.
@@ -30,7 +32,8 @@ impl TomlEntry {
     /// Returns the top-level entries of a document. `source` is its name in error messages.
     ///
     /// # Errors
-    /// Why the document is not valid TOML. The message has the number of the line but not its text, which may hold a password.
+    /// Why the document is not valid TOML. The message has the number of the line but not its text, which may
+    /// hold a password.
     pub fn parse(text: &str, source: &str) -> Result<Vec<Self>, String> {
         let line = line_numbers(text);
         let origin = |offset: usize| format!("{source}:{}", line(offset));

@@ -21,9 +21,9 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 ///
 /// The operation continues whether or not you await this. To await it again, call the same method again.
 ///
-/// Inside leader work, a sub-task of a term, or a callback of the same client it resolves at once, because it would wait
-/// for itself there. Simba does not recognise tasks from plain `tokio::spawn` as inside; start them with
-/// [`Term::spawn`](crate::Term::spawn).
+/// Inside leader work, a sub-task of a term, or a callback of the same client it resolves at once, because it
+/// would wait for itself there. Simba does not recognise tasks from plain `tokio::spawn` as inside; start
+/// them with [`Term::spawn`](crate::Term::spawn).
 ///
 /// # Cancel safety
 /// You may drop it at any time. Dropping it undoes nothing.

@@ -1,5 +1,5 @@
-//! What a short lock allocates, in the client, the engine and the memory store together. One test alone, because it counts the
-//! allocations of the whole process.
+//! What a short lock allocates, in the client, the engine and the memory store together. One test alone,
+//! because it counts the allocations of the whole process.
 
 use simba::{Error, Lock, Simba, Timing};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};

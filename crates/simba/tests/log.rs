@@ -1,4 +1,5 @@
-//! The log, as an operator sees it. One test alone in its process: which subscriber listens is a matter of the process.
+//! The log, as an operator sees it. One test alone in its process: which subscriber listens is a matter of
+//! the process.
 
 #[path = "support/capture.rs"]
 mod capture;

@@ -1,6 +1,6 @@
-//! A password in a URL is seen nowhere: not in the log of this library or of a driver, at any level, nor in an error, an
-//! event, a snapshot, a `Debug` form, or the server's own log. One test alone in its process: who listens to the log is
-//! a matter of the process.
+//! A password in a URL is seen nowhere: not in the log of this library or of a driver, at any level, nor in
+//! an error, an event, a snapshot, a `Debug` form, or the server's own log. One test alone in its process:
+//! who listens to the log is a matter of the process.
 
 #[path = "support/capture.rs"]
 mod capture;

@@ -1,7 +1,7 @@
 //! A controller that runs only while its pod leads, and hands over on SIGTERM.
 //!
-//! It writes the number of keys into an annotation of each ConfigMap with the label `key-counter`. Start it twice with a kubeconfig, or
-//! deploy it with `packaging/kubernetes/operator.yaml`.
+//! It writes the number of keys into an annotation of each ConfigMap with the label `key-counter`. Start it
+//! twice with a kubeconfig, or deploy it with `packaging/kubernetes/operator.yaml`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,7 +21,8 @@ const TOKEN: &str = "key-counter/fencing-token";
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let maps: Api<ConfigMap> = Api::default_namespaced(Client::try_default().await?);
     let simba = Simba::connect("k8s:").await?;
-    // On SIGTERM the reconciliations in progress finish before the lease is released. If the lease is lost, they are cancelled at once.
+    // On SIGTERM the reconciliations in progress finish before the lease is released. If the lease is lost,
+    // they are cancelled at once.
     simba.election("key-counter")?.graceful().run_while_leader(maps, control)?.detach();
     simba.shutdown_on_signal()?.await;
     Ok(())
@@ -48,7 +49,8 @@ async fn reconcile(map: Arc<ConfigMap>, context: Arc<(Api<ConfigMap>, Term)>) ->
     if map.annotations().get(KEYS) != Some(&keys) && highest <= Some(term.token()) && term.is_valid() {
         let mut next = ConfigMap::clone(&map);
         next.annotations_mut().extend([(KEYS.into(), keys), (TOKEN.into(), term.token().to_string())]);
-        // The resource version makes the token check atomic: a former leader that was paused here gets a conflict.
+        // The resource version makes the token check atomic: a former leader that was paused here gets a
+        // conflict.
         maps.replace(&map.name_any(), &PostParams::default(), &next).await?;
     }
     Ok(Action::await_change())

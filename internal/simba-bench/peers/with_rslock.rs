@@ -1,4 +1,5 @@
-//! The loads of the benchmarks with rslock: `with-rslock URL pairs|keys TASKS` or `with-rslock URL contention CLIENTS`.
+//! The loads of the benchmarks with rslock: `with-rslock URL pairs|keys TASKS` or
+//! `with-rslock URL contention CLIENTS`.
 
 #[expect(dead_code, reason = "this program uses a part")]
 #[path = "../src/clock.rs"]

@@ -43,7 +43,8 @@ pub(crate) fn all(page: &Page) -> Result<Vec<(&'static str, String)>> {
 }
 
 impl Chart {
-    /// The name and the two values of each row, without the memory store and dropped guards. A value is the first number in its cell.
+    /// The name and the two values of each row, without the memory store and dropped guards. A value is the
+    /// first number in its cell.
     fn rows(&self, page: &Page) -> Result<Vec<(String, [f64; 2])>> {
         let table = page.table(self.table)?.replace(['*', '`'], "");
         let lines: Vec<Vec<&str>> =

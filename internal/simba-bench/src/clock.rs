@@ -15,8 +15,8 @@ pub(crate) fn wall() -> Instant {
     Instant::now()
 }
 
-/// Runs the baseline and the thing in turn, the order swapped each pair; answers the median ratio, and the baseline's
-/// median in nanoseconds.
+/// Runs the baseline and the thing in turn, the order swapped each pair; answers the median ratio, and the
+/// baseline's median in nanoseconds.
 pub(crate) fn paired<A, B>(
     pairs: u32,
     mut baseline: impl FnMut() -> A,

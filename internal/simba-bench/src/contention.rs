@@ -1,4 +1,5 @@
-//! Many clients on one name: from a release to the next owner, and how evenly they get their turns. And all of them closing at once.
+//! Many clients on one name: from a release to the next owner, and how evenly they get their turns. And all
+//! of them closing at once.
 
 use std::time::Duration;
 

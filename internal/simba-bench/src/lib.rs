@@ -1,8 +1,9 @@
 //! Measures what the design promises, as ratios to baselines in interleaved runs, and writes the table to
-//! `docs/contributing/benchmarks.md`. Absolute times of this or any machine mean little; ratios and counts are what is kept.
+//! `docs/contributing/benchmarks.md`. Absolute times of this or any machine mean little; ratios and counts
+//! are what is kept.
 //!
-//! With names of parts or of stores, it measures only these, and puts their rows in the place of the former ones. Then it draws
-//! the charts from that page. With `charts` alone, it measures nothing.
+//! With names of parts or of stores, it measures only these, and puts their rows in the place of the former
+//! ones. Then it draws the charts from that page. With `charts` alone, it measures nothing.
 
 mod alloc;
 mod burst;
@@ -124,7 +125,8 @@ impl Wanted {
         self.0.iter().any(|named| named == word)
     }
 
-    /// Whether this part is wanted on this store. Naming no part means all parts, and naming no store all stores.
+    /// Whether this part is wanted on this store. Naming no part means all parts, and naming no store all
+    /// stores.
     fn has_on(&self, part: &str, store: &str) -> bool {
         let among = |all: &[&str], word: &str| self.names(word) || !all.iter().any(|other| self.names(other));
         among(&PARTS, part) && among(&STORES, store)

@@ -1,4 +1,5 @@
-//! A link with a precise delay. The timers of `simba-proxy` count whole milliseconds, which is too coarse for a round trip of one.
+//! A link with a precise delay. The timers of `simba-proxy` count whole milliseconds, which is too coarse for
+//! a round trip of one.
 
 use std::{
     io::{self, Read, Write},

@@ -71,8 +71,8 @@ struct Turns {
     taken: Vec<(usize, f64)>,
 }
 
-/// Lets the clients take turns. Returns the median time from a release to the next owner, Jain's index of fairness, and the attempts for
-/// each turn if `attempts` counts them.
+/// Lets the clients take turns. Returns the median time from a release to the next owner, Jain's index of
+/// fairness, and the attempts for each turn if `attempts` counts them.
 pub(crate) async fn contention<R: Rival>(rivals: Vec<R>, attempts: impl Fn() -> Option<f64>) -> String {
     let clients: usize = rivals.len();
     let shared: Arc<Mutex<Turns>> = Arc::default();

@@ -1,6 +1,8 @@
-//! What else locks on the same servers, by the driver that Simba uses: as many tasks, each with a name of its own.
+//! What else locks on the same servers, by the driver that Simba uses: as many tasks, each with a name of its
+//! own.
 //!
-//! None of these locks has a fencing token. The first two end with a connection, so each task needs one of its own while it has a lock.
+//! None of these locks has a fencing token. The first two end with a connection, so each task needs one of
+//! its own while it has a lock.
 
 use std::sync::Arc;
 

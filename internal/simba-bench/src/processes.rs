@@ -111,7 +111,8 @@ pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
         measure(rows, "MariaDB", &mariadb.url("bench"))?;
     }
     if wanted.has("zookeeper") {
-        // Its unit of time decides how late a crash is noticed: as it is by default, and as short as a test wants it.
+        // Its unit of time decides how late a crash is noticed: as it is by default, and as short as a test
+        // wants it.
         let usual = ZooKeeper::start_with("tickTime=2000");
         measure(rows, "ZooKeeper", &format!("zk://{}", usual.addr()))?;
         let quick = ZooKeeper::start();

@@ -1,4 +1,5 @@
-//! ZooKeeper and etcd, each one private server: the rows of the other servers, beside raw calls of the same client library.
+//! ZooKeeper and etcd, each one private server: the rows of the other servers, beside raw calls of the same
+//! client library.
 
 use simba::zookeeper::zookeeper_client::{Acls, Client, CreateMode};
 use simba_services::{Etcd, ZooKeeper};

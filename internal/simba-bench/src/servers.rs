@@ -1,5 +1,5 @@
-//! The stores on servers, each a private one of its own: acquire and release beside raw round trips of the same driver,
-//! the keep-alive from 1 to 100,000 leases, a mass acquire.
+//! The stores on servers, each a private one of its own: acquire and release beside raw round trips of the
+//! same driver, the keep-alive from 1 to 100,000 leases, a mass acquire.
 
 use std::error::Error;
 

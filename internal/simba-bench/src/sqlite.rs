@@ -34,7 +34,8 @@ fn transaction(db: &Connection) {
         .expect("a bare write");
 }
 
-/// An acquire is synced to the disk and a release is not, so the baseline is one bare transaction of each kind.
+/// An acquire is synced to the disk and a release is not, so the baseline is one bare transaction of each
+/// kind.
 fn pair(rows: &mut Vec<Row>, bench: &Bench<'_>, directory: &Path) -> Result<()> {
     let full = bare(&directory.join("full.db"), "full")?;
     let normal = bare(&directory.join("normal.db"), "normal")?;

@@ -5,7 +5,8 @@ use tempfile::TempDir;
 
 use crate::table::Result;
 
-/// The `tickTime` of ZooKeeper's sample configuration. Each session writes once a tick, so the short one of the tests would overload a server.
+/// The `tickTime` of ZooKeeper's sample configuration. Each session writes once a tick, so the short one of
+/// the tests would overload a server.
 const USUAL_TICK: u64 = 2_000;
 
 pub(crate) enum Stage {

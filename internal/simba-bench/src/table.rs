@@ -31,7 +31,8 @@ impl fmt::Display for Row {
     }
 }
 
-/// The lines of the page of results. People write its text and the heads of its tables, and this program writes their rows.
+/// The lines of the page of results. People write its text and the heads of its tables, and this program
+/// writes their rows.
 pub(crate) struct Page(Vec<String>);
 
 impl Page {

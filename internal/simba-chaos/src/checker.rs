@@ -1,4 +1,5 @@
-//! Checks a history. It reads no clock and reports only what is certain, so a slow host cannot fail a safety rule.
+//! Checks a history. It reads no clock and reports only what is certain, so a slow host cannot fail a safety
+//! rule.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +28,8 @@ pub(crate) struct Tolerated {
     pub(crate) repeats: usize,
 }
 
-/// A term and the interval in which it was certainly valid: a term that has read invalid never reads valid again.
+/// A term and the interval in which it was certainly valid: a term that has read invalid never reads valid
+/// again.
 #[derive(Debug)]
 struct Term<'a> {
     process: &'a str,

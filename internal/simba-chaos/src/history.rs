@@ -42,7 +42,8 @@ pub(crate) enum Event {
     Info { name: String, detail: String },
     /// A fault lasted from `since` until the record's time at most. It `bit` if its effect was observed.
     Fault { kind: String, since: u64, bit: bool },
-    /// Between `since` and the record's time, which is `unix_millis` on the wall clock, the store may have lost writes.
+    /// Between `since` and the record's time, which is `unix_millis` on the wall clock, the store may have
+    /// lost writes.
     Loss { since: u64, unix_millis: u64 },
     /// The process exited without being killed.
     Crashed,

@@ -1,5 +1,5 @@
-//! A black-box fault test in the manner of Jepsen: five node processes on real servers, seeded faults, and a checker
-//! that reads their history afterwards. `docs/contributing/chaos.md` describes it.
+//! A black-box fault test in the manner of Jepsen: five node processes on real servers, seeded faults, and a
+//! checker that reads their history afterwards. `docs/contributing/chaos.md` describes it.
 
 #![expect(clippy::print_stdout, reason = "the table of results is the program's output")]
 
@@ -71,7 +71,8 @@ fn main() -> ExitCode {
     code
 }
 
-/// Runs one topology and prints its row. After a failure it keeps the history, and says why on standard error.
+/// Runs one topology and prints its row. After a failure it keeps the history, and says why on standard
+/// error.
 fn passes(topology: Topology, Args { seed, seconds, python, keep, .. }: &Args) -> bool {
     let name = topology.name;
     let directory = tempfile::Builder::new().prefix("simba-chaos.").tempdir().expect("a temporary directory");

@@ -1,4 +1,5 @@
-//! Injects faults. One nemesis each attacks nodes, connections and servers, so faults of different targets overlap.
+//! Injects faults. One nemesis each attacks nodes, connections and servers, so faults of different targets
+//! overlap.
 
 use std::{collections::BTreeSet, thread::sleep, time::Duration};
 
@@ -69,7 +70,8 @@ impl Attempt<'_> {
         self.first = self.recorder.records().len();
     }
 
-    /// Lets the fault last: for a seeded time, and up to `extension` longer if it must bite and has no `effect` yet.
+    /// Lets the fault last: for a seeded time, and up to `extension` longer if it must bite and has no
+    /// `effect` yet.
     fn hold(&mut self, extension: Duration, effect: impl Fn(&Self) -> bool) {
         sleep(self.random.up_to(LEASE * 2));
         if self.must_bite {
@@ -138,7 +140,8 @@ impl Nemesis for NodeNemesis<'_> {
     }
 }
 
-/// Delays, drops and resets the connections of the owner of a lease. It has the proxies of each node, and the pages that they may show.
+/// Delays, drops and resets the connections of the owner of a lease. It has the proxies of each node, and the
+/// pages that they may show.
 pub(crate) struct NetworkNemesis<'a>(pub(crate) &'a [Vec<Proxy>], pub(crate) &'a [Page]);
 
 impl NetworkNemesis<'_> {
@@ -222,7 +225,8 @@ impl ServerNemesis {
         Self { confirmed: now(), primary: store.primary(), store }
     }
 
-    /// Returns whether the primary has changed since the last call. An overloaded store can fail over on its own.
+    /// Returns whether the primary has changed since the last call. An overloaded store can fail over on its
+    /// own.
     pub(crate) fn track_primary(&mut self, recorder: &Recorder) -> bool {
         let primary = self.store.primary();
         let has_changed = primary != self.primary;

@@ -1,4 +1,5 @@
-//! Collects the history, and hosts the fenced resource. Both live in the harness, where no fault reaches them.
+//! Collects the history, and hosts the fenced resource. Both live in the harness, where no fault reaches
+//! them.
 //!
 //! Nodes send each record as one datagram, so a killed node leaves no partial line.
 

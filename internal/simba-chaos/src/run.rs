@@ -82,8 +82,8 @@ fn drive(topology: Topology, seed: u64, duration: Duration, python_nodes: usize,
     nodes.iter().for_each(|node| node.kill(recorder));
 }
 
-/// Does what the documentation asks of an operator after lost writes: raises each token that the resource still
-/// rejects, because no running node remembers the highest one.
+/// Does what the documentation asks of an operator after lost writes: raises each token that the resource
+/// still rejects, because no running node remembers the highest one.
 fn raise_lost_tokens(url: &str, recorder: &Recorder) {
     let (mut highest, mut rejected, mut has_lost) = (BTreeMap::new(), BTreeMap::new(), false);
     for record in recorder.records().iter() {

@@ -324,7 +324,8 @@ fn replicated_master(servers: &[Redis], master: u16) -> Option<usize> {
     servers.iter().any(follows).then_some(number)
 }
 
-/// By default a master waits 5 s before it syncs a new replica, which prolongs the period in which writes can be lost.
+/// By default a master waits 5 s before it syncs a new replica, which prolongs the period in which writes can
+/// be lost.
 fn sync_without_delay(master: &Redis) {
     assert_eq!(master.cli(&["config", "set", "repl-diskless-sync-delay", "0"]), "OK");
 }

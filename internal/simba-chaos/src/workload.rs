@@ -68,13 +68,15 @@ impl Reporter {
 
     /// Checks the term, works for a step and writes, until the term ends or `limit` has passed.
     ///
-    /// It is a task of its own, so that Simba cannot cancel the last write. That write is what fencing must stop.
+    /// It is a task of its own, so that Simba cannot cancel the last write. That write is what fencing must
+    /// stop.
     fn work(&self, term: Term, limit: Duration) -> JoinHandle<()> {
         let (reporter, since) = (self.clone(), now());
         let (lease, token) = (term.name().to_string(), term.token().get());
         tokio::spawn(async move {
             loop {
-                // The clock is read first, so a stall before the check can only shorten the recorded interval.
+                // The clock is read first, so a stall before the check can only shorten the recorded
+                // interval.
                 let time = now();
                 if !term.is_valid() {
                     return;

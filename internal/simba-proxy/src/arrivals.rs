@@ -41,8 +41,8 @@ pub(crate) fn run(
     }
 }
 
-/// The port, with a listener or without one. A socket that never listens holds it all the time. Otherwise the kernel
-/// could give the port to another connection between two listeners.
+/// The port, with a listener or without one. A socket that never listens holds it all the time. Otherwise the
+/// kernel could give the port to another connection between two listeners.
 struct Port {
     held: TcpSocket,
     listener: Option<TcpListener>,

@@ -1,8 +1,8 @@
 //! One connection through the proxy.
 //!
-//! Each direction has a reader, a queue and a writer. The reader notes the time of each piece, and whether it belongs
-//! to a reply that the proxy loses. The writer asks the faults whether each piece may pass. So bytes stay in order, and
-//! a new fault also applies to pieces that were read before and have not passed.
+//! Each direction has a reader, a queue and a writer. The reader notes the time of each piece, and whether it
+//! belongs to a reply that the proxy loses. The writer asks the faults whether each piece may pass. So bytes
+//! stay in order, and a new fault also applies to pieces that were read before and have not passed.
 
 use std::{
     io,
@@ -23,7 +23,8 @@ use tokio::{
 
 use crate::faults::{Direction, Flow, Reply, SharedFaults};
 
-/// The pieces that wait in a direction. With more the reader waits, because a network's buffers are finite too.
+/// The pieces that wait in a direction. With more the reader waits, because a network's buffers are finite
+/// too.
 const QUEUE: usize = 64;
 
 /// The end of a connection before both sides have finished.
@@ -70,8 +71,8 @@ struct Connection {
     calls: Mutex<Calls>,
 }
 
-/// Passes bytes between a client and the server until both have finished or a fault ends the connection. Without
-/// `upstream` it passes nothing.
+/// Passes bytes between a client and the server until both have finished or a fault ends the connection.
+/// Without `upstream` it passes nothing.
 pub(crate) async fn carry(
     mut client: TcpStream,
     upstream: Option<SocketAddr>,

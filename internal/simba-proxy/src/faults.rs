@@ -21,7 +21,8 @@ pub enum Direction {
 pub enum Reply {
     /// Drops it. The connection stays, and the reply to the client's next bytes passes.
     Drop,
-    /// Holds it, and all that follows on its connection, until [`release_replies`](crate::Proxy::release_replies).
+    /// Holds it, and all that follows on its connection, until
+    /// [`release_replies`](crate::Proxy::release_replies).
     Hold,
     /// Resets the connection instead.
     Reset,

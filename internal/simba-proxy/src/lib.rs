@@ -1,5 +1,5 @@
-//! A TCP proxy that misbehaves on demand, for tests. It stands between a client and a real server on this host, and
-//! knows nothing of their protocol.
+//! A TCP proxy that misbehaves on demand, for tests. It stands between a client and a real server on this
+//! host, and knows nothing of their protocol.
 //!
 //! ```
 //! use simba_proxy::{Direction, Echo, Proxy};
@@ -31,8 +31,8 @@
 //!
 //! [`heal`](Proxy::heal) ends them all.
 //!
-//! A fault begins before its method returns. It applies to all bytes that the proxy reads later, and to those that it
-//! has read and not yet passed on. Bytes that it has already written to a socket arrive.
+//! A fault begins before its method returns. It applies to all bytes that the proxy reads later, and to those
+//! that it has read and not yet passed on. Bytes that it has already written to a socket arrive.
 
 mod arrivals;
 mod connection;
@@ -68,8 +68,8 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Starts a proxy before a server, on a free port of 127.0.0.1. While the server does not run, the proxy resets
-    /// connections.
+    /// Starts a proxy before a server, on a free port of 127.0.0.1. While the server does not run, the proxy
+    /// resets connections.
     ///
     /// # Errors
     /// Fails if the operating system gives no port or no thread.
@@ -195,8 +195,8 @@ impl Proxy {
         self.shared.change(|faults| faults.way(direction).flow = Flow::Pass);
     }
 
-    /// Holds all bytes of the present connections, in both directions, so that they are half open. New connections
-    /// work.
+    /// Holds all bytes of the present connections, in both directions, so that they are half open. New
+    /// connections work.
     ///
     /// ```
     /// # use std::{io::{Read, Write}, net::TcpStream, time::Duration};
@@ -255,7 +255,8 @@ impl Proxy {
         self.shared.change(|faults| faults.reset_below = faults.next_connection);
     }
 
-    /// Accepts new connections and never passes anything on, even after this fault has ended. Present connections work.
+    /// Accepts new connections and never passes anything on, even after this fault has ended. Present
+    /// connections work.
     ///
     /// ```
     /// # use std::{io::{Read, Write}, net::TcpStream, time::Duration};
@@ -300,8 +301,8 @@ impl Proxy {
         self.order(Arrivals::Welcome);
     }
 
-    /// Loses the reply to the next call on any connection. A reply is all that the server sends between the client's
-    /// next bytes and the ones after that. The server has carried out the call.
+    /// Loses the reply to the next call on any connection. A reply is all that the server sends between the
+    /// client's next bytes and the ones after that. The server has carried out the call.
     ///
     /// ```
     /// # use std::{io::{Read, Write}, net::TcpStream};
@@ -351,8 +352,8 @@ impl Proxy {
         self.shared.change(|faults| faults.released += 1);
     }
 
-    /// Passes so many more bytes on in this direction, over all connections. Then it ends the connection with the last
-    /// of them, at both ends.
+    /// Passes so many more bytes on in this direction, over all connections. Then it ends the connection with
+    /// the last of them, at both ends.
     ///
     /// ```
     /// # use std::{io::{Read, Write}, net::TcpStream};
@@ -371,8 +372,8 @@ impl Proxy {
         self.shared.change(|faults| faults.way(direction).cut = Some(bytes));
     }
 
-    /// Ends all faults, also those that wait for a call or for bytes. It does not bring back ended connections or lost
-    /// bytes, and connections that were accepted while the proxy was mute stay mute.
+    /// Ends all faults, also those that wait for a call or for bytes. It does not bring back ended
+    /// connections or lost bytes, and connections that were accepted while the proxy was mute stay mute.
     ///
     /// ```
     /// # use std::{io::{Read, Write}, net::TcpStream, time::Duration};
@@ -395,7 +396,8 @@ impl Proxy {
         self.welcome();
     }
 
-    /// Resets the connections, and leads new ones to a page instead of the server, as a reverse proxy without a backend does.
+    /// Resets the connections, and leads new ones to a page instead of the server, as a reverse proxy without
+    /// a backend does.
     pub fn divert(&self, page: &Page) {
         self.shared.change(|faults| faults.diverted = Some(page.addr()));
         self.reset();

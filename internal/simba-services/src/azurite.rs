@@ -79,7 +79,8 @@ impl Azurite {
         Self { process: Some(process), _directory: directory, port }
     }
 
-    /// The URL of a store below this prefix. With its login and its loopback endpoint, a client contacts no other host.
+    /// The URL of a store below this prefix. With its login and its loopback endpoint, a client contacts no
+    /// other host.
     #[must_use]
     pub fn url(&self, prefix: &str) -> String {
         format!("az://{LOGIN}@leases/{prefix}?endpoint=http://127.0.0.1:{}/simba", self.port)

@@ -13,8 +13,8 @@ impl Drop for SetOnDrop<'_> {
     }
 }
 
-/// Runs a scenario, and `step` over and over beside it until the scenario is over, also by a panic: whoever waits for a
-/// thread that is told to end only by the last line of a scenario waits for ever when that fails.
+/// Runs a scenario, and `step` over and over beside it until the scenario is over, also by a panic: whoever
+/// waits for a thread that is told to end only by the last line of a scenario waits for ever when that fails.
 ///
 /// ```
 /// let mut steps = 0;

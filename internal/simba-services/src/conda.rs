@@ -10,7 +10,8 @@ use crate::{
 
 const PACKAGES: [&str; 3] = ["kubernetes-server", "kubernetes-client", "minio-server"];
 
-/// Installs `kube-apiserver`, `kubectl` and MinIO into the cache, unless they are there. They are static programs, so they may move.
+/// Installs `kube-apiserver`, `kubectl` and MinIO into the cache, unless they are there. They are static
+/// programs, so they may move.
 ///
 /// # Errors
 /// `micromamba` is missing or has failed.
@@ -26,7 +27,8 @@ pub fn install_valkey() -> Result<PathBuf, String> {
     Ok(conda_programs("valkey", &["valkey-server"])?.join("valkey-server"))
 }
 
-/// Installs packages under a name in the cache, unless it exists, and returns the directory of their programs.
+/// Installs packages under a name in the cache, unless it exists, and returns the directory of their
+/// programs.
 ///
 /// # Errors
 /// As [`install_from_conda`].
@@ -42,7 +44,8 @@ pub fn conda_programs(name: &str, packages: &[&str]) -> Result<PathBuf, String> 
     Ok(kept(name).join("bin"))
 }
 
-/// The beginning of a command line. The program gets no environment, so it finds no credentials, proxy or cluster of this host.
+/// The beginning of a command line. The program gets no environment, so it finds no credentials, proxy or
+/// cluster of this host.
 ///
 /// # Panics
 /// If the program cannot be installed.

@@ -24,15 +24,15 @@ pub struct Etcd {
     tls: Option<[String; 3]>,
 }
 
-/// Leases of one second, and a new leader within another. The check of a password takes a millisecond instead of a tenth
-/// of a second, which a busy machine makes long.
+/// Leases of one second, and a new leader within another. The check of a password takes a millisecond instead
+/// of a tenth of a second, which a busy machine makes long.
 const QUICK: [&str; 6] = ["--heartbeat-interval", "20", "--election-timeout", "200", "--bcrypt-cost", "4"];
 
 runs_as_a_process!(Etcd, TERM);
 
 impl Etcd {
-    /// Starts one alone, whose shortest lease has one second. It keeps everything, but asks the disk for no haste: what a
-    /// process has written stays when it is killed.
+    /// Starts one alone, whose shortest lease has one second. It keeps everything, but asks the disk for no
+    /// haste: what a process has written stays when it is killed.
     ///
     /// # Panics
     /// If it does not come up; with what it printed.
@@ -50,7 +50,8 @@ impl Etcd {
         Self::launch(&[&QUICK[..], settings].concat(), None)
     }
 
-    /// Starts one alone whose port speaks TLS. The certificates are read from their files, which have to last as long.
+    /// Starts one alone whose port speaks TLS. The certificates are read from their files, which have to last
+    /// as long.
     ///
     /// # Panics
     /// As [`start`](Self::start).

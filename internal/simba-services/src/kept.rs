@@ -1,4 +1,5 @@
-//! What is kept from one run of the tests to the next, because it takes long to make: a server's first tables, say.
+//! What is kept from one run of the tests to the next, because it takes long to make: a server's first
+//! tables, say.
 
 use std::{
     env, fs,
@@ -27,7 +28,8 @@ pub(crate) fn made_once(name: &str, make: impl FnOnce(&Path) -> Result<(), Strin
     path
 }
 
-/// Makes a file or directory whole or not at all, whatever ends this program meanwhile: it has its name only when it is made.
+/// Makes a file or directory whole or not at all, whatever ends this program meanwhile: it has its name only
+/// when it is made.
 pub(crate) fn whole(path: &Path, make: impl FnOnce(&Path) -> Result<(), String>) -> Result<(), String> {
     let failed = |error: std::io::Error| format!("{}: {error}", path.display());
     let parent = path.parent().ok_or("a directory in no directory")?;

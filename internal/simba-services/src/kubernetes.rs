@@ -152,7 +152,8 @@ impl Kubernetes {
         self.directory.text(&format!("{user}.kubeconfig"))
     }
 
-    /// The URL of the store in a namespace, for a user. It names the server, so that a test can put a proxy in its place.
+    /// The URL of the store in a namespace, for a user. It names the server, so that a test can put a proxy
+    /// in its place.
     #[must_use]
     pub fn url(&self, namespace: &str, user: &str) -> String {
         format!("k8s:{namespace}?kubeconfig={}&server=https://127.0.0.1:{}", self.kubeconfig(user), self.port)
@@ -200,7 +201,8 @@ impl Kubernetes {
         self.kubectl(&["apply", "--server-side", "-f", &directory.text("all.yaml")]);
     }
 
-    /// Starts a `kube-scheduler`, which competes for the Lease `default/scheduler` with client-go's leader election. It opens no port.
+    /// Starts a `kube-scheduler`, which competes for the Lease `default/scheduler` with client-go's leader
+    /// election. It opens no port.
     #[must_use]
     pub fn start_scheduler(&self, log: &str) -> Process {
         let mut command: Vec<String> = conda::command("kube-scheduler", &[]);

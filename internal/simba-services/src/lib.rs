@@ -1,5 +1,5 @@
-//! Private servers of every store, for tests: on free loopback ports, in temporary directories, ended with their handle
-//! or with the process that started them, however that ends.
+//! Private servers of every store, for tests: on free loopback ports, in temporary directories, ended with
+//! their handle or with the process that started them, however that ends.
 //!
 //! ```no_run
 //! let server = simba_services::Redis::start();
@@ -8,8 +8,8 @@
 //! server.process().thaw();
 //! ```
 //!
-//! A test that needs a server whose program is not installed fails, with the package's name: `cargo xtask test` installs
-//! what is missing first, where it may.
+//! A test that needs a server whose program is not installed fails, with the package's name:
+//! `cargo xtask test` installs what is missing first, where it may.
 
 mod azurite;
 mod beside;

@@ -85,7 +85,8 @@ impl Minio {
         Ok(reply.starts_with("HTTP/1.0 200"))
     }
 
-    /// The URL of a store below this prefix. With its login and its loopback endpoint, a client contacts no other host.
+    /// The URL of a store below this prefix. With its login and its loopback endpoint, a client contacts no
+    /// other host.
     #[must_use]
     pub fn url(&self, prefix: &str) -> String {
         format!("s3://{}@leases/{prefix}?endpoint=http://127.0.0.1:{}", Self::LOGIN, self.port)

@@ -1,12 +1,12 @@
 //! Where MySQL's own server comes from.
 //!
-//! Debian's stable releases have MariaDB alone, under both names. Its unstable suite has MySQL, whose libraries no stable
-//! system could run beside its own. So the packages are fetched by an apt that has a configuration, lists and a state of its
-//! own, and are unpacked into a directory, where the server runs by the loader that came with it. Nothing of the system is
-//! changed.
+//! Debian's stable releases have MariaDB alone, under both names. Its unstable suite has MySQL, whose
+//! libraries no stable system could run beside its own. So the packages are fetched by an apt that has a
+//! configuration, lists and a state of its own, and are unpacked into a directory, where the server runs by
+//! the loader that came with it. Nothing of the system is changed.
 //!
-//! The suite changes daily, and so it may be that the server cannot be had. Its tests, each of which has `on_mysql` in its
-//! name, are left out then.
+//! The suite changes daily, and so it may be that the server cannot be had. Its tests, each of which has
+//! `on_mysql` in its name, are left out then.
 
 use std::{
     env, fs,
@@ -68,7 +68,8 @@ fn unpacked(root: &Path) -> Option<Vec<String>> {
     ])
 }
 
-/// Installs MySQL's server for the tests, unless it is here. The system's packages and sources stay as they are.
+/// Installs MySQL's server for the tests, unless it is here. The system's packages and sources stay as they
+/// are.
 ///
 /// # Errors
 /// Why it cannot be had, in a line.

@@ -15,9 +15,9 @@ const BLOCK: u16 = 40;
 /// The rest of this process's current block of ports, and the reservations of all its blocks.
 static RESERVED: Mutex<(Range<u16>, Vec<UdpSocket>)> = Mutex::new((0..0, Vec::new()));
 
-/// A loopback port that is free now, and is given to no other test of any process, also while no server listens there: one
-/// that was killed gets it back, and a member of an ensemble may need its own only when it leads. It lies below the ports
-/// that the kernel gives to outgoing connections.
+/// A loopback port that is free now, and is given to no other test of any process, also while no server
+/// listens there: one that was killed gets it back, and a member of an ensemble may need its own only when it
+/// leads. It lies below the ports that the kernel gives to outgoing connections.
 ///
 /// # Panics
 /// If a thousand ports in a row are taken.
@@ -31,7 +31,8 @@ pub fn free_port() -> u16 {
             None => {
                 let number = RandomState::new().hash_one(attempt) % BLOCKS;
                 let first = FIRST + BLOCK * u16::try_from(number).unwrap_or_default();
-                // No server uses UDP, so a socket on the first port reserves the block until this process exits.
+                // No server uses UDP, so a socket on the first port reserves the block until this process
+                // exits.
                 if let Ok(reservation) = UdpSocket::bind((Ipv4Addr::LOCALHOST, first)) {
                     reservations.push(reservation);
                     *block = first..first + BLOCK;

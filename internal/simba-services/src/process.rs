@@ -1,9 +1,9 @@
 //! A server as a process, and the directory it lives in.
 //!
 //! # Nothing is left behind
-//! A test may panic, be killed, or be interrupted; its servers must end with it. So each server has a small shell as its
-//! parent, which reads from a pipe that only the test holds: when the test is gone, however it went, the pipe ends, and
-//! the shell kills the server.
+//! A test may panic, be killed, or be interrupted; its servers must end with it. So each server has a small
+//! shell as its parent, which reads from a pipe that only the test holds: when the test is gone, however it
+//! went, the pipe ends, and the shell kills the server.
 
 use std::{
     fs,
@@ -18,7 +18,8 @@ use std::{
 
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 
-/// Starts "$@", prints its pid, and kills it when standard input ends. It must survive Ctrl-C, which a background job ignores.
+/// Starts "$@", prints its pid, and kills it when standard input ends. It must survive Ctrl-C, which a
+/// background job ignores.
 const PARENT: &str = r#"exec 3<&0; log="$1"; shift
 "$@" </dev/null >>"$log" 2>&1 3<&- & pid=$!
 trap '' INT; echo $pid; exec >&- 2>/dev/null
@@ -35,7 +36,8 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts `command` (the program and its arguments), as `user` if this is root, writing what it prints to `log`.
+    /// Starts `command` (the program and its arguments), as `user` if this is root, writing what it prints to
+    /// `log`.
     ///
     /// # Panics
     /// If no process can be started.
@@ -66,7 +68,8 @@ impl Process {
         self.pid.load(Ordering::Relaxed)
     }
 
-    /// Whether it runs (a frozen one does). One whose first thread has ended has its ports until the others have ended too.
+    /// Whether it runs (a frozen one does). One whose first thread has ended has its ports until the others
+    /// have ended too.
     #[must_use]
     pub fn is_running(&self) -> bool {
         let pid = self.pid();
@@ -132,8 +135,8 @@ impl Drop for Process {
     }
 }
 
-/// What a test can do to every server, and ask it: the methods of a type that has its process and its port. The signal `$stop`
-/// asks the server to end in order.
+/// What a test can do to every server, and ask it: the methods of a type that has its process and its port.
+/// The signal `$stop` asks the server to end in order.
 macro_rules! runs_as_a_process {
     ($server:ty, $stop:ident $(, $brand:ident: $bound:ident)?) => {
         impl$(<$brand: $bound>)? $server {
@@ -216,8 +219,8 @@ fn family(root: i32) -> Vec<i32> {
 /// Removes "$0" when standard input ends. A server that is being killed may still create a file there.
 const REMOVER: &str = r#"trap '' INT TERM HUP; read -r _; rm -rf "$0" || { sleep 1; rm -rf "$0"; }"#;
 
-/// A temporary directory that a server's own user may use. It is removed with its handle or with this process, so a server
-/// may live in a `static`.
+/// A temporary directory that a server's own user may use. It is removed with its handle or with this
+/// process, so a server may live in a `static`.
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,

@@ -59,8 +59,8 @@ pub fn missing() -> Vec<&'static str> {
     PROGRAMS.iter().filter(|(program, _)| find(program).is_none()).map(|(_, package)| *package).collect()
 }
 
-/// Installs the wanted ones of the missing packages, where this user may. Services are not started by it: the tests
-/// start their own.
+/// Installs the wanted ones of the missing packages, where this user may. Services are not started by it: the
+/// tests start their own.
 ///
 /// # Errors
 /// Why [`missing`] packages could not be installed.

@@ -60,7 +60,8 @@ impl Redis {
         Self::launch(server.display().to_string(), settings, None)
     }
 
-    /// Starts one whose port speaks TLS. The certificates are read from their files, which have to last as long.
+    /// Starts one whose port speaks TLS. The certificates are read from their files, which have to last as
+    /// long.
     ///
     /// # Panics
     /// As [`start`](Self::start).
@@ -114,7 +115,8 @@ impl Redis {
         }
     }
 
-    /// Whether it is a master now. A replica that becomes one ends all its connections, also the one that asks: that is no yet.
+    /// Whether it is a master now. A replica that becomes one ends all its connections, also the one that
+    /// asks: that is no yet.
     #[must_use]
     pub fn is_master(&self) -> bool {
         self.try_cli(&["role"]).is_ok_and(|role| role.starts_with("master"))

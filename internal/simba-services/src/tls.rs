@@ -129,7 +129,8 @@ impl Subject {
 /// The CA file, the server's certificate with its intermediates, and its key.
 fn issue(kind: CertificateKind, names: &[&str]) -> [String; 3] {
     use CertificateKind as Kind;
-    // Its name must differ from the server's, or the server's certificate would pass for one that signed itself.
+    // Its name must differ from the server's, or the server's certificate would pass for one that signed
+    // itself.
     let root = || Subject::new("Simba's tests", CA);
     let (mut ca, mut middle) = (root(), Subject::new("An intermediate CA", CA));
     let has_alternative_names = matches!(kind, Kind::Usual | Kind::Expired | Kind::MarkedAsCa);
@@ -212,7 +213,8 @@ impl Certificates {
         Self::of_kind(CertificateKind::Usual, names)
     }
 
-    /// The same with another form of certificate. One without alternative names has the first name as its common name.
+    /// The same with another form of certificate. One without alternative names has the first name as its
+    /// common name.
     ///
     /// # Panics
     /// If they cannot be made.

@@ -35,8 +35,8 @@ fn loaded_classes() -> PathBuf {
     })
 }
 
-/// Makes a TLS handshake. Java's first one costs over ten times the CPU time of a later one, and on a loaded machine it can take
-/// longer than a client waits.
+/// Makes a TLS handshake. Java's first one costs over ten times the CPU time of a later one, and on a loaded
+/// machine it can take longer than a client waits.
 fn shows_a_certificate(port: u16) -> bool {
     let Ok(mut stream) = TcpStream::connect((Ipv4Addr::LOCALHOST, port)) else { return false };
     stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a time limit above zero");
@@ -293,8 +293,8 @@ impl Ensemble {
         Self::start_with(|_, _, peer| peer, "")
     }
 
-    /// Starts three with these lines in their configuration. `way` says by which ports the first member reaches
-    /// another, and so what stands between them. The first one is started last, and so follows.
+    /// Starts three with these lines in their configuration. `way` says by which ports the first member
+    /// reaches another, and so what stands between them. The first one is started last, and so follows.
     ///
     /// # Panics
     /// If they do not come up.

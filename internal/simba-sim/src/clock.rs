@@ -1,9 +1,10 @@
-//! A node's clock: piecewise linear in true time, and exact to a billionth of a nanosecond. So each value has exactly
-//! one true instant, and nothing needs sampling.
+//! A node's clock: piecewise linear in true time, and exact to a billionth of a nanosecond. So each value has
+//! exactly one true instant, and nothing needs sampling.
 
 const BILLION: u64 = 1_000_000_000;
 
-/// True time is the store's own clock as long as nobody steps it; a node's clock runs at some rate against it.
+/// True time is the store's own clock as long as nobody steps it; a node's clock runs at some rate against
+/// it.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
     /// The true instant at which the present rate began.

@@ -1,9 +1,10 @@
 //! Every short history of two real engines, one store and one name.
 //!
-//! By default messages arrive in order, and wake-ups in time. A history may deviate from that a limited number of
-//! times: a message is held back, and arrives at any later point or never; a wake-up is late; an application stops or
-//! steps down. The search tries all such histories. It does not enter a state again that it has met with as many
-//! deviations left. An engine cannot be copied, so each branch replays its history from the start.
+//! By default messages arrive in order, and wake-ups in time. A history may deviate from that a limited
+//! number of times: a message is held back, and arrives at any later point or never; a wake-up is late; an
+//! application stops or steps down. The search tries all such histories. It does not enter a state again that
+//! it has met with as many deviations left. An engine cannot be copied, so each branch replays its history
+//! from the start.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -275,7 +276,8 @@ impl State {
         let mut steps = Vec::new();
         let due = (0..2).find(|&node| self.is_due(node) && !self.sides[node].overslept);
         steps.extend((0..self.held.len()).map(Step::Bring));
-        // The nodes are alike, so one of them has an application that acts, whenever nothing else is to be done.
+        // The nodes are alike, so one of them has an application that acts, whenever nothing else is to be
+        // done.
         if self.messages.is_empty() && due.is_none() {
             if self.commands > 0 && !self.sides[0].terms.is_empty() {
                 steps.push(Step::Stop(0));
@@ -357,9 +359,10 @@ impl State {
     }
 }
 
-/// Hashes what `Debug` writes, piece by piece, by FNV-1a: unoptimised, the standard hasher takes half of all the
-/// time. Fields without influence on the future are left out: the marks, the generator, since nothing is drawn at
-/// random here, and the measurements for flow control and polling, which one name on this store never needs.
+/// Hashes what `Debug` writes, piece by piece, by FNV-1a: unoptimised, the standard hasher takes half of all
+/// the time. Fields without influence on the future are left out: the marks, the generator, since nothing is
+/// drawn at random here, and the measurements for flow control and polling, which one name on this store
+/// never needs.
 struct Digest {
     hash: u64,
     skips: bool,
@@ -408,7 +411,8 @@ impl Search {
     }
 
     fn enter(&mut self, mut state: State) {
-        // A long run of prompt steps needs no recursion of its own: the last step of each state goes on in place.
+        // A long run of prompt steps needs no recursion of its own: the last step of each state goes on in
+        // place.
         let entered = self.path.len();
         loop {
             if let Some(fault) = state.fault.take() {

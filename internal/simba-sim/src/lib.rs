@@ -1,9 +1,9 @@
-//! The world simulator: many real engines, one store, clocks, a network and their faults, in one thread and from one
-//! seed.
+//! The world simulator: many real engines, one store, clocks, a network and their faults, in one thread and
+//! from one seed.
 //!
-//! A world has two acts. In the first act everything fails that the seed has chosen. In the second act the faults
-//! stop, though one node may stay broken, and the others must recover within bounds. The invariants in `invariant/`
-//! watch both acts. They keep their own accounts, and trust nothing that the engine says.
+//! A world has two acts. In the first act everything fails that the seed has chosen. In the second act the
+//! faults stop, though one node may stay broken, and the others must recover within bounds. The invariants in
+//! `invariant/` watch both acts. They keep their own accounts, and trust nothing that the engine says.
 //!
 //! `docs/contributing/simulator.md` is the user's manual.
 

@@ -1,7 +1,7 @@
 //! The second act: the faults have stopped, and everything must recover within bounds.
 //!
-//! * L3, L10, L11, L12: every healthy node has a live session, and every name that a healthy node contends for has a
-//!   leader.
+//! * L3, L10, L11, L12: every healthy node has a live session, and every name that a healthy node contends
+//!   for has a leader.
 //! * L4: the store records no lease for a session that its node does not know.
 //! * L7: from then on nobody loses anything, for ten lease times.
 //! * I52, I53: every partition has an owner, evenly. The schedule continues, and at least once leaves nothing
@@ -46,8 +46,8 @@ impl World {
         self.plan_at(quiet.max(cooled) + self.recovery_bound(), Event::Recovered);
     }
 
-    /// Lease, three renewals, jitter and spread, on the slowest clock; twice the lease more if a node stays broken
-    /// that renews without hearing of it.
+    /// Lease, three renewals, jitter and spread, on the slowest clock; twice the lease more if a node stays
+    /// broken that renews without hearing of it.
     fn recovery_bound(&self) -> u64 {
         let options = &self.options;
         let spread = (options.spread_us * 1_000).min(options.renew());

@@ -28,8 +28,8 @@ use crate::{
 pub enum Level {
     /// Everything.
     Full,
-    /// Only what a user sees go wrong: two valid terms, tokens, the latch, the resource. It shows what the safety
-    /// oracles catch without the recomputation.
+    /// Only what a user sees go wrong: two valid terms, tokens, the latch, the resource. It shows what the
+    /// safety oracles catch without the recomputation.
     Visible,
 }
 
@@ -82,8 +82,8 @@ impl Oracle {
         }
     }
 
-    /// Keeps the first violation; where an assumption is broken on purpose, what may follow from that is counted
-    /// instead.
+    /// Keeps the first violation; where an assumption is broken on purpose, what may follow from that is
+    /// counted instead.
     pub(crate) fn judge(&mut self, result: Result<(), Broken>) {
         let Err((rule, text)) = result else { return };
         // What the recomputation alone can tell is not for users to see.

@@ -83,7 +83,8 @@ reach! {
     GrantedTooLate,
     /// The claim of an instant was refused: another term had it.
     InstantTaken,
-    /// A claim was refused, because an operator had paused or resumed the schedule since the leader's last read.
+    /// A claim was refused, because an operator had paused or resumed the schedule since the leader's last
+    /// read.
     PauseMetAClaim,
     /// A run ended with its process, or with its term.
     RunCutShort,

@@ -63,8 +63,8 @@ pub(crate) fn guarded(plan: &Plan) -> Outcome {
     })
 }
 
-/// Runs the worlds of these seeds on so many threads. The result does not depend on the number of threads, but for
-/// where a run until some time ends. With a store, only its worlds are simulated.
+/// Runs the worlds of these seeds on so many threads. The result does not depend on the number of threads,
+/// but for where a run until some time ends. With a store, only its worlds are simulated.
 #[must_use]
 pub fn run(seeds: Seeds, store: Option<Kind>, level: Level, threads: usize, most_failures: usize) -> Run {
     let (first, last) = match seeds {

@@ -1,4 +1,5 @@
-//! The same violation in a smaller world: a shorter first act, fewer faults, nodes and names, and rounder values.
+//! The same violation in a smaller world: a shorter first act, fewer faults, nodes and names, and rounder
+//! values.
 
 use crate::{
     report::guarded,
@@ -6,8 +7,8 @@ use crate::{
     world::{Plan, Violation},
 };
 
-/// Makes a world smaller for as long as it breaks the same rule. `None` if it breaks none. Returns the world, what it
-/// breaks, and how many worlds were simulated.
+/// Makes a world smaller for as long as it breaks the same rule. `None` if it breaks none. Returns the world,
+/// what it breaks, and how many worlds were simulated.
 #[must_use]
 pub fn shrink(options: &Options) -> Option<(Options, Violation, u64)> {
     shrink_by(options, |options| guarded(&Plan::of(options.clone())).violation)

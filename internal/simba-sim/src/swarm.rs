@@ -1,5 +1,5 @@
-//! From a seed to the options of a world. Each seed enables a random part of what can fail, so rare combinations
-//! occur. A failure prints all options as one line.
+//! From a seed to the options of a world. Each seed enables a random part of what can fail, so rare
+//! combinations occur. A failure prints all options as one line.
 
 use std::time::Duration;
 
@@ -100,7 +100,8 @@ options! {
     lag_us,
     /// Whether holders write to the fenced resource.
     writes,
-    /// What stays broken in the second act: 0 nothing, 1 dead, 2 cut off, 3 hears nothing, 4 cannot send, 5 paused.
+    /// What stays broken in the second act: 0 nothing, 1 dead, 2 cut off, 3 hears nothing, 4 cannot send, 5
+    /// paused.
     broken,
     /// The time between two instants of the schedule that runs under the first name; 0 for no schedule.
     schedule_ms,
@@ -272,7 +273,8 @@ impl Options {
         Self { lock_us, names: 12, horizon_s: 20 * lock_us.div_ceil(5_000).min(30), partitions: 0, ..self }
     }
 
-    /// The same world on several servers. What happens to them takes the place of what happens to a store alone.
+    /// The same world on several servers. What happens to them takes the place of what happens to a store
+    /// alone.
     fn on_servers(self, rng: &mut Rng) -> Self {
         let alone = [
             Fault::Refuses,

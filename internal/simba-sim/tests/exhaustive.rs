@@ -1,5 +1,6 @@
-//! Every short history of two real engines, one store and one name: none is wrong. The mutants of `simba-core` and
-//! `simba-memory` show that the bounds are wide enough for mistakes that only a certain order of events reveals.
+//! Every short history of two real engines, one store and one name: none is wrong. The mutants of
+//! `simba-core` and `simba-memory` show that the bounds are wide enough for mistakes that only a certain
+//! order of events reveals.
 
 use simba_sim::{Bounds, explore};
 

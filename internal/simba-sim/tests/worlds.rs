@@ -1,5 +1,5 @@
-//! The simulator on itself, small: some worlds, the corpus, and the same world twice. `cargo xtask sim` runs thousands, and
-//! optimised.
+//! The simulator on itself, small: some worlds, the corpus, and the same world twice. `cargo xtask sim` runs
+//! thousands, and optimised.
 
 use std::path::Path;
 

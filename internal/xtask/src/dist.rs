@@ -7,7 +7,8 @@ use crate::{platforms::with_toolchain, steps::Report, suites};
 /// The oldest glibc on which the files for Linux run: that of RHEL 8 and Debian 10.
 const GLIBC: &str = "2.28";
 
-/// Builds the real files. The command and the Python module share one build, so each dependency is compiled once.
+/// Builds the real files. The command and the Python module share one build, so each dependency is compiled
+/// once.
 pub(crate) fn release(report: &mut Report) {
     let build = ["build", "--locked", "--profile=wheel", "--package=simba-cli", "--package=simba-python"];
     pack_and_check(report, "target/dist", &build, |command| {

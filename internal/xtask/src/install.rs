@@ -1,4 +1,5 @@
-//! Installs what the tests of a tier need, and lists the tests that cannot run, because a server is missing or the user is not root.
+//! Installs what the tests of a tier need, and lists the tests that cannot run, because a server is missing
+//! or the user is not root.
 
 use std::process::Command;
 

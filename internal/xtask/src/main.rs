@@ -184,7 +184,8 @@ fn main() -> ExitCode {
     report.close()
 }
 
-/// What every change needs, from cheap to dear. A step that fails does not keep the others from running. Returns the tests that ran.
+/// What every change needs, from cheap to dear. A step that fails does not keep the others from running.
+/// Returns the tests that ran.
 fn first(report: &mut Report, root: &Path) -> BTreeSet<String> {
     let mut done = BTreeSet::new();
     checks(report);
@@ -219,7 +220,8 @@ fn everything(report: &mut Report, root: &Path) {
     package::run(report, root);
 }
 
-/// The fenced writers for sqlx. To build sqlx takes half a minute of processor time, which is too much for every change.
+/// The fenced writers for sqlx. To build sqlx takes half a minute of processor time, which is too much for
+/// every change.
 fn sqlx(report: &mut Report) {
     let mut command = cargo(&["test", "--quiet", "-p", "simba-sqlx", "--all-features"]);
     suites::lint(&mut command);

@@ -1,5 +1,5 @@
-//! The published crates as users get them: packed, unpacked outside this checkout, and built into programs, with the newest versions of all
-//! libraries that their manifests allow.
+//! The published crates as users get them: packed, unpacked outside this checkout, and built into programs,
+//! with the newest versions of all libraries that their manifests allow.
 
 use std::{
     fs::{self, OpenOptions},
@@ -31,7 +31,8 @@ pub(crate) fn run(report: &mut Report, root: &Path) {
     let target = root.join("target/packed");
     let mut build = cargo(&["build", "--quiet", "--workspace"]);
     build.current_dir(place.path()).env("CARGO_TARGET_DIR", &target);
-    // Cargo applies this to crates in directories, which are ours alone. What a library deprecates, it will remove.
+    // Cargo applies this to crates in directories, which are ours alone. What a library deprecates, it will
+    // remove.
     build.env("RUSTFLAGS", "-D deprecated");
     report.run("their programs", build);
     for name in PROGRAMS {

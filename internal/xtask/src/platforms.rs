@@ -21,7 +21,8 @@ const RUST: &str = "1.96.0";
 /// The library's features that need no server.
 const WITHOUT_STORES: &str = "--features=memory,cron,macros,metrics,serde";
 
-/// A call of a program with a toolchain for `targets`: the installed one, or else conda-forge's, which has the sources of what it lacks.
+/// A call of a program with a toolchain for `targets`: the installed one, or else conda-forge's, which has
+/// the sources of what it lacks.
 pub(crate) fn with_toolchain(program: &str, targets: &[&str]) -> Result<Command, String> {
     let is_installed = |target: &&str| {
         let output = Command::new("rustc").args(["--print=target-libdir", "--target", target]).output();

@@ -1,7 +1,7 @@
 //! Stands between cargo and rustdoc, and lets one call check the documentation and run its examples.
 //!
-//! `cargo doc` would compile all dependencies once more, only to learn their types. For the examples cargo hands the built
-//! libraries to rustdoc, and these know the types too.
+//! `cargo doc` would compile all dependencies once more, only to learn their types. For the examples cargo
+//! hands the built libraries to rustdoc, and these know the types too.
 
 use std::{
     env,

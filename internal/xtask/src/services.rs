@@ -1,7 +1,7 @@
 //! `cargo xtask services`: servers of every store, for manual testing. Tests start their own.
 //!
-//! `up` starts a process that holds them and returns when they are ready; `down` ends that process. The servers end with
-//! it, however it ends, and nothing else is touched.
+//! `up` starts a process that holds them and returns when they are ready; `down` ends that process. The
+//! servers end with it, however it ends, and nothing else is touched.
 
 use std::{
     fs,
@@ -46,7 +46,8 @@ fn state() -> Option<Value> {
     serde_json::from_slice(&fs::read(STATE).ok()?).ok()
 }
 
-/// The process that holds the servers, if it runs: its own command line tells it from another one of that number.
+/// The process that holds the servers, if it runs: its own command line tells it from another one of that
+/// number.
 fn holder() -> Option<i64> {
     let pid = state()?["pid"].as_i64()?;
     let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;

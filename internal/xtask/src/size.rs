@@ -1,6 +1,7 @@
 //! `cargo xtask size`: lines of product code per crate, without tests, comments and blank lines.
 //!
-//! It reads lines and not syntax, and relies on the indentation of rustfmt to find the end of a test-only item.
+//! It reads lines and not syntax, and relies on the indentation of rustfmt to find the end of a test-only
+//! item.
 
 use std::{
     collections::BTreeMap,

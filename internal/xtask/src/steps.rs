@@ -26,7 +26,8 @@ pub(crate) fn cargo(args: &[&str]) -> Command {
 /// A call of cargo, or of a script that calls it.
 pub(crate) fn builder(program: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = Command::new(program);
-    // Cargo has set these for this program. Build scripts watch them, and would rebuild what a plain call of cargo has built.
+    // Cargo has set these for this program. Build scripts watch them, and would rebuild what a plain call of
+    // cargo has built.
     for (name, _) in std::env::vars_os() {
         if name
             .to_str()
@@ -61,7 +62,8 @@ pub(crate) struct Counted {
 }
 
 impl Counted {
-    /// Takes a line in, if it is a runner's closing line: `test result: ok. 3 passed; 0 failed; 0 ignored; ..`.
+    /// Takes a line in, if it is a runner's closing line:
+    /// `test result: ok. 3 passed; 0 failed; 0 ignored; ..`.
     pub(crate) fn take(&mut self, line: &str) {
         let Some(rest) = line.trim_start().strip_prefix("test result: ") else { return };
         let number = |word: &str| {

@@ -25,8 +25,8 @@ pub(crate) struct Program {
 }
 
 impl Program {
-    /// The program as a command that runs where cargo would run it, and ends in time: one that hangs must not keep the
-    /// others from running.
+    /// The program as a command that runs where cargo would run it, and ends in time: one that hangs must not
+    /// keep the others from running.
     pub(crate) fn command(&self, niceness: u8) -> Command {
         let mut command = Command::new("nice");
         command
@@ -46,8 +46,8 @@ impl Program {
         format!("{} {test}", self.name())
     }
 
-    /// Whether a test needs what this word names. Modules have the names of stores, so a unit test that starts a server says `on_`
-    /// before the word.
+    /// Whether a test needs what this word names. Modules have the names of stores, so a unit test that
+    /// starts a server says `on_` before the word.
     pub(crate) fn needs(&self, test: &str, word: &str) -> bool {
         if matches!(self.target.as_str(), "lib" | "bin" | "proc-macro") {
             test.contains(&format!("on_{word}"))

@@ -1,4 +1,5 @@
-//! Runs the tests of a tier, at most one per core in real time: leases expire, so a test that waits for a core fails without a bug.
+//! Runs the tests of a tier, at most one per core in real time: leases expire, so a test that waits for a
+//! core fails without a bug.
 
 use std::{
     collections::BTreeSet,
@@ -36,7 +37,8 @@ enum Lane {
     Alone,
     /// It has too few tests to keep all cores busy, so it runs them one by one, beside other such programs.
     Shared,
-    /// It runs in virtual time, where no stall matters. So it gets the lowest priority, and uses the time in which the others wait.
+    /// It runs in virtual time, where no stall matters. So it gets the lowest priority, and uses the time in
+    /// which the others wait.
     Background,
 }
 

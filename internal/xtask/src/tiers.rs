@@ -1,4 +1,5 @@
-//! Which tests each command builds and runs. A test is selected by the words in its path, which begins with its program's name.
+//! Which tests each command builds and runs. A test is selected by the words in its path, which begins with
+//! its program's name.
 
 use std::process::Command;
 
@@ -52,7 +53,8 @@ pub(crate) const THOROUGH: &str = "thorough";
 /// The arguments of `cargo test` that build every store.
 pub(crate) const FULL_BUILD: &[&str] = &["--workspace", "--all-features", "--exclude=simba-sqlx"];
 
-/// The arguments that build the first tier: no store but memory, SQLite, Redis and PostgreSQL, and only the programs that it runs.
+/// The arguments that build the first tier: no store but memory, SQLite, Redis and PostgreSQL, and only the
+/// programs that it runs.
 const FIRST_BUILD: &str = "--workspace --no-default-features
     --features=simba-cli/sqlite,simba-cli/redis,simba-cli/postgres,simba-lease/macros,simba-lease/metrics
     --exclude=simba-etcd --exclude=simba-zookeeper --exclude=simba-kubernetes --exclude=simba-bucket --exclude=simba-sqlx

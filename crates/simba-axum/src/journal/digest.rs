@@ -1,5 +1,5 @@
-//! The latest events for people. Similar events of one node become one entry, and lost terms have a list of their own, so that no
-//! amount of lock traffic displaces them.
+//! The latest events for people. Similar events of one node become one entry, and lost terms have a list of
+//! their own, so that no amount of lock traffic displaces them.
 
 use std::{
     cmp::Reverse,
@@ -57,7 +57,8 @@ impl Merged {
     }
 }
 
-/// The first of these names, and the number of the others. Numbered names, such as those of partitions, come last.
+/// The first of these names, and the number of the others. Numbered names, such as those of partitions, come
+/// last.
 pub(crate) fn listed<'a>(names: impl Iterator<Item = &'a str>, unnamed: usize) -> String {
     let mut names: Vec<&str> = names.collect();
     names.sort_by_key(|name| name.ends_with(|c: char| c.is_ascii_digit()));

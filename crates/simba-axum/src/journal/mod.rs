@@ -97,8 +97,8 @@ impl Journal {
         with(&mut self.entries().terms)
     }
 
-    /// The number of the event after the one with this id. An id of another process says nothing about the events of this one, so the
-    /// reader gets all of them.
+    /// The number of the event after the one with this id. An id of another process says nothing about the
+    /// events of this one, so the reader gets all of them.
     pub(crate) fn after(&self, id: &str) -> u64 {
         let number = id.rsplit_once('-').filter(|(process, _)| *process == self.process);
         number

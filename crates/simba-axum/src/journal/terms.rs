@@ -1,6 +1,7 @@
 //! The latest terms of each election, for its timeline.
 //!
-//! The store does not say whether a lease is an election or a lock. The caller of [`Terms::observe`] decides that.
+//! The store does not say whether a lease is an election or a lock. The caller of [`Terms::observe`] decides
+//! that.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -34,7 +34,8 @@ pub struct Fleet {
     scan: Arc<Scan>,
     /// Problems that need an operator's attention.
     pub troubles: Vec<Trouble>,
-    /// The first 2,000 held leases, elections first. They include permits and keyed locks, but no partitions or internal leases.
+    /// The first 2,000 held leases, elections first. They include permits and keyed locks, but no partitions
+    /// or internal leases.
     pub leases: Vec<LeaseRecord>,
     /// How many such leases are held.
     pub held: usize,

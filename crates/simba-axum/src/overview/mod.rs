@@ -55,8 +55,8 @@ impl Observer {
         Self { store: Store::new(inspector.clone(), Arc::clone(&journal), None), journal }
     }
 
-    /// Scans the store, waits at most `patience`, and returns the latest known state. A stale result has a [failure](Overview::failure) or
-    /// is [late](Overview::is_late).
+    /// Scans the store, waits at most `patience`, and returns the latest known state. A stale result has a
+    /// [failure](Overview::failure) or is [late](Overview::is_late).
     ///
     /// A scan reads every lease, so its result is cached for a second, or longer if the store is slow.
     ///
@@ -75,7 +75,8 @@ pub struct Overview {
     pub fleet: Option<Fleet>,
     /// Why the last scan failed.
     pub failure: Option<Arc<str>>,
-    /// Why the last terms ended, the latest first. Here and in `events`, similar events of one node are one entry that lists their leases.
+    /// Why the last terms ended, the latest first. Here and in `events`, similar events of one node are one
+    /// entry that lists their leases.
     pub ends: Vec<Arc<Entry>>,
     /// What else has happened, the latest first.
     pub events: Vec<Arc<Entry>>,
@@ -108,7 +109,8 @@ impl Overview {
     }
 }
 
-/// Whether this is a control or bidirectional formatting character, which could hide or reorder text or control a terminal.
+/// Whether this is a control or bidirectional formatting character, which could hide or reorder text or
+/// control a terminal.
 #[must_use]
 pub fn is_hidden(c: char) -> bool {
     c.is_control() || matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')

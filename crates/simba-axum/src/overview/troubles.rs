@@ -14,7 +14,8 @@ use crate::{
     view::{outcome_in_words, pattern, sessions},
 };
 
-/// How long a lost lease without a new owner is a problem. Nobody takes over the lease of a command that runs once.
+/// How long a lost lease without a new owner is a problem. Nobody takes over the lease of a command that runs
+/// once.
 const MISSED: Duration = Duration::from_secs(3_600);
 
 /// A problem that needs an operator.
@@ -98,7 +99,8 @@ fn expiring(LeaseRecord { name, token, held }: &LeaseRecord) -> Option<Trouble> 
     Some(Trouble { name: name.to_string(), text, subject: Subject::Lease })
 }
 
-/// Nodes with a process whose renewal is overdue. A healthy process renews when a third of the time has passed.
+/// Nodes with a process whose renewal is overdue. A healthy process renews when a third of the time has
+/// passed.
 fn silent_nodes(scan: &Scan) -> impl Iterator<Item = Trouble> {
     let is_silent = |held: &HeldRecord| held.renewed_ago > held.remaining.max(Duration::from_millis(500));
     let mut silent: Vec<_> =
@@ -113,7 +115,8 @@ fn silent_nodes(scan: &Scan) -> impl Iterator<Item = Trouble> {
     })
 }
 
-/// Leases that nobody has acquired since their owner was lost. Jobs and partitions have problems of their own.
+/// Leases that nobody has acquired since their owner was lost. Jobs and partitions have problems of their
+/// own.
 fn orphans(scan: &Scan, digest: &Digest) -> Vec<Trouble> {
     let mut named: BTreeSet<&str> = scan.jobs.iter().map(|job| job.name.as_str()).collect();
     let mut all = Vec::new();

@@ -116,7 +116,8 @@ impl Write for Escaping<'_> {
 mod tests {
     use super::*;
 
-    /// What could end a text, a value, an element or a comment, or begin a reference; and letters of several lengths.
+    /// What could end a text, a value, an element or a comment, or begin a reference; and letters of several
+    /// lengths.
     const PARTS: &[&str] = &[
         "<",
         ">",

@@ -19,7 +19,8 @@ const MOST_NAMES: usize = 200;
 /// Further problems are folded, so that they do not push the jobs off the screen.
 const OPEN_TROUBLES: usize = 5;
 
-/// What a request asks for. The query selects it, so that links stay relative and no route collides with those of the application.
+/// What a request asks for. The query selects it, so that links stay relative and no route collides with
+/// those of the application.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum View<'a> {
     Overview,

@@ -1,5 +1,5 @@
-//! The page. The server renders all of it, so that it needs no script. The script asks for it again every two seconds and changes what
-//! differs, and says how old it is.
+//! The page. The server renders all of it, so that it needs no script. The script asks for it again every two
+//! seconds and changes what differs, and says how old it is.
 
 mod events;
 mod fleet;
@@ -77,7 +77,8 @@ pub(crate) async fn page(
     (headers, filled(FRAME, &parts)).into_response()
 }
 
-/// What stands before the name of a route in a relative link on the page at this path: nothing at `/`, and `simba/` at `/ops/simba`.
+/// What stands before the name of a route in a relative link on the page at this path: nothing at `/`, and
+/// `simba/` at `/ops/simba`.
 fn directory(path: &str) -> String {
     match path.rsplit('/').next() {
         None | Some("") => String::new(),

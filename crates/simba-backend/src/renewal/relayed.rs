@@ -1,29 +1,32 @@
 //! What the reply to a keep-alive proves, if followers report the sessions to the leader.
 //!
-//! The leader renews sessions, but a client talks to a follower. The follower notes that it has heard the client. It
-//! reports that when the leader asks, each half tick. So a reply to a ping, a read or even a write does not prove
-//! that the leader has heard of that request. If the follower loses its connection just then, the leader counts from
-//! an earlier request. Therefore a reply renews the session as of an earlier request, by this rule:
+//! The leader renews sessions, but a client talks to a follower. The follower notes that it has heard the
+//! client. It reports that when the leader asks, each half tick. So a reply to a ping, a read or even a write
+//! does not prove that the leader has heard of that request. If the follower loses its connection just then,
+//! the leader counts from an earlier request. Therefore a reply renews the session as of an earlier request,
+//! by this rule:
 //!
-//! Let `j`, `m` and `k` be writes of the session. Each is sent after the reply to the one before, and `m` at least
-//! one tick after the reply to `j`. When the reply to `k` arrives, the leader has renewed the session at the instant
-//! of `j` or later.
+//! Let `j`, `m` and `k` be writes of the session. Each is sent after the reply to the one before, and `m` at
+//! least one tick after the reply to `j`. When the reply to `k` arrives, the leader has renewed the session
+//! at the instant of `j` or later.
 //!
-//! * Between `j` and `m` the leader has asked the follower, because it asks each half tick. The question uses the
-//!   same connection as the replies to `j` and `m`, so the follower got it before the reply to `m`. Before it reads
-//!   on, it reports what it has heard until then, including `j`.
-//! * The follower passed on `k` after that, on the same connection as the report. So the leader had the report before
-//!   `k`, and had renewed the session for a whole timeout. That it executed `k` proves that the session was alive.
-//! * If the client has reconnected since, the leader itself renewed the session then, which is later than `j`.
+//! * Between `j` and `m` the leader has asked the follower, because it asks each half tick. The question uses
+//!   the same connection as the replies to `j` and `m`, so the follower got it before the reply to `m`.
+//!   Before it reads on, it reports what it has heard until then, including `j`.
+//! * The follower passed on `k` after that, on the same connection as the report. So the leader had the
+//!   report before `k`, and had renewed the session for a whole timeout. That it executed `k` proves that the
+//!   session was alive.
+//! * If the client has reconnected since, the leader itself renewed the session then, which is later than
+//!   `j`.
 //! * A deposed leader cannot execute `k`. A new one gives each session a whole timeout when it takes office.
 //!
 //! The leader itself opens a session, so an open counts from its own request.
 //!
-//! The writes `j` and `m` are beats, sent one tick apart between the keep-alives, and `k` is the keep-alive. So the
-//! lag is one to two ticks. The client requests two ticks more than it promises.
+//! The writes `j` and `m` are beats, sent one tick apart between the keep-alives, and `k` is the keep-alive.
+//! So the lag is one to two ticks. The client requests two ticks more than it promises.
 //!
-//! All this holds for one session. A server may give a returning client another session, and still execute its
-//! writes. So after each new connection the client must check its session before a reply counts.
+//! All this holds for one session. A server may give a returning client another session, and still execute
+//! its writes. So after each new connection the client must check its session before a reply counts.
 
 use alloc::collections::VecDeque;
 use core::time::Duration;
@@ -112,12 +115,13 @@ impl Renewals {
         self.doubtful = false;
     }
 
-    /// How long the session lives after a keep-alive that is sent at `sent`, if the reply arrives. Call it when you
-    /// send the keep-alive: a few beats later the necessary ones are forgotten.
+    /// How long the session lives after a keep-alive that is sent at `sent`, if the reply arrives. Call it
+    /// when you send the keep-alive: a few beats later the necessary ones are forgotten.
     #[must_use]
     pub fn promise(&self, sent: Duration) -> Duration {
         let lag = sent.saturating_sub(self.proved(sent));
-        // This node's clock measured the lag. If it is slow by a tenth, a ninth more has passed on the leader.
+        // This node's clock measured the lag. If it is slow by a tenth, a ninth more has passed on the
+        // leader.
         self.timeout.saturating_sub(lag + lag / 8)
     }
 

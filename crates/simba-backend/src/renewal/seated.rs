@@ -1,15 +1,16 @@
 //! What the reply to a keep-alive proves, if a leader replies without asking the others.
 //!
-//! A leader that has lost contact with the others, or whose disk hangs, goes on replying. Meanwhile the others have
-//! elected a new one, and the session expires there. So a keep-alive counts only together with a transaction. The
-//! client sends it after the reply, to the same member, and it must commit in the same term of Raft. That proves that
-//! there was no other leader at the renewal, and every later leader starts with whole sessions.
+//! A leader that has lost contact with the others, or whose disk hangs, goes on replying. Meanwhile the
+//! others have elected a new one, and the session expires there. So a keep-alive counts only together with a
+//! transaction. The client sends it after the reply, to the same member, and it must commit in the same term
+//! of Raft. That proves that there was no other leader at the renewal, and every later leader starts with
+//! whole sessions.
 //!
-//! Only the transaction can prove that a session is over, never the keep-alive itself: a member that does not know
-//! the session may be behind.
+//! Only the transaction can prove that a session is over, never the keep-alive itself: a member that does not
+//! know the session may be behind.
 //!
-//! A reply counts only for its own request. A stream that is kept from one call to the next may still hold a reply to
-//! an earlier call. So each keep-alive has its own stream.
+//! A reply counts only for its own request. A stream that is kept from one call to the next may still hold a
+//! reply to an earlier call. So each keep-alive has its own stream.
 
 use core::time::Duration;
 
@@ -55,8 +56,8 @@ impl Answer {
         self.by
     }
 
-    /// Combines the reply with a transaction that `committed` there. `lives` says whether the transaction found the
-    /// session.
+    /// Combines the reply with a transaction that `committed` there. `lives` says whether the transaction
+    /// found the session.
     #[must_use]
     pub fn and(&self, committed: Option<Seat>, lives: bool) -> Proof {
         if self.by.is_none() || self.by != committed {

@@ -12,20 +12,22 @@ const OUTPUT: &str = "Output";
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Store and lease")]
 pub(crate) struct Global {
-    /// Store URL: sqlite:PATH, postgres://.., mysql://.., redis://.., etcd://.., zk://.., k8s:NAMESPACE or s3://.. (if it contains a password,
-    /// use the environment variable SIMBA_URL instead).
+    /// Store URL: sqlite:PATH, postgres://.., mysql://.., redis://.., etcd://.., zk://.., k8s:NAMESPACE or
+    /// s3://.. (if it contains a password, use the environment variable SIMBA_URL instead).
     #[arg(long, global = true, value_name = "URL")]
     pub(crate) url: Option<String>,
     /// Read the store URL from the first line of this file. [env: SIMBA_URL_FILE]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) url_file: Option<String>,
-    /// Shell command that prints the store's password. It runs again before and after the password expires. [env: SIMBA_PASSWORD_COMMAND]
+    /// Shell command that prints the store's password. It runs again before and after the password expires.
+    /// [env: SIMBA_PASSWORD_COMMAND]
     #[arg(long, global = true, value_name = "COMMAND")]
     pub(crate) password_command: Option<String>,
     /// Read only this configuration file. [env: SIMBA_CONFIG]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Namespace for lease names, to isolate applications that share a store. Not the Kubernetes namespace, which is in the URL.
+    /// Namespace for lease names, to isolate applications that share a store. Not the Kubernetes namespace,
+    /// which is in the URL.
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) namespace: Option<String>,
     /// Fail unless the store has this ID, as printed by `simba status`. [env: SIMBA_STORE_ID]
@@ -34,7 +36,8 @@ pub(crate) struct Global {
     /// Label that identifies this node in listings. [default: the host name]
     #[arg(long, global = true, value_name = "LABEL")]
     pub(crate) node: Option<String>,
-    /// Lease duration (TTL): how long a lease lasts unless it is renewed. [env: SIMBA_SESSION__LEASE_DURATION] [default: 15s]
+    /// Lease duration (TTL): how long a lease lasts unless it is renewed. [env:
+    /// SIMBA_SESSION__LEASE_DURATION] [default: 15s]
     #[arg(long, global = true, value_name = "DURATION")]
     pub(crate) lease: Option<String>,
     /// Renew interval: the time between lease renewals (heartbeats). [default: a third of the lease duration]

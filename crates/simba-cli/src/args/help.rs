@@ -88,8 +88,8 @@ fn section<'a>(examples: impl Iterator<Item = &'a str>) -> String {
     examples.fold("Examples:".to_owned(), |text, line| text + "\n  " + line)
 }
 
-/// Lists the commands under their headings. The parser knows only one heading for commands, so it lays out a single list, which is split
-/// here.
+/// Lists the commands under their headings. The parser knows only one heading for commands, so it lays out a
+/// single list, which is split here.
 pub(crate) fn by_task(cli: Command) -> Command {
     let mut list = Command::new("simba").disable_help_subcommand(true).max_term_width(100);
     list = list.subcommands(cli.get_subcommands().cloned()).help_template("{subcommands}");

@@ -19,8 +19,8 @@ use crate::{address::Address, duration, exit::BUSY};
 
 /// Leader election, distributed locks and run-once cron on the database that you already have.
 ///
-/// All hosts connect to the same store. The host that acquires a lease runs the command and gets a fencing token. If the lease cannot be
-/// renewed, simba terminates the command before another host can acquire it.
+/// All hosts connect to the same store. The host that acquires a lease runs the command and gets a fencing
+/// token. If the lease cannot be renewed, simba terminates the command before another host can acquire it.
 #[derive(Debug, Parser)]
 #[command(name = "simba", version, max_term_width = 100, disable_help_subcommand = true)]
 pub(crate) struct Cli {
@@ -35,41 +35,44 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Run a command once under a distributed lock.
     ///
-    /// Acquires the lease NAME, renews it while the command runs, and releases it afterwards. If the lease is lost, simba terminates the
-    /// command before another process can acquire it.
+    /// Acquires the lease NAME, renews it while the command runs, and releases it afterwards. If the lease is
+    /// lost, simba terminates the command before another process can acquire it.
     ///
-    /// Exits with the command's exit code, with 75 if another process holds the lease, or with 79 if the lease was lost.
+    /// Exits with the command's exit code, with 75 if another process holds the lease, or with 79 if the
+    /// lease was lost.
     Run(RunArgs),
     /// Run a service on one host at a time (leader election).
     ///
-    /// Start this on every host. The leader runs the command, and the others stand by. If the leader loses its lease, it terminates the
-    /// command and becomes a standby.
+    /// Start this on every host. The leader runs the command, and the others stand by. If the leader loses
+    /// its lease, it terminates the command and becomes a standby.
     Lead(LeadArgs),
     /// Run a command on a schedule, once across all hosts.
     ///
-    /// Start this on every host. The leader records each run in the store before starting it, so a run is not repeated after a failover
-    /// unless you pass --at-least-once. A failed run does not stop the schedule. After three consecutive failures, the leader steps down so
-    /// that another host can take over.
+    /// Start this on every host. The leader records each run in the store before starting it, so a run is not
+    /// repeated after a failover unless you pass --at-least-once. A failed run does not stop the schedule.
+    /// After three consecutive failures, the leader steps down so that another host can take over.
     #[command(override_usage = "simba every [OPTIONS] <NAME> <--every|--cron|--after> [-- <COMMAND>...]")]
     Every(Box<EveryArgs>),
     /// Run all jobs of a file, each once across all hosts.
     ///
-    /// Start this on every host. Each [jobs.NAME] table of the TOML file is a schedule, as for `simba every NAME`, and all share one
-    /// session. HUP reloads the file; an invalid file changes nothing. On TERM, idle jobs move to other hosts at once, and running jobs
-    /// may finish within --grace.
+    /// Start this on every host. Each [jobs.NAME] table of the TOML file is a schedule, as for
+    /// `simba every NAME`, and all share one session. HUP reloads the file; an invalid file changes nothing.
+    /// On TERM, idle jobs move to other hosts at once, and running jobs may finish within --grace.
     Cron(CronArgs),
     /// List schedules with their last and next runs.
     Jobs(JobsArgs),
     /// Run a scheduled job now, on its leader.
     ///
-    /// A manual run never overlaps a scheduled run. If the leader does not start it within --timeout, the request is cancelled and the exit
-    /// code is 75. With --wait, exits with the command's exit code, or with 79 if the run was interrupted.
+    /// A manual run never overlaps a scheduled run. If the leader does not start it within --timeout, the
+    /// request is cancelled and the exit code is 75. With --wait, exits with the command's exit code, or with
+    /// 79 if the run was interrupted.
     Trigger(TriggerArgs),
     /// List the last 20 runs of a schedule, newest first.
     History(ScheduleArgs),
     /// Pause a schedule on all hosts.
     ///
-    /// Once this command returns, no host claims another scheduled run. A run in progress continues, and `simba trigger` still works.
+    /// Once this command returns, no host claims another scheduled run. A run in progress continues, and
+    /// `simba trigger` still works.
     Pause(PauseArgs),
     /// Resume a paused schedule.
     ///
@@ -77,31 +80,33 @@ pub(crate) enum Command {
     Resume(ScheduleArgs),
     /// Remove an obsolete schedule or partition group.
     ///
-    /// Removes it from listings and the web UI, and deletes its run history and any pause. Its fencing token is kept. Exits with 75 if a
-    /// host still leads it.
+    /// Removes it from listings and the web UI, and deletes its run history and any pause. Its fencing token
+    /// is kept. Exits with 75 if a host still leads it.
     Retire(ScheduleArgs),
     /// Check the health of the simba processes on this host.
     ///
-    /// Exits with 0 if they are running and can reach the store, and with 1 otherwise. Use it as a container health check.
+    /// Exits with 0 if they are running and can reach the store, and with 1 otherwise. Use it as a container
+    /// health check.
     ///
-    /// Checks this user's processes (as root, all users') that use the same store: `run`, `lead`, `every`, `cron`, `join`, and drainable programs
-    /// that use the library. Standbys and processes on a drained host count as healthy.
+    /// Checks this user's processes (as root, all users') that use the same store: `run`, `lead`, `every`,
+    /// `cron`, `join`, and drainable programs that use the library. Standbys and processes on a drained host
+    /// count as healthy.
     Health(HealthArgs),
     /// Spread partitions across hosts and run a command for each.
     ///
-    /// Partitions are balanced evenly across the live members of the group. When a partition moves, its old owner sends TERM to the
-    /// command, and the new owner starts only after all of that command's processes have exited. A command that exits on its own is
-    /// restarted after one renew interval.
+    /// Partitions are balanced evenly across the live members of the group. When a partition moves, its old
+    /// owner sends TERM to the command, and the new owner starts only after all of that command's processes
+    /// have exited. A command that exits on its own is restarted after one renew interval.
     Join(JoinArgs),
     /// Check that the lease is still held.
     ///
-    /// Exits with 0 if the lease is still valid, and with 79 otherwise. Call it before each step that a stale owner must not start. It
-    /// queries the local simba process, not the store.
+    /// Exits with 0 if the lease is still valid, and with 79 otherwise. Call it before each step that a stale
+    /// owner must not start. It queries the local simba process, not the store.
     Check(CheckArgs),
     /// Report that the command is making progress.
     ///
-    /// Resets the timer of --progress-timeout; call it after each unit of work. Exits with 0 if the lease is still valid, and with 79
-    /// otherwise. It does not contact the store.
+    /// Resets the timer of --progress-timeout; call it after each unit of work. Exits with 0 if the lease is
+    /// still valid, and with 79 otherwise. It does not contact the store.
     Progress,
     /// List leases, keyed locks and semaphores.
     Status(StatusArgs),
@@ -111,19 +116,21 @@ pub(crate) enum Command {
     Groups(GroupsArgs),
     /// Change the size of a partition group or a semaphore.
     ///
-    /// Group members started with the old partition count release their partitions within one renew interval, then wait. Members with the
-    /// new count start once all old partitions are released. Resizing changes which partition a key maps to.
+    /// Group members started with the old partition count release their partitions within one renew interval,
+    /// then wait. Members with the new count start once all old partitions are released. Resizing changes
+    /// which partition a key maps to.
     Resize(ResizeArgs),
     /// List the nodes that hold leases or stand by.
     Nodes,
     /// Show a live view of leaders, nodes, groups and jobs.
     ///
-    /// Press Tab to select the next pane, the arrow or Page keys to scroll, and q to quit. The view is read-only. If standard output is not
-    /// a terminal, it prints the current state once and exits.
+    /// Press Tab to select the next pane, the arrow or Page keys to scroll, and q to quit. The view is
+    /// read-only. If standard output is not a terminal, it prints the current state once and exits.
     Top,
     /// Serve the web UI, JSON API and metrics for the whole store.
     ///
-    /// For the health and leader checks of a single node, pass --listen to `lead`, `every`, `cron` or `join` instead.
+    /// For the health and leader checks of a single node, pass --listen to `lead`, `every`, `cron` or `join`
+    /// instead.
     Serve(ServeArgs),
     /// Show who holds a lease or a semaphore.
     ///
@@ -131,31 +138,33 @@ pub(crate) enum Command {
     Who(WhoArgs),
     /// Wait until a lease is free or held.
     ///
-    /// Exits with 124 on timeout. This does not acquire the lease, so another process may do so before you act. To hold the lease while you
-    /// work, use `simba run`.
+    /// Exits with 124 on timeout. This does not acquire the lease, so another process may do so before you
+    /// act. To hold the lease while you work, use `simba run`.
     Wait(WaitArgs),
     /// Make the leader on this host hand over its lease.
     ///
-    /// Waits until the leader's command has exited and the lease is released. A scheduled run in progress may finish first.
+    /// Waits until the leader's command has exited and the lease is released. A scheduled run in progress may
+    /// finish first.
     ///
-    /// Exits with 1 if no process on this host is the leader, and with 75 if the handover times out or the leader is unreachable. A
-    /// handover that has started continues after a timeout.
+    /// Exits with 1 if no process on this host is the leader, and with 75 if the handover times out or the
+    /// leader is unreachable. A handover that has started continues after a timeout.
     StepDown(StepDownArgs),
     /// Temporarily move all work off this host.
     ///
-    /// This user's processes (as root, all users') hand over their leases and acquire no new ones until the drain expires or you pass
-    /// --end. Group members leave and rejoin afterwards. Services started during the drain stand by, and `simba run` exits with 75 unless
-    /// it has --wait.
+    /// This user's processes (as root, all users') hand over their leases and acquire no new ones until the
+    /// drain expires or you pass --end. Group members leave and rejoin afterwards. Services started during
+    /// the drain stand by, and `simba run` exits with 75 unless it has --wait.
     ///
-    /// Waits up to --timeout for commands under `every`, `cron` and `run` to finish. If any are still running then, or the store still shows leases
-    /// held by this host, lists them and exits with 75.
+    /// Waits up to --timeout for commands under `every`, `cron` and `run` to finish. If any are still running
+    /// then, or the store still shows leases held by this host, lists them and exits with 75.
     Drain(DrainArgs),
     /// Forcibly release a lease that another node holds.
     ///
-    /// The lease is released only if --token matches its current fencing token, so a newer owner is never affected. Get the token with
-    /// `simba who NAME --field token`. The store then raises the token.
+    /// The lease is released only if --token matches its current fencing token, so a newer owner is never
+    /// affected. Get the token with `simba who NAME --field token`. The store then raises the token.
     ///
-    /// The old owner keeps running until its next renewal. Until then, only resources that check the fencing token reject its writes.
+    /// The old owner keeps running until its next renewal. Until then, only resources that check the fencing
+    /// token reject its writes.
     ForceRelease(ForceReleaseArgs),
     /// Raise fencing tokens, or delete those of unused names.
     #[command(subcommand)]
@@ -176,11 +185,13 @@ pub(crate) enum Command {
     Doctor(DoctorArgs),
     /// Test that a resource rejects stale fencing tokens.
     ///
-    /// ADAPTER is a program that you write to access the resource. "ADAPTER write TOKEN VALUE" must exit with 0 if the resource accepted
-    /// the write, and with 10 if it rejected it. "ADAPTER read" must print the current value. Each rule is tested on a separate resource,
-    /// named in the environment variable SIMBA_FENCE_RESOURCE.
+    /// ADAPTER is a program that you write to access the resource. "ADAPTER write TOKEN VALUE" must exit with
+    /// 0 if the resource accepted the write, and with 10 if it rejected it. "ADAPTER read" must print the
+    /// current value. Each rule is tested on a separate resource, named in the environment variable
+    /// SIMBA_FENCE_RESOURCE.
     ///
-    /// The test runs the adapter about 5,000 times, up to eight in parallel. Exits with 1 if the resource violates a rule.
+    /// The test runs the adapter about 5,000 times, up to eight in parallel. Exits with 1 if the resource
+    /// violates a rule.
     FenceTest(FenceTestArgs),
     /// Print a shell completion script.
     Completions {
@@ -195,7 +206,8 @@ pub(crate) enum Command {
     },
     /// Demonstrate a failover and a fenced write.
     ///
-    /// Starts three nodes and pauses the leader. Another node takes over, and the old leader's late write is rejected.
+    /// Starts three nodes and pauses the leader. Another node takes over, and the old leader's late write is
+    /// rejected.
     Demo(DemoArgs),
     /// A node of the demo and of the tests.
     #[command(name = "__node", hide = true)]
@@ -212,7 +224,8 @@ pub(crate) enum Command {
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Command")]
 pub(crate) struct CommandArgs {
-    /// Grace period between the stop signal and KILL when the lease is lost. [default: a fifth of the lease duration, at most 10s]
+    /// Grace period between the stop signal and KILL when the lease is lost. [default: a fifth of the lease
+    /// duration, at most 10s]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) kill_after: Option<Duration>,
     /// Signal to send to stop the command.
@@ -230,7 +243,8 @@ pub(crate) struct CommandArgs {
     /// Run STRING with /bin/sh -c instead of running COMMAND.
     #[arg(short = 'c', value_name = "STRING", conflicts_with = "command")]
     pub(crate) shell: Option<String>,
-    /// Pass the store URL to the command in SIMBA_URL. It is withheld by default because it may contain a password.
+    /// Pass the store URL to the command in SIMBA_URL. It is withheld by default because it may contain a
+    /// password.
     #[arg(long)]
     pub(crate) keep_url: bool,
     /// Pass standard input to the command even if it is not a terminal.
@@ -256,9 +270,9 @@ pub(crate) enum OnLoss {
     /// Terminate the command before another process can acquire the lease.
     #[default]
     Kill,
-    /// Unsafe: send USR1 and let the command keep running alongside the next owner. The signal is sent --kill-after before the lease
-    /// expires, or immediately if the lease is lost in another way. `simba check` then exits with 79, and simba exits with the command's
-    /// exit code.
+    /// Unsafe: send USR1 and let the command keep running alongside the next owner. The signal is sent
+    /// --kill-after before the lease expires, or immediately if the lease is lost in another way.
+    /// `simba check` then exits with 79, and simba exits with the command's exit code.
     Notify,
 }
 
@@ -269,23 +283,28 @@ pub(crate) struct RunArgs {
     pub(crate) name: LeaseName,
     #[command(flatten)]
     pub(crate) key: crate::key::KeyArg,
-    /// If the lease is busy or the store is unavailable, wait up to DURATION, or indefinitely if none is given.
+    /// If the lease is busy or the store is unavailable, wait up to DURATION, or indefinitely if none is
+    /// given.
     #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "forever", value_parser = parse_wait)]
     pub(crate) wait: Option<Wait>,
-    /// Allow up to COUNT commands to run concurrently. NAME is then a semaphore, separate from any lease with the same name.
+    /// Allow up to COUNT commands to run concurrently. NAME is then a semaphore, separate from any lease with
+    /// the same name.
     ///
-    /// The command gets its slot number in SIMBA_SLOT. All hosts must use the same COUNT; change it with `simba resize`.
+    /// The command gets its slot number in SIMBA_SLOT. All hosts must use the same COUNT; change it with
+    /// `simba resize`.
     #[arg(long, value_name = "COUNT", value_parser = slots(), conflicts_with_all = ["key", "advertise"])]
     pub(crate) slots: Option<u32>,
     /// Hold the lease at least this long, even if the command exits sooner.
     ///
-    /// Use this when cron starts the same short job on several hosts. Otherwise, with clock skew, one host can finish before another
-    /// starts, and the job runs twice. A signal cuts the hold short. A lost lease is not reacquired.
+    /// Use this when cron starts the same short job on several hosts. Otherwise, with clock skew, one host
+    /// can finish before another starts, and the job runs twice. A signal cuts the hold short. A lost lease
+    /// is not reacquired.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) hold_at_least: Option<Duration>,
     /// Write the outcome to FILE as JSON, such as whether the command ran or the lease was busy or lost.
     ///
-    /// Use this to distinguish the command's exit codes from simba's own. Concurrent runs need separate files.
+    /// Use this to distinguish the command's exit codes from simba's own. Concurrent runs need separate
+    /// files.
     #[arg(long, value_name = "FILE")]
     pub(crate) result_file: Option<PathBuf>,
     /// Exit with this code instead of 75 if the lease is busy.
@@ -328,8 +347,8 @@ fn parse_wait(text: &str) -> Result<Wait, String> {
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Web UI")]
 pub(crate) struct LoginArgs {
-    /// Read the web UI's password from the first line of this file. Alternatively, put the password in the environment variable
-    /// SIMBA_LISTEN__PASSWORD.
+    /// Read the web UI's password from the first line of this file. Alternatively, put the password in the
+    /// environment variable SIMBA_LISTEN__PASSWORD.
     #[arg(long, value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
     /// Allow anyone with the password to run, pause and resume jobs in the web UI.
@@ -341,7 +360,8 @@ pub(crate) struct LoginArgs {
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Web UI")]
 pub(crate) struct ListenArgs {
-    /// Serve health checks, metrics and the web UI at this address, such as 127.0.0.1:7462. A non-loopback address requires a password.
+    /// Serve health checks, metrics and the web UI at this address, such as 127.0.0.1:7462. A non-loopback
+    /// address requires a password.
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) listen: Option<Address>,
     #[command(flatten)]
@@ -361,7 +381,8 @@ pub(crate) struct ServeArgs {
 pub(crate) struct LeadArgs {
     /// Name of the lease.
     pub(crate) name: LeaseName,
-    /// Allow up to COUNT concurrent leaders. Each gets its slot number in SIMBA_SLOT. NAME is then a semaphore, as with `simba run --slots`.
+    /// Allow up to COUNT concurrent leaders. Each gets its slot number in SIMBA_SLOT. NAME is then a
+    /// semaphore, as with `simba run --slots`.
     #[arg(long, value_name = "COUNT", value_parser = slots(), conflicts_with = "advertise")]
     pub(crate) slots: Option<u32>,
     /// What to do when the command exits.
@@ -389,10 +410,12 @@ pub(crate) enum OnExit {
 pub(crate) struct JoinArgs {
     /// Name of the partition group.
     pub(crate) group: LeaseName,
-    /// Number of partitions. The first member sets it for the group; a member with a different count waits until you run `simba resize`.
+    /// Number of partitions. The first member sets it for the group; a member with a different count waits
+    /// until you run `simba resize`.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=i64::from(MOST_PARTITIONS)))]
     pub(crate) partitions: u32,
-    /// Reserve a lost member's partitions for this long, in case it returns. Requires a stable --node label on each member.
+    /// Reserve a lost member's partitions for this long, in case it returns. Requires a stable --node label
+    /// on each member.
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::parse)]
     pub(crate) grace: Duration,
     /// Move at most this many partitions at a time. [default: 1/16 of the partitions, at least 4]
@@ -415,15 +438,18 @@ pub(crate) struct EveryArgs {
     /// With --every: shift each scheduled time later by this amount.
     #[arg(long, value_name = "DURATION", conflicts_with_all = ["cron", "after"], value_parser = duration::parse)]
     pub(crate) offset: Option<Duration>,
-    /// Run on a five-field cron expression (minute hour day month weekday), or @hourly, @daily, @midnight, @weekly, @monthly or @yearly.
+    /// Run on a five-field cron expression (minute hour day month weekday), or @hourly, @daily, @midnight,
+    /// @weekly, @monthly or @yearly.
     ///
-    /// As in cron, if both day and weekday are restricted, a date may match either. If one of them starts with *, a date must match both.
+    /// As in cron, if both day and weekday are restricted, a date may match either. If one of them starts
+    /// with *, a date must match both.
     #[arg(long, value_name = "EXPRESSION")]
     pub(crate) cron: Option<String>,
     /// With --cron: the time zone of the expression, such as Europe/Berlin.
     #[arg(long, value_name = "ZONE", conflicts_with_all = ["every", "after"], default_value = "UTC")]
     pub(crate) tz: String,
-    /// Run with this fixed delay after the previous run finishes. Runs are not claimed in the store, so a new leader starts the cycle over.
+    /// Run with this fixed delay after the previous run finishes. Runs are not claimed in the store, so a new
+    /// leader starts the cycle over.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) after: Option<Duration>,
     /// What to do with missed runs: once, skip, last=N, younger=DURATION.
@@ -435,21 +461,25 @@ pub(crate) struct EveryArgs {
     /// younger=DURATION: like once, unless the latest missed run is older than DURATION.
     #[arg(long, value_name = "POLICY", default_value = "once", conflicts_with = "after", value_parser = simba::jobs::text::missed, verbatim_doc_comment)]
     pub(crate) missed: Missed,
-    /// Let the next leader repeat a run whose completion was not recorded, because the command was interrupted or the store was unreachable.
+    /// Let the next leader repeat a run whose completion was not recorded, because the command was
+    /// interrupted or the store was unreachable.
     #[arg(long, conflicts_with = "after")]
     pub(crate) at_least_once: bool,
     /// With --at-least-once: abandon a run after this many restarts. [default: no limit]
     #[arg(long, value_name = "COUNT", requires = "at_least_once")]
     pub(crate) max_restarts: Option<u32>,
-    /// Repeat a failed run up to COUNT times, with the same run ID. No retry starts at or after the next scheduled time.
+    /// Repeat a failed run up to COUNT times, with the same run ID. No retry starts at or after the next
+    /// scheduled time.
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     pub(crate) retries: u32,
     /// With --retries: wait this long before each retry. [default: 10s]
     #[arg(long, value_name = "DURATION", requires = "retries", value_parser = duration::parse)]
     pub(crate) retry_delay: Option<Duration>,
-    /// Run STRING with /bin/sh -c after a run has failed its last attempt, or was interrupted, abandoned or missed.
+    /// Run STRING with /bin/sh -c after a run has failed its last attempt, or was interrupted, abandoned or
+    /// missed.
     ///
-    /// The hook gets SIMBA_JOB, SIMBA_OUTCOME, SIMBA_EXIT_CODE and SIMBA_ERROR, and the end of the command's output on standard input.
+    /// The hook gets SIMBA_JOB, SIMBA_OUTCOME, SIMBA_EXIT_CODE and SIMBA_ERROR, and the end of the command's
+    /// output on standard input.
     #[arg(long, value_name = "STRING")]
     pub(crate) on_failure: Option<String>,
     /// Like --on-failure, after a run has succeeded.
@@ -458,7 +488,8 @@ pub(crate) struct EveryArgs {
     /// Terminate a hook that runs longer than this. [default: 60s]
     #[arg(long, value_name = "DURATION", value_parser = duration::positive)]
     pub(crate) hook_timeout: Option<Duration>,
-    /// Save the last lines of the command's standard error for `simba history`. Anyone with read access to the store can see them.
+    /// Save the last lines of the command's standard error for `simba history`. Anyone with read access to
+    /// the store can see them.
     #[arg(long)]
     pub(crate) history_stderr: bool,
     /// Delay each run by a random time, up to this long.

@@ -42,7 +42,8 @@ pub(crate) struct DrainArgs {
     /// How long to wait for the handovers.
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]
     pub(crate) timeout: Duration,
-    /// Cancel the drain. All processes on this host compete for their leases again, including those that stepped down for another reason.
+    /// Cancel the drain. All processes on this host compete for their leases again, including those that
+    /// stepped down for another reason.
     #[arg(long, conflicts_with = "long")]
     pub(crate) end: bool,
 }
@@ -119,15 +120,17 @@ pub(crate) struct ForceReleaseArgs {
 pub(crate) enum TokensCommand {
     /// Raise the fencing token of a lease above a given value.
     ///
-    /// Use this after the store has lost data, if a resource rejects every new owner because it has already seen a higher token.
+    /// Use this after the store has lost data, if a resource rejects every new owner because it has already
+    /// seen a higher token.
     ///
-    /// The current owner steps down at its next renewal and reacquires the lease with the new token. A `simba run` instead terminates its
-    /// command and exits with 79, so let it finish first.
+    /// The current owner steps down at its next renewal and reacquires the lease with the new token. A
+    /// `simba run` instead terminates its command and exits with 79, so let it finish first.
     Raise(RaiseArgs),
     /// Delete the stored tokens of single-use lease names, such as order.4711.
     ///
-    /// The store keeps the last token of every name so that tokens never repeat. Only Redis can delete them, and only if every process has
-    /// tokens=clock in its URL. Schedules, and leases that are held or have waiters, are skipped.
+    /// The store keeps the last token of every name so that tokens never repeat. Only Redis can delete them,
+    /// and only if every process has tokens=clock in its URL. Schedules, and leases that are held or have
+    /// waiters, are skipped.
     Forget(ForgetArgs),
 }
 
@@ -184,7 +187,8 @@ pub(crate) struct WatchArgs {
     /// Watch only leases whose names start with PREFIX.
     #[arg(value_name = "PREFIX", default_value = "")]
     pub(crate) prefix: String,
-    /// Polling interval, extended if the store is slow. A change that is reverted between two polls is not shown.
+    /// Polling interval, extended if the store is slow. A change that is reverted between two polls is not
+    /// shown.
     #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = duration::parse)]
     pub(crate) every: Duration,
 }

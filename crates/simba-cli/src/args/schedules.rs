@@ -21,7 +21,8 @@ pub(crate) struct CronArgs {
     /// With --import: the crontab has a user column, like /etc/crontab.
     #[arg(long, requires = "import")]
     pub(crate) system: bool,
-    /// After TERM or INT, let running jobs finish for this long before passing the signal on. A second signal cuts the wait short.
+    /// After TERM or INT, let running jobs finish for this long before passing the signal on. A second signal
+    /// cuts the wait short.
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]
     pub(crate) grace: Duration,
     /// Publish this address while leading a job. Clients read it with `simba who NAME --field address`.

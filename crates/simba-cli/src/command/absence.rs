@@ -1,7 +1,7 @@
 //! When a member of a group leaves its partitions to the others.
 //!
-//! The others leave a member its part of the partitions, even if its commands fail. So a member on which nothing works leaves the group.
-//! What works on a host stays: one bad partition must not move the others.
+//! The others leave a member its part of the partitions, even if its commands fail. So a member on which
+//! nothing works leaves the group. What works on a host stays: one bad partition must not move the others.
 
 use std::time::Duration;
 
@@ -35,8 +35,8 @@ impl Default for Absences {
 }
 
 impl Absences {
-    /// Counts the end of a command; `is_idle` says whether no other command of this member runs. Returns how long the member leaves the
-    /// group, if it does.
+    /// Counts the end of a command; `is_idle` says whether no other command of this member runs. Returns how
+    /// long the member leaves the group, if it does.
     pub(super) fn after(&mut self, outcome: Outcome, lasted: Duration, is_idle: bool) -> Option<Duration> {
         let leaves = match outcome {
             // What still runs cannot be started again here either.

@@ -20,7 +20,8 @@ pub(crate) struct Confirm {
 }
 
 impl Confirm {
-    /// Fails if the user forbids questions and has not agreed. Scripts get this error whatever the store holds.
+    /// Fails if the user forbids questions and has not agreed. Scripts get this error whatever the store
+    /// holds.
     pub(super) fn required(yes: bool, no_input: bool) -> Result<Self, Exit> {
         if no_input && !yes { Err(Exit::new(USAGE, CANNOT_ASK)) } else { Ok(Self { yes, no_input }) }
     }

@@ -122,7 +122,8 @@ async fn rehearse(file: &Path, settings: &Settings) -> Examination {
     }
 }
 
-/// Opens and closes a session. A store may answer all reads and refuse this write, when it is full or has lost its replicas.
+/// Opens and closes a session. A store may answer all reads and refuse this write, when it is full or has
+/// lost its replicas.
 async fn trial(store: &dyn DynBackend, settings: &Settings, is_absent: bool) -> Finding {
     let limit = settings.connect_timeout;
     let node = settings.node.clone();

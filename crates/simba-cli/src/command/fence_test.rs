@@ -1,8 +1,8 @@
 //! `simba fence-test -- ADAPTER`: tests whether a resource refuses the writes of an old owner.
 //!
-//! The adapter is a program of the user. `ADAPTER write TOKEN VALUE` exits with 0 if the resource accepted the write, and with 10 if it
-//! refused it. `ADAPTER read` prints the present value, or nothing before the first write. `SIMBA_FENCE_RESOURCE` names the resource,
-//! another one for each rule.
+//! The adapter is a program of the user. `ADAPTER write TOKEN VALUE` exits with 0 if the resource accepted
+//! the write, and with 10 if it refused it. `ADAPTER read` prints the present value, or nothing before the
+//! first write. `SIMBA_FENCE_RESOURCE` names the resource, another one for each rule.
 
 use std::{
     ffi::OsString,

@@ -1,5 +1,5 @@
-//! `simba step-down NAME` and `simba drain`: ask the processes of this host to hand over, then look in the store for those that could not
-//! be asked.
+//! `simba step-down NAME` and `simba drain`: ask the processes of this host to hand over, then look in the
+//! store for those that could not be asked.
 
 use std::{collections::BTreeSet, io::ErrorKind, process::ExitCode};
 
@@ -67,7 +67,8 @@ fn has_answered(answers: &[Answer], holder: &Holder) -> bool {
     answers.iter().any(|answer| answer.process == holder.process())
 }
 
-/// Whether the process ended before it could reply. Then it has released its leases, or the store still shows them.
+/// Whether the process ended before it could reply. Then it has released its leases, or the store still shows
+/// them.
 fn has_ended(answer: &Answer) -> bool {
     answer.reply.as_ref().is_err_and(|error| error.kind() == ErrorKind::UnexpectedEof)
 }

@@ -1,4 +1,5 @@
-//! The processes of this host that hold leases, as the store knows them. A handover looks there for those that it could not ask.
+//! The processes of this host that hold leases, as the store knows them. A handover looks there for those
+//! that it could not ask.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +36,8 @@ impl Holder {
         self.held.owner.pid
     }
 
-    /// Why it was not asked, and what to do. `has_answered` says whether another client of the process was asked.
+    /// Why it was not asked, and what to do. `has_answered` says whether another client of the process was
+    /// asked.
     pub(super) fn reason(&self, has_answered: bool) -> String {
         if has_answered {
             return "it received the request, but one of its clients is not drainable or has acquired a lease since; stop the process".to_owned();

@@ -1,6 +1,7 @@
 //! `simba join GROUP --partitions N -- COMMAND`: runs the command for each partition of this member.
 //!
-//! The main task passes signals to all commands. After a signal that asks to end, it waits for the commands and leaves the group.
+//! The main task passes signals to all commands. After a signal that asks to end, it waits for the commands
+//! and leaves the group.
 
 use std::{process::ExitCode, rc::Rc, time::Duration};
 
@@ -75,8 +76,8 @@ fn start(
     group.run(to, keeper::hand_off)
 }
 
-/// Waits for the program of the command. The others leave a member its part of the partitions, and without the program nobody would work
-/// on them. Returns the signal if one ends this process before that.
+/// Waits for the program of the command. The others leave a member its part of the partitions, and without
+/// the program nobody would work on them. Returns the signal if one ends this process before that.
 async fn until_startable(keeper: &Keeper, signals: &mut Signals) -> Option<Signal> {
     let program = keeper.program();
     let mut reported = false;
@@ -92,7 +93,8 @@ async fn until_startable(keeper: &Keeper, signals: &mut Signals) -> Option<Signa
     None
 }
 
-/// Stays out of the group for so long, or until it has no other member. Returns the signal if one ends this process before that.
+/// Stays out of the group for so long, or until it has no other member. Returns the signal if one ends this
+/// process before that.
 async fn leave_to_others(
     keeper: &Keeper,
     group: &str,

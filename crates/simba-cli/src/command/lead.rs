@@ -50,8 +50,8 @@ async fn stand_by(keeper: &Keeper, args: &LeadArgs, signals: &mut Signals) -> Re
             TermEnd::SteppedDown(pause) | TermEnd::GivenUp(pause, _) => Some(election.step_down(*pause)),
             TermEnd::Lost => None,
         };
-        // The end of the term has begun, and completes after this work. If the work ended first, the election would take that for the
-        // end of the work itself.
+        // The end of the term has begun, and completes after this work. If the work ended first, the election
+        // would take that for the end of the work itself.
         let reason = term.revoked().await;
         // The receiver may have ended with the term.
         drop(done.send(Ok(())));

@@ -1,4 +1,5 @@
-//! `--result-file`: the result of a run, for a program that must tell the command's exit codes from those of simba.
+//! `--result-file`: the result of a run, for a program that must tell the command's exit codes from those of
+//! simba.
 
 use std::{
     ffi::{OsStr, OsString},
@@ -89,8 +90,8 @@ pub(super) enum ResultFile {
 }
 
 impl ResultFile {
-    /// Checks that the result can be written, before anything runs: if nobody learns of the run, somebody may run the command again. From
-    /// now on the file says that nothing ran, and an earlier result is gone.
+    /// Checks that the result can be written, before anything runs: if nobody learns of the run, somebody may
+    /// run the command again. From now on the file says that nothing ran, and an earlier result is gone.
     pub(super) fn begin(path: &Path, lease: Option<&LeaseName>) -> Result<Self, Exit> {
         let target = resolve(path);
         let kind = match fs::metadata(&target) {
@@ -140,7 +141,8 @@ impl ResultFile {
     }
 }
 
-/// Writes that nothing ran, for a command line with a fault. Otherwise an earlier result would seem to be that of this run.
+/// Writes that nothing ran, for a command line with a fault. Otherwise an earlier result would seem to be
+/// that of this run.
 pub(crate) fn write_not_run(path: &Path) {
     if let Err(exit) = ResultFile::begin(path, None) {
         log::warn(exit.message);

@@ -134,7 +134,8 @@ async fn acquire(keeper: &Keeper, args: &RunArgs) -> Result<(Term, Holding), Exi
     Ok((term, Holding::Lease(election)))
 }
 
-/// Tries each slot, and waits for one with `--wait`. `waited` is the part of the wait that the store has taken.
+/// Tries each slot, and waits for one with `--wait`. `waited` is the part of the wait that the store has
+/// taken.
 async fn take_slot(args: &RunArgs, waited: Duration, semaphore: &Semaphore) -> Result<Permit, Exit> {
     let (name, slots) = (args.name.as_str(), semaphore.slots());
     let full = match slots {
@@ -234,7 +235,8 @@ async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Eve
     let name = &args.name;
     let wait = wait_limit(args);
     if wait.is_none() {
-        // For a drain that began before these events. With --wait the client competes again when the drain is over.
+        // For a drain that began before these events. With --wait the client competes again when the drain is
+        // over.
         check_drain()?;
     }
     let limit = wait.unwrap_or(FOREVER);

@@ -54,7 +54,8 @@ pub(crate) fn schema(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Gives the store its identity, which clients may lack the right to do. A store without tables need not be up for this command.
+/// Gives the store its identity, which clients may lack the right to do. A store without tables need not be
+/// up for this command.
 fn identify(settings: &Settings) -> Result<(), Exit> {
     // Connections belong to the runtime of their first call, so these are new ones.
     let inspector = Inspector::new(store::open(settings, Open::Create)?).limit(settings.connect_timeout);

@@ -104,7 +104,8 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
     Ok(ExitCode::SUCCESS)
 }
 
-/// The leases, the expiring ones, the families of keyed locks, the semaphores, and which store has them if it says so.
+/// The leases, the expiring ones, the families of keyed locks, the semaphores, and which store has them if it
+/// says so.
 type Listing = (Vec<LeaseRecord>, Vec<LeaseRecord>, Vec<Family>, Vec<SemaphoreRecord>, Option<Identity>);
 
 fn read(settings: &Settings, args: &StatusArgs) -> Result<Listing, Exit> {

@@ -17,7 +17,8 @@ use crate::{
     store,
 };
 
-/// How often to look again for a schedule whose lease is held: its first leader records it a moment after it has won.
+/// How often to look again for a schedule whose lease is held: its first leader records it a moment after it
+/// has won.
 const LOOKS: u32 = 10;
 const LOOK: Duration = Duration::from_millis(200);
 

@@ -1,4 +1,5 @@
-//! `simba tokens`: raises fencing tokens after the store has lost data, and forgets those of names that are used once.
+//! `simba tokens`: raises fencing tokens after the store has lost data, and forgets those of names that are
+//! used once.
 
 use std::process::ExitCode;
 

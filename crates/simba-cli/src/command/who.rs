@@ -26,7 +26,8 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
     let (record, address, blockers, semaphore) = inspect(settings, async |inspector| {
         let (record, address) = read(&inspector, args).await?;
         let blockers = match record.as_ref().filter(|_| args.field.is_none()) {
-            // The owner of a held lease may be waiting for a fenced row. The answer stands if the search fails.
+            // The owner of a held lease may be waiting for a fenced row. The answer stands if the search
+            // fails.
             Some(found) => inspector
                 .blockers(found.held.is_none().then_some(args.name.as_str()))
                 .await

@@ -1,8 +1,8 @@
 //! Translates a crontab into a jobs file, by crontab(5) of Debian's cron and of cronie.
 //!
-//! A job that silently never runs is the worst result. So each line becomes either a part of the jobs file, or a comment and a
-//! warning. What the crontab does not say (its time zone, its owner, whether it has a user column) is taken from this
-//! host, and shown in the file.
+//! A job that silently never runs is the worst result. So each line becomes either a part of the jobs file,
+//! or a comment and a warning. What the crontab does not say (its time zone, its owner, whether it has a user
+//! column) is taken from this host, and shown in the file.
 
 mod command;
 mod host;

@@ -1,7 +1,7 @@
 //! Writes the jobs file, in the order of the crontab.
 //!
-//! A variable applies to the lines below it. So the settings at the first job become `[defaults]`, and each later job lists those
-//! that have changed since.
+//! A variable applies to the lines below it. So the settings at the first job become `[defaults]`, and each
+//! later job lists those that have changed since.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,8 +1,9 @@
 //! Checks the records of several nodes, for the demo and the tests.
 //!
-//! All processes of a host read the same boot-time clock, so their records can be compared. A term was certainly valid from the record of
-//! its election until the start of the last read that found it valid, even if the process was paused in between: an invalid term never
-//! becomes valid again. If two such intervals of one lease overlap, the lease had two owners.
+//! All processes of a host read the same boot-time clock, so their records can be compared. A term was
+//! certainly valid from the record of its election until the start of the last read that found it valid, even
+//! if the process was paused in between: an invalid term never becomes valid again. If two such intervals of
+//! one lease overlap, the lease had two owners.
 
 use std::collections::{BTreeMap, BTreeSet};
 

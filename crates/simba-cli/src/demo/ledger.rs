@@ -1,4 +1,5 @@
-//! The fenced resource of the demo: a row of a database that refuses writes with a token below the highest one so far.
+//! The fenced resource of the demo: a row of a database that refuses writes with a token below the highest
+//! one so far.
 
 use std::{path::Path, time::Duration};
 

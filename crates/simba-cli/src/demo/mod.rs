@@ -1,6 +1,6 @@
-//! `simba demo`: three real processes and one lease. The leader freezes, another node replaces it, and the late write of the first one
-//! is refused. Then the second leader stops in order. The last line comes from the checker that the tests use, and from what the
-//! processes recorded.
+//! `simba demo`: three real processes and one lease. The leader freezes, another node replaces it, and the
+//! late write of the first one is refused. Then the second leader stops in order. The last line comes from
+//! the checker that the tests use, and from what the processes recorded.
 
 pub mod history;
 mod ledger;
@@ -219,8 +219,8 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    /// Freezes a process outside a transaction. With the lock of a database it would block the other nodes until it wakes, which is safe
-    /// but not the story.
+    /// Freezes a process outside a transaction. With the lock of a database it would block the other nodes
+    /// until it wakes, which is safe but not the story.
     async fn freeze(&self, pid: u32) -> Result<(), Exit> {
         loop {
             signal(pid, Signal::STOP);

@@ -1,7 +1,8 @@
-//! `simba __node`: a node of the demo and of the tests. It contends for a lease and writes to the ledger while it leads. It records each
-//! event as a JSON line with an instant of the boot-time clock.
+//! `simba __node`: a node of the demo and of the tests. It contends for a lease and writes to the ledger
+//! while it leads. It records each event as a JSON line with an instant of the boot-time clock.
 //!
-//! After the end of its term it writes once more with the old token, like work that has not noticed the end. The ledger must refuse that.
+//! After the end of its term it writes once more with the old token, like work that has not noticed the end.
+//! The ledger must refuse that.
 
 use std::{process::ExitCode, time::Duration};
 

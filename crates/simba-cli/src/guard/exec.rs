@@ -1,4 +1,5 @@
-//! `simba __exec`: sets the parent-death signal, which an `exec` keeps, and becomes the command. So no `fork` of our own is needed.
+//! `simba __exec`: sets the parent-death signal, which an `exec` keeps, and becomes the command. So no `fork`
+//! of our own is needed.
 
 use std::{
     ffi::OsString,
@@ -51,7 +52,8 @@ pub(crate) fn exec(args: &ExecArgs) -> ExitCode {
     ExitCode::from(unstarted(error.kind()))
 }
 
-/// Waits until the guard lets the command start. Returns the socket to the guard, which an `exec` closes, and the command's standard input.
+/// Waits until the guard lets the command start. Returns the socket to the guard, which an `exec` closes, and
+/// the command's standard input.
 fn connect() -> io::Result<(UnixStream, OwnedFd)> {
     let guard = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     receive_stdin(&guard).map(|stdin| (guard, stdin))

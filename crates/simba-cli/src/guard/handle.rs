@@ -65,7 +65,8 @@ pub(crate) struct Pipes {
 /// How long before the deadline a command is ended if nobody renews the lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct KillTiming {
-    /// From the stop signal to the deadline. It is also the time between signal and kill where a command ends for another reason.
+    /// From the stop signal to the deadline. It is also the time between signal and kill where a command ends
+    /// for another reason.
     pub(crate) kill_after: Duration,
     /// From the kill to the deadline.
     pub(crate) lead: Duration,
@@ -78,7 +79,8 @@ fn guards() -> std::sync::MutexGuard<'static, BTreeSet<u32>> {
     GUARDS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Reaps the orphans that this process inherits. Must run on the main thread, which starts the guards and reaps them elsewhere.
+/// Reaps the orphans that this process inherits. Must run on the main thread, which starts the guards and
+/// reaps them elsewhere.
 pub(crate) async fn reap_orphans() {
     // Without the signal, ended orphans only fill the table of processes.
     let Ok(mut ended) = signal(SignalKind::child()) else { return };
@@ -105,8 +107,8 @@ impl Drop for Listed {
     }
 }
 
-/// A running guard. Dropping it kills the guard and its descendants, which this process then inherits. So a keeper that panics leaves no
-/// command without a lease. Other guards and their commands go on.
+/// A running guard. Dropping it kills the guard and its descendants, which this process then inherits. So a
+/// keeper that panics leaves no command without a lease. Other guards and their commands go on.
 #[derive(Debug)]
 pub(crate) struct GuardHandle {
     control: UnixStream,
@@ -119,8 +121,8 @@ pub(crate) struct GuardHandle {
 }
 
 impl GuardHandle {
-    /// Starts the guard, which starts the command. Must be called on the main thread: the parent-death signal follows the thread that
-    /// starts a process.
+    /// Starts the guard, which starts the command. Must be called on the main thread: the parent-death signal
+    /// follows the thread that starts a process.
     pub(crate) fn spawn(spec: &CommandSpec, pipes: Pipes) -> io::Result<Self> {
         // If the guard is killed, this process inherits its children.
         adopt_orphans()?;
@@ -206,15 +208,17 @@ impl GuardHandle {
         self.order(Order::Lost);
     }
 
-    /// Sends an order without waiting for the guard to read. Otherwise the keeper would stand still with a frozen guard, and nobody would
-    /// end the command. A guard that misses a deadline acts too early, never too late.
+    /// Sends an order without waiting for the guard to read. Otherwise the keeper would stand still with a
+    /// frozen guard, and nobody would end the command. A guard that misses a deadline acts too early, never
+    /// too late.
     fn order(&self, order: Order) {
         // If the guard is gone, `next` reports it.
         send(&self.control, &order.frame(), SendFlags::DONTWAIT).ok();
     }
 
-    /// Wakes a guard that somebody has stopped, once its command has ended: otherwise the lease would stay held for nothing. While the
-    /// command runs, the guard may stay stopped, and the keeper ends the command at the deadline.
+    /// Wakes a guard that somebody has stopped, once its command has ended: otherwise the lease would stay
+    /// held for nothing. While the command runs, the guard may stay stopped, and the keeper ends the command
+    /// at the deadline.
     pub(crate) fn wake_if_idle(&self) {
         if needs_waking(self.process.id()) {
             // Its status is not taken yet, so the pid still belongs to it.
@@ -222,8 +226,8 @@ impl GuardHandle {
         }
     }
 
-    /// Reaps the guard after its last report. It may take a second to write a message that nobody reads, and meanwhile the other commands
-    /// of this process need the main task.
+    /// Reaps the guard after its last report. It may take a second to write a message that nobody reads, and
+    /// meanwhile the other commands of this process need the main task.
     pub(crate) async fn finish(mut self) {
         while matches!(self.process.try_wait(), Ok(None)) {
             tokio::time::sleep(Duration::from_millis(1)).await;

@@ -1,6 +1,7 @@
 //! The user, the working directory and the environment of a job's command.
 //!
-//! Only `__exec` applies them. So the guard keeps its user, and the job can neither signal it nor influence it with `LD_PRELOAD`.
+//! Only `__exec` applies them. So the guard keeps its user, and the job can neither signal it nor influence
+//! it with `LD_PRELOAD`.
 
 use std::{
     collections::BTreeMap,
@@ -29,7 +30,8 @@ const VARIABLE: &str = "SIMBA_INTERNAL_LAUNCH";
 /// The limit on open files before this process raised it.
 static FILE_LIMIT: OnceLock<Option<u64>> = OnceLock::new();
 
-/// Each run takes six descriptors, and the usual soft limit is 1,024. Commands get the old limit back, because `select` depends on it.
+/// Each run takes six descriptors, and the usual soft limit is 1,024. Commands get the old limit back,
+/// because `select` depends on it.
 pub(crate) fn raise_file_limit() {
     /// macOS has no hard limit, but refuses a higher soft limit.
     const OPEN_MAX: u64 = 10_240;
@@ -67,7 +69,8 @@ impl Launch {
         self.directory.clone().or_else(|| user.map(home))
     }
 
-    /// Passes this to a guard. Any environment variable may hold a credential of the store, so a job with a user inherits only a few.
+    /// Passes this to a guard. Any environment variable may hold a credential of the store, so a job with a
+    /// user inherits only a few.
     pub(super) fn send(&self, guard: &mut Command) -> io::Result<()> {
         if self.user.is_some() {
             let is_harmless = |(name, _): &(OsString, _)| {
@@ -109,7 +112,8 @@ fn become_user(user: &User, stdin: &OwnedFd) -> io::Result<()> {
         return Ok(());
     }
     crate::platform::init_groups(user)?;
-    // These pipes were made for this run. Only their owner can open them again, as `echo failed >/dev/stderr` does.
+    // These pipes were made for this run. Only their owner can open them again, as `echo failed >/dev/stderr`
+    // does.
     for stream in [stdin.as_fd(), io::stdout().as_fd(), io::stderr().as_fd()] {
         if FileType::from_raw_mode(fstat(stream)?.st_mode) == FileType::Fifo {
             fchown(stream, Some(user.uid.as_raw()), None).ok();

@@ -1,4 +1,5 @@
-//! What the guard tells people when it ends processes: what, why, and how to get more time. The keeper may be frozen or gone then.
+//! What the guard tells people when it ends processes: what, why, and how to get more time. The keeper may be
+//! frozen or gone then.
 
 use std::{env, ffi::OsStr, path::Path, time::Duration};
 

@@ -32,8 +32,9 @@ use crate::{
     term_socket,
 };
 
-/// Signals that a terminal or a shell sends to a whole group. They are for the command, and the guard survives them. The `exec` of the
-/// command restores their default action. Signals that were ignored at the start stay ignored for both.
+/// Signals that a terminal or a shell sends to a whole group. They are for the command, and the guard
+/// survives them. The `exec` of the command restores their default action. Signals that were ignored at the
+/// start stay ignored for both.
 const FOR_THE_COMMAND: [Signal; 9] = [
     Signal::INT,
     Signal::QUIT,
@@ -46,10 +47,12 @@ const FOR_THE_COMMAND: [Signal; 9] = [
     Signal::USR2,
 ];
 
-/// The longest sleep. A sleep does not count the time of a suspended machine, so the guard must look at the clock after it.
+/// The longest sleep. A sleep does not count the time of a suspended machine, so the guard must look at the
+/// clock after it.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// How long the processes that a command has left may take to end by themselves, in nanoseconds. The guard looks this often anyway.
+/// How long the processes that a command has left may take to end by themselves, in nanoseconds. The guard
+/// looks this often anyway.
 const SETTLING: u64 = 200_000_000;
 
 /// The arguments from the keeper.
@@ -257,7 +260,8 @@ impl GuardProcess {
             if self.notify {
                 self.signal(Signal::USR1);
             } else {
-                // The keeper learns it first: `simba check` in the command's signal handler must return that the term is over.
+                // The keeper learns it first: `simba check` in the command's signal handler must return that
+                // the term is over.
                 self.report(Report::Asked);
                 // Unless an end was requested, an earlier signal may have meant something else.
                 if !(self.stop_sent && self.end_by.is_some()) {
@@ -315,8 +319,8 @@ impl GuardProcess {
     fn kill(&mut self, why: KillReason) {
         let (had_ended, asked_at) = (self.status.is_some(), self.asked_at.unwrap_or_else(now));
         let since = Duration::from_nanos(now().saturating_sub(asked_at));
-        // Without a keeper the stop signal and the kill come together, and either may end the command. After the command's exit, the
-        // kill is for its orphans, whose statuses only a subreaper gets.
+        // Without a keeper the stop signal and the kill come together, and either may end the command. After
+        // the command's exit, the kill is for its orphans, whose statuses only a subreaper gets.
         let mut killed = why == KillReason::KeeperGone || had_ended;
         let (main, mut status) = (self.main, self.status);
         self.tree.kill(|pid, ended| {

@@ -1,4 +1,5 @@
-//! The command's standard input. It travels through the sockets that take its place in the guard and in `__exec`.
+//! The command's standard input. It travels through the sockets that take its place in the guard and in
+//! `__exec`.
 
 use std::{
     fs::File,

@@ -32,8 +32,8 @@ const SHORTEST: usize = 8;
 /// What a request must present.
 #[derive(Clone, Debug)]
 pub(super) enum Auth {
-    /// A `Host` header with `localhost` or an IP address. This defeats DNS rebinding, in which a foreign web page points its own name at
-    /// this host and reads the UI through a local browser.
+    /// A `Host` header with `localhost` or an IP address. This defeats DNS rebinding, in which a foreign web
+    /// page points its own name at this host and reads the UI through a local browser.
     LocalHost,
     Password(Arc<Password>),
 }
@@ -84,8 +84,8 @@ impl Auth {
         }
     }
 
-    /// Protects all endpoints except the health probes, which only answer yes or no. Each request needs its sender's address as an
-    /// extension.
+    /// Protects all endpoints except the health probes, which only answer yes or no. Each request needs its
+    /// sender's address as an extension.
     pub(super) fn protect(self, routes: Router) -> Router {
         routes.layer(from_fn_with_state(self, authenticate))
     }
@@ -143,7 +143,8 @@ async fn authenticate(
     next.run(request).await
 }
 
-/// Whether a request names this host, and not one by a name that somebody else may have given it. Only browsers send a name in all requests.
+/// Whether a request names this host, and not one by a name that somebody else may have given it. Only
+/// browsers send a name in all requests.
 fn is_local_host(headers: &HeaderMap) -> bool {
     let Some(host) = headers.get(header::HOST) else { return true };
     let host = host.to_str().ok().and_then(|host| host.parse::<Authority>().ok());

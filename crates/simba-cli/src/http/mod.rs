@@ -1,7 +1,7 @@
 //! The page, health checks and metrics of this process, or of a whole store.
 //!
-//! A process that runs a command may lose neither a renewal nor its command to a reader of the page. So the server has a thread of its own, and
-//! takes a limited number of connections.
+//! A process that runs a command may lose neither a renewal nor its command to a reader of the page. So the
+//! server has a thread of its own, and takes a limited number of connections.
 
 mod auth;
 mod server;

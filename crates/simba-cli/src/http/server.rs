@@ -35,7 +35,8 @@ use crate::{
 /// The most connections at a time. This process needs descriptors for its command and its store too.
 const MOST: usize = 256;
 
-/// The last connections are for one short request each. So event streams and idle clients leave room for probes and scrapes.
+/// The last connections are for one short request each. So event streams and idle clients leave room for
+/// probes and scrapes.
 const RESERVED: usize = 64;
 
 /// How long a connection may stay without a request.

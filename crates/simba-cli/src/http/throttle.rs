@@ -1,8 +1,9 @@
 //! The rate limit for wrong passwords.
 //!
-//! A delayed answer limits nothing: a client sends its guesses in parallel, and takes the one that is answered at once. So a guess over the
-//! limit is refused without a comparison, even if it is right. That must not lock out Prometheus, so an address from which the right
-//! password has come has a limit of its own. All other addresses share one.
+//! A delayed answer limits nothing: a client sends its guesses in parallel, and takes the one that is
+//! answered at once. So a guess over the limit is refused without a comparison, even if it is right. That
+//! must not lock out Prometheus, so an address from which the right password has come has a limit of its own.
+//! All other addresses share one.
 
 use std::{collections::HashMap, net::IpAddr};
 

@@ -1,7 +1,7 @@
 //! `on_failure` and `on_success`: commands that report the outcome of a run.
 //!
-//! A hook runs beside the schedule and under no lease, so it delays no run and no handover. The hooks of one job run in order: a monitor
-//! must not hear of a failure after the success that followed it.
+//! A hook runs beside the schedule and under no lease, so it delays no run and no handover. The hooks of one
+//! job run in order: a monitor must not hear of a failure after the success that followed it.
 
 use std::{
     ffi::OsString,
@@ -124,8 +124,8 @@ impl Call {
     }
 }
 
-/// A missing user or directory may be the failure to report. The hook then runs in an empty directory, where a relative path can harm
-/// nothing, and never as root in place of that user.
+/// A missing user or directory may be the failure to report. The hook then runs in an empty directory, where
+/// a relative path can harm nothing, and never as root in place of that user.
 fn replace_missing(launch: &mut Launch) -> Option<TempDir> {
     if launch.account().is_err() {
         launch.user = rustix::process::geteuid().is_root().then(|| "nobody".to_owned());

@@ -13,7 +13,8 @@ use rustix::{
 
 const STICKY: u32 = 0o1000;
 
-/// Returns the path to read. As root, fails if another user controls the file, or a directory or a symbolic link that leads to it.
+/// Returns the path to read. As root, fails if another user controls the file, or a directory or a symbolic
+/// link that leads to it.
 pub(super) fn trusted(path: &Path) -> io::Result<PathBuf> {
     if !geteuid().is_root() {
         return Ok(path.to_owned());

@@ -1,7 +1,8 @@
 //! The jobs that `simba cron` runs, through reloads and a stop.
 //!
-//! A changed job finishes its run, releases its lease, and only then starts with its newest definition. So two definitions of one job never
-//! run together. The ledger treats the gap like any handover: it repeats no run, and the next leader catches up.
+//! A changed job finishes its run, releases its lease, and only then starts with its newest definition. So
+//! two definitions of one job never run together. The ledger treats the gap like any handover: it repeats no
+//! run, and the next leader catches up.
 
 use std::{collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
 
@@ -129,7 +130,8 @@ impl Roster {
         self.runners.is_empty() && self.hooks.is_empty()
     }
 
-    /// Waits until a job or its hooks have stopped, and starts the job's successor. Nothing is lost if the future is dropped.
+    /// Waits until a job or its hooks have stopped, and starts the job's successor. Nothing is lost if the
+    /// future is dropped.
     pub(crate) async fn advance(&mut self) -> Result<(), Exit> {
         let name = tokio::select! {
             biased;
@@ -146,7 +148,8 @@ impl Roster {
     }
 }
 
-/// A job that does not catch up would lose a run that falls between two terms. If one is that near, the old definition runs it.
+/// A job that does not catch up would lose a run that falls between two terms. If one is that near, the old
+/// definition runs it.
 fn until_safe_to_replace(job: &Job) -> Duration {
     const NEAR: Duration = Duration::from_secs(5);
     const CLAIM: Duration = Duration::from_millis(200);

@@ -76,7 +76,8 @@ impl Runner {
         Ok((Self { job, election, queue, stops: SelfStops::default(), last_output }, hooks))
     }
 
-    /// Runs one attempt, and reports it to the schedule. After a signal that asks to end, it stops the election and returns the exit code.
+    /// Runs one attempt, and reports it to the schedule. After a signal that asks to end, it stops the
+    /// election and returns the exit code.
     pub(crate) async fn attempt(
         &mut self,
         keeper: &Keeper,
@@ -92,8 +93,8 @@ impl Runner {
         let cut_off = outcome.is_cut_off()
             || matches!(outcome, Outcome::NotStarted(_))
             || self.stops.may_repeat(tick.planned_instant(), outcome);
-        // The guard cuts a run off before the deadline, and a late renewal may keep the term valid. So the term ends first, or the run
-        // would count as finished, and --at-least-once would not repeat it.
+        // The guard cuts a run off before the deadline, and a late renewal may keep the term valid. So the
+        // term ends first, or the run would count as finished, and --at-least-once would not repeat it.
         let given_up = if asked_to_end {
             Some(self.election.stop())
         } else {
@@ -157,8 +158,8 @@ impl Runner {
     }
 }
 
-/// Hands a run to the main task. A run that does not start must not count as run: the next term repeats or reports it. A failure in a valid
-/// term would count, so this waits for the end of the term.
+/// Hands a run to the main task. A run that does not start must not count as run: the next term repeats or
+/// reports it. A failure in a valid term would count, so this waits for the end of the term.
 async fn hand_off(tick: Tick, to: mpsc::UnboundedSender<Handoff<Tick>>) -> Result<(), String> {
     let term = tick.term().clone();
     match keeper::try_hand_off(tick, to).await {
@@ -181,7 +182,8 @@ struct SelfStops {
 }
 
 impl SelfStops {
-    /// After so many the run counts as failed. Otherwise a command that always stops itself would block all later instants.
+    /// After so many the run counts as failed. Otherwise a command that always stops itself would block all
+    /// later instants.
     const MOST: u32 = 3;
 
     /// Whether the command stopped itself, and the run may be repeated.

@@ -1,7 +1,7 @@
 //! Passes a command's output on, and keeps its end for the history and the hooks.
 //!
-//! Each stream has a thread. A command that writes faster than this process's output is read waits, as it would without simba, so a flood
-//! costs no memory.
+//! Each stream has a thread. A command that writes faster than this process's output is read waits, as it
+//! would without simba, so a flood costs no memory.
 
 use std::{
     io::{self, BufRead, BufReader, PipeReader, PipeWriter, Read, Write},
@@ -16,9 +16,11 @@ use tokio::sync::oneshot;
 
 use crate::{guard::Pipes, log};
 
-/// More than the history keeps, so that it cuts at a line, and no more than a pipe holds on macOS. Longer lines are split if they get a label.
+/// More than the history keeps, so that it cuts at a line, and no more than a pipe holds on macOS. Longer
+/// lines are split if they get a label.
 const KEPT: usize = 16 * 1_024;
-/// How long to wait for the rest after the command has exited. Only a blocked reader of this process's output takes longer.
+/// How long to wait for the rest after the command has exited. Only a blocked reader of this process's output
+/// takes longer.
 const DRAIN: Duration = Duration::from_millis(500);
 
 /// Which streams pass through this process. The command inherits the others.

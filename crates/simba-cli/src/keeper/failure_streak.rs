@@ -33,8 +33,8 @@ impl FailureStreak {
 
     /// Counts a run. Returns how long this host stands back, or `None` if it goes on.
     ///
-    /// A command that cannot be started gives way at once. One that fails gives way after several failures in a row, and after twice as
-    /// many the next time: this host may be the only one.
+    /// A command that cannot be started gives way at once. One that fails gives way after several failures in
+    /// a row, and after twice as many the next time: this host may be the only one.
     pub(crate) fn after(&mut self, outcome: Outcome, lasted: Duration) -> Option<Duration> {
         match outcome {
             Outcome::NotStarted(_) => {

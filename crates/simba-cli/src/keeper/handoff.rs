@@ -1,7 +1,8 @@
 //! Work that an election hands to the main task.
 //!
-//! The library runs the work of a term in a task of its own. Signals and guards belong to the main task. So the work of a term hands a
-//! piece of work over and waits until no process of its command is left. The library keeps the lease until then.
+//! The library runs the work of a term in a task of its own. Signals and guards belong to the main task. So
+//! the work of a term hands a piece of work over and waits until no process of its command is left. The
+//! library keeps the lease until then.
 
 use std::{ops::ControlFlow, process::ExitCode};
 
@@ -50,7 +51,8 @@ pub(crate) async fn next_work<T>(
     }
 }
 
-/// Refuses the work in the queue and all later work. Otherwise a term that ends now would wait for its work until the deadline.
+/// Refuses the work in the queue and all later work. Otherwise a term that ends now would wait for its work
+/// until the deadline.
 pub(crate) fn refuse_all<T>(queue: &mut mpsc::UnboundedReceiver<Handoff<T>>) {
     queue.close();
     while let Ok(work) = queue.try_recv() {

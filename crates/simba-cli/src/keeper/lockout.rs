@@ -1,4 +1,5 @@
-//! The end of a process that the store refuses for good: its service manager starts it again, with the login as it is then.
+//! The end of a process that the store refuses for good: its service manager starts it again, with the login
+//! as it is then.
 
 use simba::{Event, Events};
 use tokio::sync::watch;

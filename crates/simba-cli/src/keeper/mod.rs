@@ -85,7 +85,8 @@ impl Keeper {
         Ok(Self { node: Node::connect(settings, &plan.start, patience, signals).await?, plan })
     }
 
-    /// Waits for the next work. After a signal that asks to end, it stops the election and returns the exit code.
+    /// Waits for the next work. After a signal that asks to end, it stops the election and returns the exit
+    /// code.
     pub(crate) async fn next_work<T>(
         &self,
         signals: &mut Signals,
@@ -125,7 +126,8 @@ impl Keeper {
         self.plan.program()
     }
 
-    /// Waits for the end of a term whose command was ended for the lease. The term ends a moment later, unless it is renewed after all.
+    /// Waits for the end of a term whose command was ended for the lease. The term ends a moment later,
+    /// unless it is renewed after all.
     pub(crate) async fn outlast(&self, term: &Term) {
         let KillTiming { kill_after, lead } = self.plan.kill_timing(&self.client);
         while term.is_valid() && term.remaining() <= kill_after + lead {
@@ -134,8 +136,8 @@ impl Keeper {
     }
 }
 
-/// Handles the signals for the command, and reaps orphans from now on. At a terminal, Ctrl-Z stops the keeper like the command, as a
-/// shell expects; the guard then acts by the last deadline.
+/// Handles the signals for the command, and reaps orphans from now on. At a terminal, Ctrl-Z stops the keeper
+/// like the command, as a shell expects; the guard then acts by the last deadline.
 pub(crate) fn handle_signals(plan: &Plan) -> Result<Signals, Exit> {
     tokio::spawn(guard::reap_orphans());
     Ok(Signals::new(!plan.foreground)?)

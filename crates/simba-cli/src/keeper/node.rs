@@ -32,7 +32,8 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Waits for the store as long as it takes, and reports to the service manager. On a drained host it connects too, and stands by.
+    /// Waits for the store as long as it takes, and reports to the service manager. On a drained host it
+    /// connects too, and stands by.
     pub(crate) async fn for_service(
         settings: Settings,
         start: &Start,
@@ -74,7 +75,8 @@ impl Node {
         Ok(Rc::new(Self { client, connected_in, settings, lockout }))
     }
 
-    /// Waits until this process had better end, because the store refuses its login. To be heeded only while no command runs.
+    /// Waits until this process had better end, because the store refuses its login. To be heeded only while
+    /// no command runs.
     pub(crate) async fn locked_out(&self) -> Exit {
         self.lockout.begins().await
     }

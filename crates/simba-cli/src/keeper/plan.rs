@@ -106,8 +106,9 @@ impl Plan {
         }
     }
 
-    /// The timing for a command that starts now. The store may have granted a shorter lease than requested. The stop signal would then
-    /// come before the first renewal, and end every command at its start. The grant of a session does not change.
+    /// The timing for a command that starts now. The store may have granted a shorter lease than requested.
+    /// The stop signal would then come before the first renewal, and end every command at its start. The
+    /// grant of a session does not change.
     pub(super) fn kill_timing(&self, client: &Simba) -> KillTiming {
         let (timing, session) = (client.timing(), client.session());
         let (Some(granted), Some(period)) = (session.granted, session.period) else { return self.timing };
@@ -192,12 +193,13 @@ impl Plan {
     }
 }
 
-/// Whether this process belongs to a job at a terminal. Its command stays in that job. So it can ask there, as `ssh` and `sudo` do whatever
-/// standard input is, and Ctrl-C and Ctrl-Z reach it.
+/// Whether this process belongs to a job at a terminal. Its command stays in that job. So it can ask there,
+/// as `ssh` and `sudo` do whatever standard input is, and Ctrl-C and Ctrl-Z reach it.
 fn is_job_of_a_shell() -> bool {
     let Ok(terminal) = File::open("/dev/tty") else { return false };
     let group = getpgrp();
-    // A job in the background may come to the front. A group that `timeout` has made never does, and gets each signal besides this process.
+    // A job in the background may come to the front. A group that `timeout` has made never does, and gets
+    // each signal besides this process.
     group == getpid() || tcgetpgrp(&terminal).is_ok_and(|front| front == group)
 }
 
@@ -223,7 +225,8 @@ fn kill_after(lease: Duration) -> Duration {
     (lease / 5).min(Duration::from_secs(10))
 }
 
-/// The stop signal must come less than this before the deadline: after the next renewal, or it would end every command at once.
+/// The stop signal must come less than this before the deadline: after the next renewal, or it would end
+/// every command at once.
 fn latest(lease: Duration, renew: Duration, timing: &Timing) -> Duration {
     simba::local_validity(lease, timing).saturating_sub(renew)
 }

@@ -1,7 +1,7 @@
 //! Whether the program of a command can be started on this host.
 //!
-//! Only the kernel knows for certain, and only once it has tried. This finds what is usual, a missing program or interpreter, before this
-//! host takes a lease or claims a planned run: then another host can do the work.
+//! Only the kernel knows for certain, and only once it has tried. This finds what is usual, a missing program
+//! or interpreter, before this host takes a lease or claims a planned run: then another host can do the work.
 
 use std::{
     env,
@@ -163,7 +163,8 @@ impl FirstLine {
         name.starts_with("python") || ["sh", "bash", "dash", "ash", "ksh", "zsh"].contains(&&*name)
     }
 
-    /// The program that `env` looks for in PATH, as in `#!/usr/bin/env python3`. None if `env` gets options or variables before it.
+    /// The program that `env` looks for in PATH, as in `#!/usr/bin/env python3`. None if `env` gets options
+    /// or variables before it.
     fn sought_by_env(&self) -> Option<&OsStr> {
         let is_env = Path::new(&self.interpreter).file_name() == Some(OsStr::new("env"));
         let is_plain = !self.argument.is_empty()

@@ -15,14 +15,17 @@ use crate::{
     term_socket::TermSocket,
 };
 
-/// A guard that has not obeyed a kill order for this long is frozen. The keeper kills it with all its descendants.
+/// A guard that has not obeyed a kill order for this long is frozen. The keeper kills it with all its
+/// descendants.
 const FROZEN: Duration = Duration::from_millis(100);
 
-/// The same while the lease is renewed, in nanoseconds. Then there is time for processes that cannot die at once.
+/// The same while the lease is renewed, in nanoseconds. Then there is time for processes that cannot die at
+/// once.
 const SLOW: u64 = 3_000_000_000;
 
-/// Limits the guards that start at the same time. Starting one blocks the main task, which must also pass each renewal on to the guards
-/// that run. Without a limit, a thousand jobs that are due together would cost the running ones their leases.
+/// Limits the guards that start at the same time. Starting one blocks the main task, which must also pass
+/// each renewal on to the guards that run. Without a limit, a thousand jobs that are due together would cost
+/// the running ones their leases.
 static STARTS: Semaphore = Semaphore::const_new(8);
 
 /// How a run of the command ended. No process of it is left.
@@ -219,7 +222,8 @@ fn spawn(spec: &CommandSpec, pipes: std::io::Result<Pipes>) -> Option<GuardHandl
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum TermState {
     Valid,
-    /// This process gives the lease up. It keeps it until the command has ended, but no longer than the present deadline.
+    /// This process gives the lease up. It keeps it until the command has ended, but no longer than the
+    /// present deadline.
     HandedOver,
     /// The store may have given the lease to another process already.
     Lost,

@@ -227,7 +227,8 @@ fn column(kinds: &[Kind], overview: &Overview, view: &mut View, columns: usize, 
     lines
 }
 
-/// Gives each part its lines, in rounds, until all have what they need or nothing is left. The chosen part gets more in each round.
+/// Gives each part its lines, in rounds, until all have what they need or nothing is left. The chosen part
+/// gets more in each round.
 fn share(mut height: usize, needs: &[usize], chosen: Option<usize>) -> Vec<usize> {
     let mut given = vec![0; needs.len()];
     while height > 0 && given != needs {

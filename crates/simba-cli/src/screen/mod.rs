@@ -1,6 +1,7 @@
 //! The screen of `simba top`.
 //!
-//! `simba-axum` chooses what people see of a store, for its page and for this. Here it becomes lines for a terminal.
+//! `simba-axum` chooses what people see of a store, for its page and for this. Here it becomes lines for a
+//! terminal.
 
 mod frame;
 mod parts;

@@ -1,4 +1,5 @@
-//! The terminal while the screen has it. It gets back what it had before, however this process ends, unless it is killed.
+//! The terminal while the screen has it. It gets back what it had before, however this process ends, unless
+//! it is killed.
 
 use std::{
     future::poll_fn,
@@ -164,7 +165,8 @@ fn meaning(key: KeyEvent) -> Option<Input> {
     Some(Input::Go(to))
 }
 
-/// Colours that the terminal's own theme sets, so that they suit a light and a dark one. The library leaves them out if `NO_COLOR` is set.
+/// Colours that the terminal's own theme sets, so that they suit a light and a dark one. The library leaves
+/// them out if `NO_COLOR` is set.
 fn style(piece: &Piece) -> ContentStyle {
     const NODES: [Color; 6] = [
         Color::DarkCyan,

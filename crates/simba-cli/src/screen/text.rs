@@ -150,8 +150,8 @@ const GAP: usize = 2;
 /// The narrowest column.
 const NARROWEST: usize = 4;
 
-/// Lines up rows in columns. If they are too wide, the last columns are left out down to the first `must`, and then the widest ones are
-/// shortened.
+/// Lines up rows in columns. If they are too wide, the last columns are left out down to the first `must`,
+/// and then the widest ones are shortened.
 pub(crate) fn table<const N: usize>(rows: Vec<[Line; N]>, must: usize, room: usize) -> Vec<Line> {
     let mut widths: Vec<usize> =
         (0..N).map(|column| rows.iter().map(|row| width(&row[column])).max().unwrap_or(0)).collect();

@@ -1,7 +1,8 @@
 //! Which environment variables are misspelled settings, and which belong to other programs.
 //!
-//! `SIMBA_ULR` must not give every host its own store. But a service that is called simba has variables like `SIMBA_HOME`, and a cluster
-//! sets `SIMBA_PORT` for it. So a name with one typo is an error, and any other name is not.
+//! `SIMBA_ULR` must not give every host its own store. But a service that is called simba has variables like
+//! `SIMBA_HOME`, and a cluster sets `SIMBA_PORT` for it. So a name with one typo is an error, and any other
+//! name is not.
 
 use simba::jobs::text::{distance, is_slip};
 
@@ -68,7 +69,8 @@ pub(super) fn unless_foreign(name: &str) -> String {
     )
 }
 
-/// Like [`unless_foreign`] for a value that is no setting, if it comes from a variable that other programs may have.
+/// Like [`unless_foreign`] for a value that is no setting, if it comes from a variable that other programs
+/// may have.
 pub(super) fn foreign_value(origin: &str) -> String {
     let may_be = ["SIMBA_URL", "SIMBA_NODE", "SIMBA_NAMESPACE"].contains(&origin);
     if may_be { format!(". {}", unless_foreign(origin)) } else { String::new() }

@@ -1,5 +1,5 @@
-//! The settings: from a flag, an environment variable, `./simba.toml`, the user's file, `/etc/simba.toml` or the default, in this
-//! order. All faults are found before anything else happens.
+//! The settings: from a flag, an environment variable, `./simba.toml`, the user's file, `/etc/simba.toml` or
+//! the default, in this order. All faults are found before anything else happens.
 
 mod environment;
 mod keys;
@@ -171,7 +171,8 @@ impl Settings {
         self.url_origin() == "--url" && hide_in_url(&self.url) != self.url
     }
 
-    /// Whether only this process knows the store: from a flag or a variable, not from a file that others read too.
+    /// Whether only this process knows the store: from a flag or a variable, not from a file that others read
+    /// too.
     pub(crate) fn url_is_of_this_process(&self) -> bool {
         self.url_origin().starts_with("--url") || self.url_origin() == "SIMBA_URL"
     }

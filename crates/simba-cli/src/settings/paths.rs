@@ -1,7 +1,7 @@
 //! Paths in the settings: where a relative one begins, and what `~` means.
 //!
-//! A shell and cron start `simba` in different directories, and often as different users. A path that depends on either would give each of them
-//! its own store.
+//! A shell and cron start `simba` in different directories, and often as different users. A path that depends
+//! on either would give each of them its own store.
 
 use std::{
     env,
@@ -41,7 +41,8 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
     read_opened(File::open(path)?)
 }
 
-/// Also returns whether only this user and root can have written the file. It asks the opened file, which nobody can swap meanwhile.
+/// Also returns whether only this user and root can have written the file. It asks the opened file, which
+/// nobody can swap meanwhile.
 pub(super) fn read_trusted(path: &Path) -> io::Result<(String, bool)> {
     let file = File::open(path)?;
     let about = file.metadata()?;
@@ -62,8 +63,8 @@ fn read_opened(file: File) -> io::Result<String> {
     String::from_utf8(text).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "it is not valid UTF-8"))
 }
 
-/// Returns the URL of a store without what a copy brought along, and with the whole path of a file: the command can get the URL, and start
-/// `simba` in another directory.
+/// Returns the URL of a store without what a copy brought along, and with the whole path of a file: the
+/// command can get the URL, and start `simba` in another directory.
 pub(super) fn whole_url(url: &str, file: Option<&SettingsFile>) -> Result<String, String> {
     let trimmed = trim_url(url);
     let Some(path) = trimmed.strip_prefix("sqlite:") else {
@@ -80,7 +81,8 @@ pub(super) fn whole_url(url: &str, file: Option<&SettingsFile>) -> Result<String
     Ok(SqliteConfig::new(absolute(&path).unwrap_or(path)).url())
 }
 
-/// Returns the whole path of a file that a setting names. Without a settings file it begins at the working directory.
+/// Returns the whole path of a file that a setting names. Without a settings file it begins at the working
+/// directory.
 pub(super) fn whole_path(path: &Path, file: Option<&SettingsFile>) -> Result<PathBuf, String> {
     let whole = match (path.strip_prefix("~"), file) {
         (Ok(_), Some(file)) if file.is_shared => {

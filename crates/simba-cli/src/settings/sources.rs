@@ -141,7 +141,8 @@ impl Sources {
         self.add(source);
         let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
         names.filter_map(|name| misspelled(&name)).for_each(|stray| self.refuse(stray));
-        // A user who wants another lease duration sets it. Simba sets it for a command too, and SIMBA_TOKEN with it.
+        // A user who wants another lease duration sets it. Simba sets it for a command too, and SIMBA_TOKEN
+        // with it.
         if let Ok(text) = env::var("SIMBA_LEASE")
             && duration::parse(&text).is_ok()
             && env::var_os("SIMBA_TOKEN").is_none()
@@ -192,8 +193,8 @@ impl Sources {
 
     pub(super) fn add_file(&mut self, path: &Path, text: &str, is_shared: bool, is_trusted: bool) {
         let shown = path.display().to_string();
-        // Services may keep the settings of their jobs in this file. Only a service knows its jobs, and checks their values.
-        // This also reports a file that is not valid TOML.
+        // Services may keep the settings of their jobs in this file. Only a service knows its jobs, and
+        // checks their values. This also reports a file that is not valid TOML.
         JobSettings::new().toml(text, &shown).faults().into_iter().for_each(|fault| self.refuse(fault));
         let all = TomlEntry::parse(text, &shown).unwrap_or_default();
         let entries = all.iter().filter(|entry| entry.key != "jobs").flat_map(|entry| match entry.table() {
@@ -236,7 +237,8 @@ fn of_this_user() -> Option<PathBuf> {
     Some(env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).or_else(home)?.join("simba/config.toml"))
 }
 
-/// Whether this process may not enter the home directory that holds this file. A file that only has the wrong owner is an error.
+/// Whether this process may not enter the home directory that holds this file. A file that only has the wrong
+/// owner is an error.
 fn is_hidden(path: &Path) -> bool {
     let home = env::var_os("HOME").map(PathBuf::from).filter(|home| path.starts_with(home));
     let denied = home.and_then(|home| home.join(".").metadata().err());

@@ -96,8 +96,8 @@ fn urls() {
     refused(&both, 64, "both --url and --url-file specify a store");
 }
 
-// Guarantee: A URL names one store, whatever copy and paste has added to it and wherever `simba` starts. Where an earlier version used
-// another file that still exists, Simba refuses the URL.
+// Guarantee: A URL names one store, whatever copy and paste has added to it and wherever `simba` starts.
+// Where an earlier version used another file that still exists, Simba refuses the URL.
 /// Secrets, editors and Windows add characters that nobody sees. With them a URL would name a second store.
 #[test]
 fn a_pasted_url_names_the_same_store_from_every_source() {

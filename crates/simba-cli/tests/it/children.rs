@@ -31,8 +31,8 @@ fn is_child_of(pid: u32, parent: u32) -> bool {
 }
 
 // Guarantee: `simba` kills no process that ran before it.
-/// A shell may start a logger and become `simba` by an `exec`. It needs the logger after a guard was killed too, also one whose own
-/// parent has ended since.
+/// A shell may start a logger and become `simba` by an `exec`. It needs the logger after a guard was killed
+/// too, also one whose own parent has ended since.
 #[cfg(not(simba_portable))]
 #[test]
 fn what_ran_before_is_not_ended() {
@@ -56,7 +56,8 @@ fn what_ran_before_is_not_ended() {
     assert!(states.iter().all(|state| state.contains("(sleep) S")), "{states:?}");
 }
 
-/// What others leave to the keeper, or to the first process of a container, does not stay in the table of processes.
+/// What others leave to the keeper, or to the first process of a container, does not stay in the table of
+/// processes.
 #[cfg(not(simba_portable))]
 #[test]
 fn what_others_have_left_is_taken_away_when_it_has_ended() {
@@ -70,7 +71,8 @@ fn what_others_have_left_is_taken_away_when_it_has_ended() {
 }
 
 // Guarantee: `simba` releases the lease only when nothing of the command is left.
-/// A child in a session of its own gets the polite signal too: otherwise the lease would be kept until it is killed at the deadline.
+/// A child in a session of its own gets the polite signal too: otherwise the lease would be kept until it is
+/// killed at the deadline.
 #[cfg(not(simba_portable))]
 #[test]
 fn what_a_command_leaves_when_it_is_asked_to_end_is_asked_too() {
@@ -85,7 +87,8 @@ fn what_a_command_leaves_when_it_is_asked_to_end_is_asked_too() {
     assert!(stage.path("heard").exists());
 }
 
-// Guarantee: A signal that was ignored at the start stays ignored, except TERM. A blocked signal is unblocked.
+// Guarantee: A signal that was ignored at the start stays ignored, except TERM. A blocked signal is
+// unblocked.
 /// A thread that blocks signals for its own sake starts a process, which inherits that.
 #[test]
 fn a_signal_that_was_blocked_at_the_start_is_heard() {

@@ -1,4 +1,5 @@
-//! Kubernetes and buckets behind proxies, with credentials that change, and at size. Every address is on loopback.
+//! Kubernetes and buckets behind proxies, with credentials that change, and at size. Every address is on
+//! loopback.
 
 use std::{fs, net::Ipv4Addr, path::PathBuf, process::Command};
 

@@ -64,8 +64,8 @@ fn leader(records: &Records) -> Option<u32> {
     (!over).then_some(pid)
 }
 
-/// The records without the terms that their node never read as valid. A node that is paused just after its win records the election
-/// late, when the term is over and another one may have begun.
+/// The records without the terms that their node never read as valid. A node that is paused just after its
+/// win records the election late, when the term is over and another one may have begun.
 fn of_valid_terms(records: &Records) -> Vec<Record> {
     let mut records = records.lock().expect("no panic").clone();
     let valid = records.iter().filter_map(|record| match record.what {

@@ -1,4 +1,5 @@
-//! A deploy on a host with services of every kind: commands under `simba`, and a program that uses the library.
+//! A deploy on a host with services of every kind: commands under `simba`, and a program that uses the
+//! library.
 
 use std::{
     fs,
@@ -36,7 +37,8 @@ fn service(stage: &Stage, name: &str) -> Command {
     service
 }
 
-/// The service: it leads without an end, holds a lock and does a scheduled run until there is a file, and is a member of a group.
+/// The service: it leads without an end, holds a lock and does a scheduled run until there is a file, and is
+/// a member of a group.
 fn serve(name: &str) {
     let url = std::env::var("SIMBA_URL").expect("a store");
     let done = || async {
@@ -80,8 +82,10 @@ fn held(stage: &Stage) -> Vec<String> {
         .collect()
 }
 
-// Guarantee: A drain lets scheduled runs, single runs and locks finish while it waits, and no run begins meanwhile.
-/// What ends by itself may do so as long as the drain waits, under a lease that is renewed. What could not be asked is named.
+// Guarantee: A drain lets scheduled runs, single runs and locks finish while it waits, and no run begins
+// meanwhile.
+/// What ends by itself may do so as long as the drain waits, under a lease that is renewed. What could not be
+/// asked is named.
 #[test]
 fn one_drain_hands_all_of_a_host_over_or_names_them() {
     let stage = Stage::new();
@@ -150,7 +154,8 @@ fn one_drain_hands_all_of_a_host_over_or_names_them() {
     drop((asked, foreign));
 }
 
-/// At logout the runtime directory of the user goes, and a cleaner takes old files from the temporary directory.
+/// At logout the runtime directory of the user goes, and a cleaner takes old files from the temporary
+/// directory.
 #[test]
 fn a_socket_that_was_swept_is_made_again() {
     let stage = Stage::new();
@@ -168,8 +173,10 @@ fn a_socket_that_was_swept_is_made_again() {
     leader.end();
 }
 
-// Guarantee: Root's drain reaches the services of all users. No user can answer for another one, or redirect root with a symlink.
-/// Root may name the directory of another user's service. The service knows no URL, so its session says which store it uses.
+// Guarantee: Root's drain reaches the services of all users. No user can answer for another one, or redirect
+// root with a symlink.
+/// Root may name the directory of another user's service. The service knows no URL, so its session says which
+/// store it uses.
 #[test]
 fn a_service_is_found_by_its_session() {
     // The process that `service` starts enters here.

@@ -1,5 +1,6 @@
-//! Ways out of the guard: what a command leaves running, in all the shapes in which `/proc` shows it badly or not at all.
-//! One checker: when `simba run` has ended, and the lease is free, no process of the command is left.
+//! Ways out of the guard: what a command leaves running, in all the shapes in which `/proc` shows it badly or
+//! not at all. One checker: when `simba run` has ended, and the lease is free, no process of the command is
+//! left.
 
 use std::fs::{self, File};
 
@@ -10,7 +11,8 @@ use crate::{
     stage::{LONG_LEASE, Stage},
 };
 
-/// Writes the time into a file for ever, after it has tried to get away. In C, since a shell has no threads and forks slowly.
+/// Writes the time into a file for ever, after it has tried to get away. In C, since a shell has no threads
+/// and forks slowly.
 const PROGRAM: &str = r#"
 #include <fcntl.h>
 #include <pthread.h>
@@ -55,7 +57,8 @@ int main(int count, char **given) {
 }
 "#;
 
-/// Whether a process of the command outlives `simba run`. Each one inherits a file lock, which is free only when all have exited.
+/// Whether a process of the command outlives `simba run`. Each one inherits a file lock, which is free only
+/// when all have exited.
 fn is_outlived(stage: &Stage, line: &str) -> bool {
     let line = format!("exec 9> lock; flock 9 || exit; {line}");
     let ran = stage.run(&["run", "out", LONG_LEASE, "--kill-after", "300ms", "-q", "-c", &line]);
@@ -88,7 +91,8 @@ fn nothing_escapes(lines: &[(&str, u32)]) {
 const CHAIN: &str = "exec ./escape chain log";
 const DAEMON: &str = "exec ./escape daemon log";
 
-// Guarantee: When the lease is lost, the command and everything that it started have exited before the deadline, even if they ignore TERM.
+// Guarantee: When the lease is lost, the command and everything that it started have exited before the
+// deadline, even if they ignore TERM.
 #[cfg(not(simba_portable))]
 #[test]
 fn nothing_gets_away_from_the_guard() {

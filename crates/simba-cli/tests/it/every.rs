@@ -16,7 +16,8 @@ fn runs(stage: &Stage) -> Vec<(u64, u64)> {
     whole.collect()
 }
 
-/// Three hosts, of which the leading one is killed again and again: no instant runs twice, and the next leader goes on.
+/// Three hosts, of which the leading one is killed again and again: no instant runs twice, and the next
+/// leader goes on.
 #[test]
 fn each_instant_runs_once_whoever_leads() {
     let stage = Stage::new();
@@ -86,8 +87,8 @@ fn ran_the_first_instant_again(stage: &Stage, host: Running) {
     assert_eq!(first, second);
 }
 
-// Guarantee: In `simba every`, a command that was asked to stop counts as interrupted, even if it exits with 0. So does one that stops
-// because `simba check` said no.
+// Guarantee: In `simba every`, a command that was asked to stop counts as interrupted, even if it exits
+// with 0. So does one that stops because `simba check` said no.
 /// The term may outlive a run that was cut off: the run is not taken for done.
 #[test]
 fn a_run_that_was_cut_off_in_a_living_term_is_run_again() {
@@ -102,8 +103,8 @@ fn a_run_that_was_cut_off_in_a_living_term_is_run_again() {
     ran_the_first_instant_again(&stage, host);
 }
 
-/// The first run asks `simba check`, which tells it to stop. Its exit code says so, and the run was cut off too, however long the
-/// term lives on.
+/// The first run asks `simba check`, which tells it to stop. Its exit code says so, and the run was cut off
+/// too, however long the term lives on.
 #[test]
 fn a_run_that_has_stopped_itself_for_its_term_is_run_again() {
     let stage = Stage::new();
@@ -258,7 +259,8 @@ fn host(stage: &Stage, directory: &str, args: &[&str]) -> Running {
     Running::of(&mut command)
 }
 
-/// The first host lacks the program, and then its interpreter. It loses no planned time: the other host runs all of them.
+/// The first host lacks the program, and then its interpreter. It loses no planned time: the other host runs
+/// all of them.
 #[test]
 fn a_host_without_the_command_leaves_each_run_to_another() {
     for text in ["", "#!/no/such/interpreter\n"] {
@@ -293,7 +295,8 @@ fn a_missing_program_is_reported_long_before_the_first_run() {
     sick.end();
 }
 
-/// Only the kernel finds that the interpreter of the interpreter is missing. The planned time was claimed by then.
+/// Only the kernel finds that the interpreter of the interpreter is missing. The planned time was claimed by
+/// then.
 #[test]
 fn a_command_that_did_not_start_hands_the_lead_over_at_once() {
     let stage = Stage::new();

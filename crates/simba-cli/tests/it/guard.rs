@@ -1,5 +1,5 @@
-//! The guard ends a command in time, whoever of the processes is frozen, killed or signalled: the command writes nothing after
-//! the deadline, and no process of it is left.
+//! The guard ends a command in time, whoever of the processes is frozen, killed or signalled: the command
+//! writes nothing after the deadline, and no process of it is left.
 
 use std::{fs, time::Duration};
 
@@ -7,8 +7,8 @@ use rustix::process::Signal;
 
 use crate::stage::{LONG_LEASE, OFTEN, Running, SHORT_LEASE, Stage, like, now_ns, send, side_by_side, until};
 
-/// A term that is valid for 3 s after a renewal, under a lease that the store keeps for the whole test. So only the node's own deadline
-/// can stop the command. A stall can let that deadline pass at any time.
+/// A term that is valid for 3 s after a renewal, under a lease that the store keeps for the whole test. So
+/// only the node's own deadline can stop the command. A stall can let that deadline pass at any time.
 const EXPIRING: &[&str] = &[LONG_LEASE, OFTEN, "--drift=0", "--margin=597s", "--kill-after=600ms"];
 pub(crate) const VALIDITY_NS: u64 = 3_000_000_000;
 
@@ -54,8 +54,9 @@ pub(crate) fn last_stamp(stage: &Stage) -> u64 {
     stamps(stage).into_iter().max().unwrap_or(0)
 }
 
-/// Asserts that the guard stopped the command at its deadline. It counts writes, not time: a stall delays the guard and the command
-/// alike, and the command may run first afterwards. On an idle machine the limit amounts to half a second.
+/// Asserts that the guard stopped the command at its deadline. It counts writes, not time: a stall delays the
+/// guard and the command alike, and the command may run first afterwards. On an idle machine the limit
+/// amounts to half a second.
 pub(crate) fn assert_stopped_at(stage: &Stage, deadline: u64, kind: &str) {
     let late = stamps(stage).into_iter().filter(|stamp| *stamp > deadline).count();
     assert!(late < 25, "{kind}: {late} writes after the deadline");
@@ -137,7 +138,8 @@ fn take_from_a_frozen_guard(stage: &Stage, lease: &str) {
     stage.force_release(lease);
 }
 
-/// A guard that is frozen, and a lease that is lost meanwhile: the keeper ends the command, and the guard with it.
+/// A guard that is frozen, and a lease that is lost meanwhile: the keeper ends the command, and the guard
+/// with it.
 #[test]
 fn a_frozen_guard_does_not_keep_the_child_alive() {
     side_by_side(KINDS, |(kind, line)| {
@@ -153,7 +155,8 @@ fn a_frozen_guard_does_not_keep_the_child_alive() {
     });
 }
 
-/// Freezes the guard of a lease, and tells it more than fits between two processes, as renewals do in half an hour.
+/// Freezes the guard of a lease, and tells it more than fits between two processes, as renewals do in half an
+/// hour.
 fn overwhelm(stage: &Stage, keeper: &Running, lease: &str) {
     send(stage.guard_of(lease), Signal::STOP);
     // Fewer than 300 messages fit. Signals that come together count as one.
@@ -181,7 +184,8 @@ fn a_guard_that_has_been_frozen_for_long_does_not_keep_the_child_alive() {
     assert!(stage.processes_of("deaf").is_empty());
 }
 
-/// The lease may be given away by the node's own wish, too, and a frozen guard has not ended the command then.
+/// The lease may be given away by the node's own wish, too, and a frozen guard has not ended the command
+/// then.
 #[test]
 fn a_frozen_guard_does_not_keep_the_child_alive_through_a_handover() {
     side_by_side([true, false], |steps_down| {
@@ -203,7 +207,8 @@ fn a_frozen_guard_does_not_keep_the_child_alive_through_a_handover() {
     });
 }
 
-/// Ctrl-Z, or a read from the terminal in the background, stops the whole foreground group: the keeper, but not the guard.
+/// Ctrl-Z, or a read from the terminal in the background, stops the whole foreground group: the keeper, but
+/// not the guard.
 #[test]
 fn a_stop_from_the_terminal_does_not_stop_the_guard() {
     side_by_side([Signal::TSTP, Signal::TTIN, Signal::TTOU], |signal| {
@@ -240,7 +245,8 @@ fn a_signal_that_was_ignored_at_the_start_stays_ignored() {
     assert_eq!(ran.code, Some(7), "{ran:?}");
 }
 
-/// The guard has asked the command to end, and then the keeper renews again: the command is killed all the same.
+/// The guard has asked the command to end, and then the keeper renews again: the command is killed all the
+/// same.
 #[test]
 fn a_command_that_was_asked_to_end_is_told_that_its_term_is_over() {
     let stage = Stage::new();
@@ -269,7 +275,8 @@ fn a_command_that_was_asked_to_end_is_told_that_its_term_is_over() {
     assert!(!answers.is_empty() && answers.lines().all(|code| code == "79"), "{answers}");
 }
 
-/// The first loss does not come after all, the second one does. The command writes down what `simba check` returns at each signal.
+/// The first loss does not come after all, the second one does. The command writes down what `simba check`
+/// returns at each signal.
 #[test]
 fn a_command_that_is_only_told_of_a_loss_hears_of_each_and_ends_in_its_own_way() {
     let stage = Stage::new();
@@ -329,7 +336,8 @@ fn a_signal_is_passed_on_and_the_tree_is_ended() {
     let others = [Signal::INT, Signal::HUP, Signal::QUIT].map(|signal| (signal, &KINDS[0]));
     side_by_side(KINDS.iter().map(|kind| (Signal::TERM, kind)).chain(others), |(signal, (kind, line))| {
         let stage = Stage::new();
-        // The lease is renewed meanwhile. So only the deadline as of the signal stops what ignores the signal.
+        // The lease is renewed meanwhile. So only the deadline as of the signal stops what ignores the
+        // signal.
         let keeper = started(&stage, "asked", SHORT, line);
         keeper.signal(signal);
         let ran = keeper.wait();

@@ -1,5 +1,5 @@
-//! The guard kills ahead of the deadline. A real lead is too short to measure on a busy host, so the test is the keeper, and passes
-//! a lead of an hour.
+//! The guard kills ahead of the deadline. A real lead is too short to measure on a busy host, so the test is
+//! the keeper, and passes a lead of an hour.
 
 use std::{
     fs::File,

@@ -66,8 +66,10 @@ fn a_drain_reaches_a_service_that_is_just_starting() {
     }
 }
 
-// Guarantee: `simba step-down` and `simba drain` report success only when the commands have exited and the leases are free.
-/// The next one begins when nothing of the command is left, and the one that stepped down stays out for the cooldown.
+// Guarantee: `simba step-down` and `simba drain` report success only when the commands have exited and the
+// leases are free.
+/// The next one begins when nothing of the command is left, and the one that stepped down stays out for the
+/// cooldown.
 #[test]
 fn a_step_down_hands_over_when_the_command_is_out() {
     let stage = Stage::new();
@@ -104,7 +106,8 @@ fn a_step_down_hands_over_when_the_command_is_out() {
     assert_eq!(fs::read_dir(stage.path("keepers")).expect("the directory").count(), 0, "nothing is left");
 }
 
-// Guarantee: The command gets a signal or a request to hand over once. A second signal to `simba` kills it sooner.
+// Guarantee: The command gets a signal or a request to hand over once. A second signal to `simba` kills it
+// sooner.
 /// Many programs take a second signal for "at once", and drop what they are at.
 #[test]
 fn a_command_is_asked_once_to_hand_over() {
@@ -181,8 +184,10 @@ fn a_drain_empties_the_host_and_keeps_it_empty() {
     late.end();
 }
 
-// Guarantee: A drain reaches services that are starting and runs that are waiting, and you can cancel it early.
-/// A host that is about to go down begins no work: neither by a run that waited for its lease before the drain, nor by a new one.
+// Guarantee: A drain reaches services that are starting and runs that are waiting, and you can cancel it
+// early.
+/// A host that is about to go down begins no work: neither by a run that waited for its lease before the
+/// drain, nor by a new one.
 #[test]
 fn who_waits_for_a_lease_does_not_run_on_a_drained_host() {
     let stage = Stage::new();
@@ -201,7 +206,8 @@ fn who_waits_for_a_lease_does_not_run_on_a_drained_host() {
     assert!(ended.code == Some(0) && stage.path("ran").exists(), "{ended:?}");
 }
 
-/// A drain that is ended before its time; and one that comes on top of another one, which has nothing left to do.
+/// A drain that is ended before its time; and one that comes on top of another one, which has nothing left to
+/// do.
 #[test]
 fn a_drain_can_be_ended_early() {
     let stage = Stage::new();
@@ -258,7 +264,8 @@ fn a_keeper_leaves_the_socket_of_another_one_of_its_number() {
     keeper.end();
 }
 
-/// A command that is run once is nobody's to interrupt but by a signal; and a process that was killed is passed over.
+/// A command that is run once is nobody's to interrupt but by a signal; and a process that was killed is
+/// passed over.
 #[test]
 fn what_cannot_be_handed_over_is_named() {
     let stage = Stage::new();
@@ -323,8 +330,10 @@ fn a_service_on_a_drained_host_is_ready() {
     }
 }
 
-// Guarantee: A host on which the command cannot be started, or always fails, lets another host work. A host that is alone keeps trying.
-/// With `restart` a command runs again and again in one term, but not one that this host cannot start or that always fails here.
+// Guarantee: A host on which the command cannot be started, or always fails, lets another host work. A host
+// that is alone keeps trying.
+/// With `restart` a command runs again and again in one term, but not one that this host cannot start or that
+/// always fails here.
 #[test]
 fn a_host_on_which_the_command_fails_lets_another_lead() {
     for command in ["./no-such-command", "false"] {

@@ -71,7 +71,8 @@ fn partitions_follow_the_members_and_no_command_is_joined_by_another() {
     assert_eq!(stage.run(&["nodes"]).out.lines().count(), 3);
     assert_eq!(a.end().code, Some(143), "ended by the signal");
     until("b alone", || (last(&stage, "+b") == 4).then_some(()));
-    // A member that dies without a word takes its commands with it; the next one waits for its session to be over.
+    // A member that dies without a word takes its commands with it; the next one waits for its session to be
+    // over.
     b.signal(Signal::KILL);
     b.wait();
     let c = member(&stage, "c");
@@ -95,7 +96,8 @@ fn partitions_follow_the_members_and_no_command_is_joined_by_another() {
     assert_eq!(stage.run(&["status", "-o", "json"]).out.matches("\"token\"").count(), 0, "nothing is held");
 }
 
-// Guarantee: A paused or killed guard does not keep the command alive, nor the lease of a command that has exited.
+// Guarantee: A paused or killed guard does not keep the command alive, nor the lease of a command that has
+// exited.
 /// A guard that is killed takes the command of its own partition with it, and no other.
 #[test]
 fn a_killed_guard_ends_its_own_partition_alone() {
@@ -111,7 +113,8 @@ fn a_killed_guard_ends_its_own_partition_alone() {
     assert_eq!(ended.err.matches("guard process died").count(), 1, "{}", ended.err);
 }
 
-/// Two members that are asked to end at once, one of which takes three seconds. It wins what the other one has just given back.
+/// Two members that are asked to end at once, one of which takes three seconds. It wins what the other one
+/// has just given back.
 #[test]
 fn a_member_that_ends_keeps_nothing_for_its_lease_time() {
     let stage = Stage::new();
@@ -133,10 +136,10 @@ fn a_member_that_ends_keeps_nothing_for_its_lease_time() {
     assert_eq!(stage.run(&["status", "-o", "json"]).out.matches("\"token\"").count(), 0, "nothing is held");
 }
 
-// Guarantee: A member with another number of partitions is refused until a resize. After it, no new work begins before the old work has
-// exited.
-/// Another number is refused with both, also when nobody else is alive; `resize` ends the old commands before the new ones
-/// begin.
+// Guarantee: A member with another number of partitions is refused until a resize. After it, no new work
+// begins before the old work has exited.
+/// Another number is refused with both, also when nobody else is alive; `resize` ends the old commands before
+/// the new ones begin.
 #[test]
 fn another_number_of_partitions_is_refused_until_a_resize() {
     let stage = Stage::new();
@@ -211,7 +214,8 @@ fn a_member_without_the_command_keeps_no_partition() {
     well.end();
 }
 
-/// The others leave a member its part of the partitions, also where every command fails. So such a member leaves the group.
+/// The others leave a member its part of the partitions, also where every command fails. So such a member
+/// leaves the group.
 #[test]
 fn a_member_on_which_every_command_fails_leaves_its_partitions_to_the_others() {
     let stage = Stage::new();

@@ -1,4 +1,5 @@
-//! The same kubeconfig for `simba` and for `kubectl`. Either both connect or neither does, or the manual lists the difference.
+//! The same kubeconfig for `simba` and for `kubectl`. Either both connect or neither does, or the manual
+//! lists the difference.
 
 use std::{
     fs,
@@ -25,7 +26,8 @@ enum Expected {
 
 use Expected::{Both, Neither, OnlySimba};
 
-/// A proxy for HTTP's CONNECT and for SOCKS 5, which leads every connection to this port. Returns its own port.
+/// A proxy for HTTP's CONNECT and for SOCKS 5, which leads every connection to this port. Returns its own
+/// port.
 fn tunnel(port: u16) -> u16 {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let own = listener.local_addr().unwrap().port();

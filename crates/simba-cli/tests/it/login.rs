@@ -22,7 +22,8 @@ fn url(server: &Redis, password: &str) -> String {
 mod on_redis {
     use super::*;
 
-    /// Its service manager starts it again, with the new password. Ten seconds are the least time that counts.
+    /// Its service manager starts it again, with the new password. Ten seconds are the least time that
+    /// counts.
     #[test]
     fn a_process_whose_login_stays_refused_ends_with_77() {
         let (server, stage) = (Redis::start(), Stage::new());

@@ -1,7 +1,7 @@
 //! The command as its users meet it: real processes on a real file, and on real servers.
 //!
-//! A plain `cargo test` needs no server and no privilege. Tests that need one, or Node.js, are behind the feature `server-tests`, and
-//! their path names what they need: `cargo xtask test STORE` selects them by it.
+//! A plain `cargo test` needs no server and no privilege. Tests that need one, or Node.js, are behind the
+//! feature `server-tests`, and their path names what they need: `cargo xtask test STORE` selects them by it.
 
 #![cfg_attr(
     any(not(feature = "server-tests"), simba_portable),

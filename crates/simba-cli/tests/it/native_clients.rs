@@ -1,4 +1,5 @@
-//! The same settings for `simba` and for the server's own client. Either both have the same outcome, or the manual lists the difference.
+//! The same settings for `simba` and for the server's own client. Either both have the same outcome, or the
+//! manual lists the difference.
 //!
 //! The server's log says whether a connection was encrypted.
 
@@ -237,8 +238,8 @@ fn present(server: &Postgres, both: &Comparison, certificates: &Certificates) {
     reload(server);
 }
 
-// Guarantee: A setting that asks for security is honoured or rejected. It means what it means to `psql` or `mariadb`, or the manual lists
-// the difference.
+// Guarantee: A setting that asks for security is honoured or rejected. It means what it means to `psql` or
+// `mariadb`, or the manual lists the difference.
 #[test]
 fn thorough_a_postgres_url_means_what_it_means_to_psql() {
     let server = Postgres::start_with(&["log_connections=on", "fsync=off"]);
@@ -305,7 +306,8 @@ const VERIFY: &str = "--ssl-verify-server-cert --ssl-ca=ca.pem";
 const IDENTITY: &str = "ssl-mode=verify_identity&ssl-ca=ca.pem";
 const UNVERIFIED: &str = "--ssl --skip-ssl-verify-server-cert";
 
-/// The client takes no URL, so a row has its options, the URL's login and parameters, environment variables, and what happens.
+/// The client takes no URL, so a row has its options, the URL's login and parameters, environment variables,
+/// and what happens.
 const MARIADB: &[(&str, Row<'_>)] = &[
     ("--skip-ssl", ("ada", "ssl-mode=disabled", "", Both(Plain))),
     ("--skip-ssl", ("ada", "useSSL=false", "", Both(Plain))),

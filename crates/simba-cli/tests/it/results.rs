@@ -67,7 +67,8 @@ fn the_result_of_a_run_is_written_to_a_file() {
     );
 }
 
-/// A raised token ends the term in order. The command may have been in the middle of its work, whatever it exits with.
+/// A raised token ends the term in order. The command may have been in the middle of its work, whatever it
+/// exits with.
 #[test]
 fn a_run_that_a_raised_token_ends_is_lost() {
     let stage = Stage::new();
@@ -116,7 +117,8 @@ fn the_file_of_a_result_keeps_its_kind_its_place_and_its_mode() {
     assert_eq!(refused.code, Some(64), "{refused:?}");
 }
 
-/// Nobody knows how a run has ended whose keeper was killed. If its result said that nothing has run, somebody would run it again.
+/// Nobody knows how a run has ended whose keeper was killed. If its result said that nothing has run,
+/// somebody would run it again.
 #[test]
 fn a_run_whose_keeper_was_killed_is_unfinished() {
     let stage = Stage::new();

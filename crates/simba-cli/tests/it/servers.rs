@@ -449,7 +449,8 @@ mod thorough {
 mod on_redis {
     use super::*;
 
-    // Guarantee: A service that starts before its store waits for it and reports that once. With a wrong password it exits at once.
+    // Guarantee: A service that starts before its store waits for it and reports that once. With a wrong
+    // password it exits at once.
     /// After a power cut the services of a host are started at once, and the store is up last.
     #[test]
     fn a_service_that_is_started_before_its_store_waits_for_it() {
@@ -470,8 +471,8 @@ mod on_redis {
     }
 
     // Guarantee: `simba every` and `simba join` keep running when a command fails or is stopped after a loss.
-    /// After several failures of a command its partition stands idle for longer each time. A lost lease, as from a server that stands still,
-    /// is no such failure.
+    /// After several failures of a command its partition stands idle for longer each time. A lost lease, as
+    /// from a server that stands still, is no such failure.
     #[test]
     fn the_loss_of_a_partition_is_no_failure_of_its_command() {
         let server = Redis::start();
@@ -493,7 +494,8 @@ mod on_redis {
 mod on_zookeeper {
     use super::*;
 
-    // Guarantee: If the store grants a shorter lease than requested, the command keeps running under the shorter one.
+    // Guarantee: If the store grants a shorter lease than requested, the command keeps running under the
+    // shorter one.
     /// The store grants a tenth of the lease that was asked for.
     #[test]
     fn a_command_is_not_ended_because_the_store_grants_less() {

@@ -26,7 +26,8 @@ pub(crate) const LONG_LEASE: &str = "--lease=10m";
 /// A lease that has to survive the setup of a test, and that the test then waits out.
 pub(crate) const SHORT_LEASE: &str = "--lease=6s";
 
-/// Frequent keep-alives and retries. This is also the time limit of a call, so `simba run` needs `--wait` with it.
+/// Frequent keep-alives and retries. This is also the time limit of a call, so `simba run` needs `--wait`
+/// with it.
 pub(crate) const OFTEN: &str = "--renew=1s";
 
 /// The boot-time clock in nanoseconds, which also measures deadlines.
@@ -71,7 +72,8 @@ impl Stage {
     }
 
     pub(crate) fn simba_without_url(&self, args: &[&str]) -> Command {
-        // `simba` keeps ignoring signals that were ignored at its start, as a background job or nohup ignores them.
+        // `simba` keeps ignoring signals that were ignored at its start, as a background job or nohup ignores
+        // them.
         let mut command = Command::new("env");
         command
             .args(["--default-signal=HUP,INT,QUIT", env!("CARGO_BIN_EXE_simba")])
@@ -97,7 +99,8 @@ impl Stage {
         Running::of(&mut self.simba(args))
     }
 
-    /// Copies `simba`. Another process writes the file: a test that forks meanwhile would inherit our descriptor, and nobody could run it.
+    /// Copies `simba`. Another process writes the file: a test that forks meanwhile would inherit our
+    /// descriptor, and nobody could run it.
     pub(crate) fn copy_of_simba(&self) -> PathBuf {
         let copy = self.path("copy-of-simba");
         assert!(
@@ -106,7 +109,8 @@ impl Stage {
         copy
     }
 
-    /// Builds a program in C: it starts and forks much faster than a shell. Rust links with this compiler, so it is there.
+    /// Builds a program in C: it starts and forks much faster than a shell. Rust links with this compiler, so
+    /// it is there.
     pub(crate) fn compile(&self, name: &str, source: &str) {
         fs::write(self.path("source.c"), source).expect("a file");
         let mut compiler = Command::new("cc");
@@ -128,7 +132,8 @@ impl Stage {
         assert_eq!(freed.code, Some(0), "{freed:?}");
     }
 
-    /// The processes of this stage that carry this lease in their environment: the guard, the command and its children.
+    /// The processes of this stage that carry this lease in their environment: the guard, the command and its
+    /// children.
     pub(crate) fn processes_of(&self, lease: &str) -> Vec<u32> {
         self.processes_with(&[format!("SIMBA_LEASE={lease}")])
     }
@@ -199,7 +204,8 @@ impl Ran {
     }
 }
 
-/// A process whose output goes to files, so that no reader and no descendant holds the test up. It is killed with this value.
+/// A process whose output goes to files, so that no reader and no descendant holds the test up. It is killed
+/// with this value.
 pub(crate) struct Running {
     child: Child,
     out: File,

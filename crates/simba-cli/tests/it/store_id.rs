@@ -44,8 +44,9 @@ fn assert_refused(line: &str, ran: &Ran) {
     assert!(ran.code == Some(69) && names_it, "{line}: {ran:?}");
 }
 
-/// `urls` are three empty stores, and `empty` deletes at least the identity of the first one. It keeps the file and the tables: if
-/// those vanish between two reads of one check, a command exits with 69 for that reason, and names no identity.
+/// `urls` are three empty stores, and `empty` deletes at least the identity of the first one. It keeps the
+/// file and the tables: if those vanish between two reads of one check, a command exits with 69 for that
+/// reason, and names no identity.
 fn honours_store_id(stage: &Stage, urls: &[String; 3], empty: impl FnOnce()) {
     let [right, other, unused] = urls;
     for url in [right, other] {

@@ -121,7 +121,8 @@ fn a_wait_has_its_limit() {
 }
 
 // Guarantee: `--hold-at-least` keeps the lease for its time even if the command exits sooner.
-/// Two hosts start the same quick job by clocks that differ a little: the second comes when the first is done with it.
+/// Two hosts start the same quick job by clocks that differ a little: the second comes when the first is done
+/// with it.
 #[test]
 fn a_lease_is_held_at_least_as_long_as_it_is_to_be() {
     let stage = Stage::new();
@@ -133,7 +134,8 @@ fn a_lease_is_held_at_least_as_long_as_it_is_to_be() {
     assert!(took >= 1_000_000_000, "it was held for {took} ns");
     assert_eq!(stage.run(&["run", "job", "--", "true"]).code, Some(0), "free again");
 
-    // A command that takes longer holds nothing after that; a signal ends the wait, and the code is the command's.
+    // A command that takes longer holds nothing after that; a signal ends the wait, and the code is the
+    // command's.
     let quick = stage.run(&["run", "job", "--hold-at-least", "1ms", "--", "true"]);
     assert_eq!(quick.code, Some(0), "{quick:?}");
     let line = format!("touch {}; exit 4", stage.path("mark").display());
@@ -149,7 +151,8 @@ fn a_lease_is_held_at_least_as_long_as_it_is_to_be() {
     assert_eq!(stage.run(&["who", "job"]).code, Some(1), "free");
 }
 
-// Guarantee: `simba check` asks the process that holds the lease, also where no directory is writable. No answer means no.
+// Guarantee: `simba check` asks the process that holds the lease, also where no directory is writable. No
+// answer means no.
 /// A command asks whether its term is valid; the answer needs no store.
 #[test]
 fn check_tells_whether_the_term_is_valid() {
@@ -163,7 +166,8 @@ fn check_tells_whether_the_term_is_valid() {
     assert_eq!((ran.code, ran.out.as_str()), (Some(0), "79\n"), "{ran:?}");
     assert!(ran.err.contains("less than the required 1h"), "{ran:?}");
 
-    // The keeper is frozen: nobody answers, and that is a no. The guard ends the command before the deadline anyway.
+    // The keeper is frozen: nobody answers, and that is a no. The guard ends the command before the deadline
+    // anyway.
     let mark = stage.path("mark");
     let line = format!(
         "touch {0}.ready; while ! test -e {0}; do sleep 0.02; done; {simba} check; echo $? > {0}.code; sleep 60",
@@ -185,8 +189,8 @@ fn check_tells_whether_the_term_is_valid() {
     assert!(outside.err.contains("SIMBA_TERM_SOCK is not set"), "{outside:?}");
 }
 
-/// A resource in a file: `write TOKEN VALUE` compares in the same step as it writes, unless the second argument says no. The test calls
-/// it thousands of times.
+/// A resource in a file: `write TOKEN VALUE` compares in the same step as it writes, unless the second
+/// argument says no. The test calls it thousands of times.
 const RESOURCE: &str = r#"
 #include <stdio.h>
 #include <stdlib.h>
@@ -346,7 +350,8 @@ fn completions_and_manual_pages() {
     assert!(wrong.err.contains("\"fly\" is not a command; use one of run, lead"), "{wrong:?}");
 }
 
-// Guarantee: The exit code of the command passes through. The result file says what happened, whatever the code means.
+// Guarantee: The exit code of the command passes through. The result file says what happened, whatever the
+// code means.
 /// A command's own exit code, and 126 and 127 as shells say them.
 #[test]
 fn exit_codes_pass_through() {
@@ -562,7 +567,8 @@ fn without_a_url_the_state_directory_is_used() {
     assert_eq!(none.code, Some(69), "a store that was named must be there");
 }
 
-// Guarantee: A service sends watchdog pings to its service manager while its engine works, and none while it hangs.
+// Guarantee: A service sends watchdog pings to its service manager while its engine works, and none while it
+// hangs.
 /// A service manager is told: ready as a standby, then leading. The command does not see its socket.
 #[test]
 fn lead_tells_the_service_manager() {
@@ -614,7 +620,8 @@ fn a_system_without_a_thread_to_spare_is_named() {
     assert!(!stage.path("ran").exists());
 }
 
-// Guarantee: A `simba` inside a command of `simba` needs the store's URL, so it never uses another store by accident.
+// Guarantee: A `simba` inside a command of `simba` needs the store's URL, so it never uses another store by
+// accident.
 /// A command that calls `simba` itself does not take the store of its own host for that of all.
 #[test]
 fn a_call_within_a_command_needs_the_stores_url() {

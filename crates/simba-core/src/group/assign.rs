@@ -7,10 +7,11 @@ use alloc::{
 };
 use core::cmp::Reverse;
 
-/// Computes the target owner of each partition from the current owners. Owners that are not members count as none.
+/// Computes the target owner of each partition from the current owners. Owners that are not members count as
+/// none.
 ///
-/// The counts of any two members differ by at most one. No other assignment that is as even moves fewer partitions
-/// away from a member. Equal arguments give equal results. Without members there are no owners.
+/// The counts of any two members differ by at most one. No other assignment that is as even moves fewer
+/// partitions away from a member. Equal arguments give equal results. Without members there are no owners.
 ///
 /// ```
 /// use simba_core::group::assign;
@@ -26,8 +27,8 @@ pub fn assign<M: Copy + Ord>(members: &BTreeSet<M>, owners: &[Option<M>]) -> Vec
     assign_after(members, owners, &vec![None; owners.len()], None)
 }
 
-/// As [`assign`], but a free partition goes to the member that `wished` names, as far as that keeps the group even.
-/// The member that `came` just now may have owned all free partitions before.
+/// As [`assign`], but a free partition goes to the member that `wished` names, as far as that keeps the group
+/// even. The member that `came` just now may have owned all free partitions before.
 pub(super) fn assign_after<M: Copy + Ord>(
     members: &BTreeSet<M>,
     owners: &[Option<M>],
@@ -98,9 +99,9 @@ struct Claims {
     wished: usize,
 }
 
-/// How many partitions each member gets. If they do not divide evenly, those that own more than the others keep one
-/// more, so that fewest move. Next come those that the last target gave more, so that moves in progress keep their
-/// direction.
+/// How many partitions each member gets. If they do not divide evenly, those that own more than the others
+/// keep one more, so that fewest move. Next come those that the last target gave more, so that moves in
+/// progress keep their direction.
 fn capacities<M: Copy + Ord>(claims: &BTreeMap<M, Claims>, partitions: usize) -> BTreeMap<M, usize> {
     let (each, odd) = (partitions / claims.len(), partitions % claims.len());
     let mut order: Vec<(M, Claims)> = claims.iter().map(|(member, claims)| (*member, *claims)).collect();

@@ -29,16 +29,16 @@ pub struct Identity {
     pub(super) process: Option<SessionId>,
 }
 
-/// Returns the identity of each live session, from the labels of tsuccessor nodes. So a member is the same one after
-/// a restart.
+/// Returns the identity of each live session, from the labels of tsuccessor nodes. So a member is the same
+/// one after a restart.
 ///
-/// A process that has died and restarted has two sessions for a while, because the store keeps the old one until it
-/// expires. Both are one member. It owns the partitions of the old session, and nothing moves.
+/// A process that has died and restarted has two sessions for a while, because the store keeps the old one
+/// until it expires. Both are one member. It owns the partitions of the old session, and nothing moves.
 ///
-/// Two live processes with the same label are two members. A dead process renews nothing, which tells the cases
-/// apart: a session that was renewed after another one had joined is not the dead process before it. Until that is
-/// visible, for at most a renew interval, each new session counts as the successor of one older session: the one with
-/// its label that has been silent longest.
+/// Two live processes with the same label are two members. A dead process renews nothing, which tells the
+/// cases apart: a session that was renewed after another one had joined is not the dead process before it.
+/// Until that is visible, for at most a renew interval, each new session counts as the successor of one older
+/// session: the one with its label that has been silent longest.
 ///
 /// ```
 /// use core::time::Duration;

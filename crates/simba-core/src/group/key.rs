@@ -2,8 +2,8 @@
 
 /// Returns the partition of a key. It is the same in every version and language.
 ///
-/// The hash is the 64-bit FNV-1a of the bytes, followed by the 64-bit finalizer of `MurmurHash3`. The partition is
-/// the hash modulo the number of partitions.
+/// The hash is the 64-bit FNV-1a of the bytes, followed by the 64-bit finalizer of `MurmurHash3`. The
+/// partition is the hash modulo the number of partitions.
 ///
 /// | key | hash | of 64 |
 /// |---|---|---|

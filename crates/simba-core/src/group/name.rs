@@ -14,7 +14,8 @@ pub fn partition_name(group: &str, index: u32) -> String {
     format!("{group}.{index}")
 }
 
-/// The name of the lease that holds the group's record. Its colon keeps it apart from names that users choose.
+/// The name of the lease that holds the group's record. Its colon keeps it apart from names that users
+/// choose.
 #[must_use]
 pub fn record_name(group: &str) -> String {
     format!("{group}.m:")

@@ -34,8 +34,8 @@ pub struct Roster<M> {
     patience: Duration,
     members: BTreeSet<M>,
     owners: Vec<Option<M>>,
-    /// The last owner of each. A member that stops gives up one after the other, so the latest look shows only a
-    /// part.
+    /// The last owner of each. A member that stops gives up one after the other, so the latest look shows
+    /// only a part.
     last: Vec<Option<M>>,
     target: Vec<Option<M>>,
     /// Since when each partition has been free.
@@ -51,8 +51,9 @@ pub struct Roster<M> {
 impl<M: Copy + Ord> Roster<M> {
     /// Creates the memory of a member that starts.
     ///
-    /// A member that returns within `grace` gets its partitions back. A free partition stays with the other member of
-    /// the last target for `patience`: the time that this member needs to look and to acquire the lease.
+    /// A member that returns within `grace` gets its partitions back. A free partition stays with the other
+    /// member of the last target for `patience`: the time that this member needs to look and to acquire the
+    /// lease.
     #[must_use]
     pub const fn new(grace: Duration, patience: Duration) -> Self {
         Self {
@@ -126,8 +127,9 @@ impl<M: Copy + Ord> Roster<M> {
 
     /// Whether the next look at the partitions can wait.
     ///
-    /// It can if the last poll found all partitions with their target owners, the same `members` are alive, and this member still has its
-    /// `owned` partitions. After `age` it polls again anyway, because an operator may have moved a lease.
+    /// It can if the last poll found all partitions with their target owners, the same `members` are alive,
+    /// and this member still has its `owned` partitions. After `age` it polls again anyway, because an
+    /// operator may have moved a lease.
     ///
     /// ```
     /// use core::time::Duration;
@@ -163,8 +165,8 @@ impl<M: Copy + Ord> Roster<M> {
             })
     }
 
-    /// Remembers members that have left since the last look, with their free partitions. Forgets those that are away
-    /// too long.
+    /// Remembers members that have left since the last look, with their free partitions. Forgets those that
+    /// are away too long.
     fn remember(&mut self, now: Instant, members: &BTreeSet<M>, owners: &[Option<M>]) {
         for gone in self.members.difference(members) {
             let nobodys = |index: &usize| owners.get(*index).is_none_or(Option::is_none);
@@ -183,9 +185,9 @@ impl<M: Copy + Ord> Roster<M> {
 
     /// The moves of a member towards the last target.
     ///
-    /// It gives up at most `most` of the partitions that it owns at a time, and at once all others that it contends
-    /// for. A member that did not see itself in the last look (`None`), or has no part in the target, has a wrong
-    /// view. It moves nothing.
+    /// It gives up at most `most` of the partitions that it owns at a time, and at once all others that it
+    /// contends for. A member that did not see itself in the last look (`None`), or has no part in the
+    /// target, has a wrong view. It moves nothing.
     ///
     /// ```
     /// use core::time::Duration;
@@ -227,9 +229,9 @@ impl<M: Copy + Ord> Roster<M> {
 impl Roster<Identity> {
     /// Sets the identities of the members for the next poll.
     ///
-    /// The same process may have another identity than before, for example once a second process with its label has
-    /// joined. The group does not wait for the old identity. Nor does it wait for one of several processes with one
-    /// label while another one is alive: it would return with a new identity.
+    /// The same process may have another identity than before, for example once a second process with its
+    /// label has joined. The group does not wait for the old identity. Nor does it wait for one of several
+    /// processes with one label while another one is alive: it would return with a new identity.
     pub fn meet(&mut self, me: Option<SessionId>, names: &BTreeMap<SessionId, Identity>) {
         let members: BTreeSet<Identity> = names.values().copied().collect();
         // Two that counted as one part here. This member's memory goes with its own session.

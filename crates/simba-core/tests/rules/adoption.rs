@@ -4,8 +4,8 @@ use crate::rig::*;
 use simba_backend::{Acquired, Held, Hint, Outcome, Owned, VersionStep};
 use simba_core::{Mark, Notice, Reply};
 
-// Guarantee: The engine adopts a grant only from the current attempt, before the deadline, above every released token, and never after a
-// stop.
+// Guarantee: The engine adopts a grant only from the current attempt, before the deadline, above every
+// released token, and never after a stop.
 /// I25, I27: a win that comes with the reply to an abandoned attempt is released, with its token.
 #[test]
 fn a_win_of_an_abandoned_attempt_is_released() {

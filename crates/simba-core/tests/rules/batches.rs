@@ -126,7 +126,8 @@ fn a_slow_call_holds_the_next_one_back_only_for_a_moment() {
     // Both replies find their calls, in any order.
     assert_eq!(batches.answer(at(11), next.id, Ok(judged((0, 1), &[1])))[0].0, next.id);
     assert_eq!(batches.answer(at(3_000), slow, Ok(judged((1, 2), &[1])))[0].0, slow);
-    // A store that always takes long gets larger batches. But on a nearby store nothing waits for more than 100 ms.
+    // A store that always takes long gets larger batches. But on a nearby store nothing waits for more than
+    // 100 ms.
     for (call, goes) in acquires(&mut Rig::live(), &["c", "d"]).into_iter().zip([true, false]) {
         batches.add(at(4_000), call);
         assert_eq!(batches.next_call(at(4_000)).is_some(), goes);
@@ -174,7 +175,8 @@ fn a_joint_call_keeps_to_the_stores_batch_size() {
     assert_eq!(names(&batches.next_call(at(0)).expect("at once")), ["a", "b"]);
 }
 
-/// The limit of a joint call is the longest of its parts, counted from the instant at which the engine sent each.
+/// The limit of a joint call is the longest of its parts, counted from the instant at which the engine sent
+/// each.
 #[test]
 fn waiting_does_not_prolong_a_calls_limit() {
     let (mut batches, first) = one_under_way(&mut Rig::live(), &["a", "b"]);

@@ -55,7 +55,8 @@ fn a_refused_delivery_after_the_loss() {
     assert_eq!(rig.take(), [Event::Acquire(vec!["job".into()])]);
 }
 
-// Guarantee: Each `elected` callback is followed by one `revoked` of the same term, in order and never at the same time.
+// Guarantee: Each `elected` callback is followed by one `revoked` of the same term, in order and never at the
+// same time.
 /// I40: one revoked for each elected, whatever comes together.
 #[test]
 fn one_revoked_for_each_elected() {

@@ -5,8 +5,8 @@ use simba_backend::Owned;
 use simba_core::{DeadlineWriter, Instant, Latched, Mark, RevokeReason, local_validity};
 
 // Guarantee: The deadline counts from the sending of a renewal, so a slow reply only shortens it.
-// Guarantee: While clock rates differ by less than `drift`, a term expires on its node before the store can grant the lease to another
-// node.
+// Guarantee: While clock rates differ by less than `drift`, a term expires on its node before the store can
+// grant the lease to another node.
 /// I7: counted from the sending, not from the reply.
 #[test]
 fn the_deadline_counts_from_the_send() {
@@ -24,7 +24,8 @@ fn the_deadline_counts_from_the_send() {
     assert_eq!(rig.remaining_ms(&term), 10_800);
 }
 
-/// I7: the newest word of the store counts: one that promises less brings the deadline nearer, and the next renewal.
+/// I7: the newest word of the store counts: one that promises less brings the deadline nearer, and the next
+/// renewal.
 #[test]
 fn a_shorter_promise_brings_the_deadline_nearer() {
     let (mut rig, _, term) = Rig::leading(false);
@@ -61,7 +62,8 @@ fn a_late_renewal_never_extends() {
     assert!(rig.engine.marks().has(Mark::LateRenewalRefused));
 }
 
-// Guarantee: `is_valid`, `remaining` and `ensure_valid` are right on the first read after a pause. No thread has to run first.
+// Guarantee: `is_valid`, `remaining` and `ensure_valid` are right on the first read after a pause. No thread
+// has to run first.
 /// I9, I10: the first read after a pause is right with the engine frozen.
 #[test]
 fn validity_needs_no_task() {
@@ -91,7 +93,8 @@ fn what_has_read_invalid_never_reads_valid() {
     assert_eq!(term.end_reason(), Some(RevokeReason::DeadlinePassed));
 }
 
-// Guarantee: `DeadlinePassed`: no renewal succeeded in time. The term ends at the deadline without any traffic.
+// Guarantee: `DeadlinePassed`: no renewal succeeded in time. The term ends at the deadline without any
+// traffic.
 /// L5: the engine wakes at the deadline by itself.
 #[test]
 fn the_end_is_told_at_the_deadline_without_traffic() {

@@ -28,7 +28,8 @@ fn counts(members: &BTreeSet<u32>, owners: &[Option<u32>]) -> Vec<usize> {
     members.iter().map(|member| owners.iter().filter(|owner| **owner == Some(*member)).count()).collect()
 }
 
-/// The fewest partitions that must leave a member for an even assignment, found by trying who gets the odd ones.
+/// The fewest partitions that must leave a member for an even assignment, found by trying who gets the odd
+/// ones.
 fn fewest(members: &BTreeSet<u32>, owners: &[Option<u32>]) -> usize {
     let owned = counts(members, owners);
     let (each, odd) = (owners.len() / members.len(), owners.len() % members.len());
@@ -91,8 +92,8 @@ fn at(seconds: u64) -> Instant {
 }
 
 // Guarantee: With a grace period, a restarted member gets its partitions back and the others keep theirs.
-/// Five members, restarted one after the other, with a grace: the others keep what they have, and the one that restarts gets
-/// back what it had, though it has forgotten whether the odd one was its own.
+/// Five members, restarted one after the other, with a grace: the others keep what they have, and the one
+/// that restarts gets back what it had, though it has forgotten whether the odd one was its own.
 #[test]
 fn a_rolling_restart_moves_nothing() {
     for poorest in 0..5 {
@@ -150,7 +151,8 @@ fn rolling_restart(poorest: u32) {
     }
 }
 
-/// Three members by their sessions, the first two with one label: how they are known, all having been there for long.
+/// Three members by their sessions, the first two with one label: how they are known, all having been there
+/// for long.
 fn known(sessions: &[u128]) -> BTreeMap<SessionId, Identity> {
     let since = Duration::from_secs(60);
     let seen = |session: &u128| Sighted {
@@ -162,8 +164,8 @@ fn known(sessions: &[u128]) -> BTreeMap<SessionId, Identity> {
     identities(&sessions.iter().map(seen).collect::<Vec<_>>())
 }
 
-/// A second process of one label has come: from then on both are known by other names. The first one has not gone, so nothing waits
-/// for it, and what it gives up is the second one's at once.
+/// A second process of one label has come: from then on both are known by other names. The first one has not
+/// gone, so nothing waits for it, and what it gives up is the second one's at once.
 #[test]
 fn a_member_that_is_known_by_another_name_has_not_gone() {
     let [one, two] = [1, 2].map(SessionId::new);
@@ -182,8 +184,8 @@ fn a_member_that_is_known_by_another_name_has_not_gone() {
     }
 }
 
-/// One of two processes of a label has gone. If it comes back it is another one, so its partitions wait for nobody; those of a
-/// member whose label is its own do.
+/// One of two processes of a label has gone. If it comes back it is another one, so its partitions wait for
+/// nobody; those of a member whose label is its own do.
 #[test]
 fn nobody_waits_for_one_of_several_processes_of_a_label() {
     for (gone, left, owned) in [(2, [1, 9], 9), (9, [1, 2], 6)] {

@@ -34,7 +34,8 @@ fn the_order_of_a_stop_without_work() {
     assert_eq!(rig.take(), [Event::Finished(ticket)]);
 }
 
-// Guarantee: The lease stays held and renewed until the work has exited, or until the deadline as it was at the stop.
+// Guarantee: The lease stays held and renewed until the work has exited, or until the deadline as it was at
+// the stop.
 /// I37: the session is renewed during the handover, and the lease stays ours.
 #[test]
 fn the_session_is_renewed_during_the_handover() {
@@ -104,7 +105,8 @@ fn a_step_down_cools_down_from_the_call() {
     assert!(rig.take().contains(&Event::Acquire(vec!["job".into()])));
 }
 
-/// A cooldown that is ended early: the election contends at once, and one that is being handed over when that is over.
+/// A cooldown that is ended early: the election contends at once, and one that is being handed over when that
+/// is over.
 #[test]
 fn a_cooldown_can_be_ended_early() {
     let (mut rig, election, term) = Rig::leading(true);

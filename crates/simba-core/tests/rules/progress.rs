@@ -17,8 +17,8 @@ fn role(rig: &Rig) -> Role {
     rig.engine.snapshot().elections[0].role
 }
 
-// Guarantee: Work without progress loses its term by the usual handover. Late progress revives nothing, and the cooldown outlasts the
-// handover.
+// Guarantee: Work without progress loses its term by the usual handover. Late progress revives nothing, and
+// the cooldown outlasts the handover.
 #[test]
 fn a_term_stalls_one_timeout_after_its_last_progress() {
     let (mut rig, term) = watched();
@@ -49,7 +49,8 @@ fn hung_work_keeps_the_lease_until_the_deadline_and_its_node_out_until_it_return
     assert_eq!(role(&rig), Role::Candidate);
 }
 
-/// Work that is killed at the deadline must not take the lease back at once. And if all nodes stall, none waits longer each time.
+/// Work that is killed at the deadline must not take the lease back at once. And if all nodes stall, none
+/// waits longer each time.
 #[test]
 fn the_cooldown_of_a_stall_outlasts_the_handover_and_does_not_grow() {
     let (mut rig, mut term) = watched();

@@ -28,8 +28,8 @@ fn who_is_called_tries_at_once() {
     assert_eq!(rig.take(), [Event::Acquire(vec!["job".into()])]);
 }
 
-// Guarantee: A notified waiter that is dead, paused or no longer interested delays a working next one by a tenth of a second. It loses its
-// place.
+// Guarantee: A notified waiter that is dead, paused or no longer interested delays a working next one by a
+// tenth of a second. It loses its place.
 /// The next one tries when the turn of the first has passed, and not before.
 #[test]
 fn the_next_one_tries_when_the_turn_has_passed() {

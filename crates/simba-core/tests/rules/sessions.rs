@@ -10,8 +10,8 @@ fn status(rig: &Rig) -> SessionStatus {
     rig.engine.snapshot().session.status
 }
 
-// Guarantee: A node renews all its leases with one call. Its cost does not depend on their number; on etcd and ZooKeeper it grows by up to
-// 40% and then levels off.
+// Guarantee: A node renews all its leases with one call. Its cost does not depend on their number; on etcd
+// and ZooKeeper it grows by up to 40% and then levels off.
 /// I20: one keep-alive a period, whatever the number of leases.
 #[test]
 fn one_keep_alive_a_period_whatever_the_number_of_leases() {
@@ -51,7 +51,8 @@ fn status_follows_the_last_keep_alive() {
     assert_eq!(rig.take(), [Event::Finished(ticket)]);
 }
 
-// Guarantee: A failed renewal ends no term. Simba retries until the deadline, at shorter and shorter intervals.
+// Guarantee: A failed renewal ends no term. Simba retries until the deadline, at shorter and shorter
+// intervals.
 /// Terms stay valid while the session is suspended; one failed keep-alive ends nothing (B12).
 #[test]
 fn suspended_terms_stay_valid_until_the_deadline() {
@@ -187,8 +188,8 @@ fn opening_is_tried_for_ever() {
 }
 
 // Guarantee: A session that ends before its first renewal is followed by a growing backoff.
-/// Two servers that each believe in themselves (a failover from a master that wakes up) end what the other one opens. That
-/// is no reason to open sessions as fast as they can answer.
+/// Two servers that each believe in themselves (a failover from a master that wakes up) end what the other
+/// one opens. That is no reason to open sessions as fast as they can answer.
 #[test]
 fn a_session_that_is_over_before_its_first_renewal_is_followed_by_a_backoff() {
     let mut rig = Rig::new();
@@ -282,7 +283,8 @@ fn a_shortened_lease_that_fits_keeps_the_renew_interval() {
     assert!(!rig.engine.marks().has(Mark::LeaseShortened));
 }
 
-/// renew = lease / 2 with a full grant is legal and stays, although drift and margin leave less than two periods.
+/// renew = lease / 2 with a full grant is legal and stays, although drift and margin leave less than two
+/// periods.
 #[test]
 fn half_the_lease_with_a_full_grant_stays() {
     let timing = Timing::builder().lease(millis(10_000)).renew(millis(5_000)).build().expect("legal");

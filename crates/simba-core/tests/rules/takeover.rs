@@ -32,7 +32,8 @@ fn a_list_without_the_lease_is_a_takeover() {
     assert!(rig.take().contains(&Event::Acquire(vec!["job".into()])), "it contends again");
 }
 
-/// The same name with a lower token: the store has lost writes. The listed lease is nobody's, and is released.
+/// The same name with a lower token: the store has lost writes. The listed lease is nobody's, and is
+/// released.
 #[test]
 fn a_lower_token_is_a_takeover() {
     let mut rig = Rig::live();
@@ -44,7 +45,8 @@ fn a_lower_token_is_a_takeover() {
 }
 
 // Guarantee: Nobody else gets a lease whose token is raised before its owner's work has exited.
-/// Somebody has raised the token. The lease is still this session's: nobody else gets it before the work has ended.
+/// Somebody has raised the token. The lease is still this session's: nobody else gets it before the work has
+/// ended.
 #[test]
 fn a_raised_token_is_taken_once_the_work_has_ended() {
     let (mut rig, _, term) = Rig::leading(true);
@@ -159,8 +161,8 @@ fn a_gap_in_the_versions_asks_for_the_list() {
     assert!(rig.take().contains(&Event::KeepAlive(None)));
 }
 
-/// Whether the owner of a lease, won at version 1, hears that somebody has freed it. Before that the store's versions went back to 0,
-/// and it answers "unchanged" whenever it is asked by its present one.
+/// Whether the owner of a lease, won at version 1, hears that somebody has freed it. Before that the store's
+/// versions went back to 0, and it answers "unchanged" whenever it is asked by its present one.
 fn hears_of_a_release_after_versions_went_back(mut rig: Rig, term: &Term) -> bool {
     let lease = || vec![grant("job", 1)];
     for leases in [lease(), lease(), vec![], vec![]] {

@@ -262,7 +262,8 @@ fn a_single_attempt_outlasts_a_reservation_before_it_reports_a_refusal() {
     assert_eq!(refusals(&rig), 1);
 }
 
-/// A waiter may miss the notification that a silent one is ahead: it has just come, or its watch has just started.
+/// A waiter may miss the notification that a silent one is ahead: it has just come, or its watch has just
+/// started.
 #[test]
 fn a_waiter_retries_after_a_reservation_and_ever_less_often_if_it_lasts() {
     for wait in [Wait::Standby, Wait::Lock { until: Instant::MAX }] {

@@ -198,7 +198,8 @@ impl Client {
     }
 }
 
-/// Whether a connection leads through `etcd grpc-proxy`, and what it has seen behind it. `relay.rs` explains why.
+/// Whether a connection leads through `etcd grpc-proxy`, and what it has seen behind it. `relay.rs` explains
+/// why.
 #[derive(Debug, Default)]
 pub(crate) struct ProxyState {
     pub(crate) is_relayed: OnceLock<bool>,
@@ -265,7 +266,8 @@ pub(crate) fn put(key: &str, value: impl Into<Vec<u8>>, lease: i64) -> RequestOp
     op(request_op::Request::RequestPut(put))
 }
 
-/// Writes nothing into a key that exists. It stays attached to its lease, and etcd does not look at the other keys there.
+/// Writes nothing into a key that exists. It stays attached to its lease, and etcd does not look at the other
+/// keys there.
 pub(crate) fn touch(key: &str) -> RequestOp {
     let put = PutRequest { key: key.into(), ignore_lease: true, ..PutRequest::default() };
     op(request_op::Request::RequestPut(put))

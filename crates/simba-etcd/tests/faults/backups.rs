@@ -62,8 +62,8 @@ fn a_restored_backup_whose_revisions_were_raised_is_seen_too() {
     assert_eq!(leases, [grant("a", token)]);
 }
 
-/// A person frees one lease. Then the backup from before is restored with raised revisions, and a person frees the
-/// other lease. So the session has the version again that its owner knows, with other leases.
+/// A person frees one lease. Then the backup from before is restored with raised revisions, and a person
+/// frees the other lease. So the session has the version again that its owner knows, with other leases.
 #[test]
 fn the_same_version_after_a_restored_backup_is_no_proof() {
     let mut server = Etcd::start();

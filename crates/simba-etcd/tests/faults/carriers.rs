@@ -148,7 +148,8 @@ fn an_owner_hears_of_names_whose_carrier_has_ended_and_nobody_else_gets_them() {
     loss.assert_restored();
 }
 
-/// Restoring the names of a carrier takes 16 round trips. A hedged keep-alive that finishes first cancels the rest.
+/// Restoring the names of a carrier takes 16 round trips. A hedged keep-alive that finishes first cancels the
+/// rest.
 #[test]
 fn a_hedged_keep_alive_restores_the_names_of_an_ended_carrier_too() {
     let loss = Loss::new();
@@ -162,7 +163,8 @@ fn a_cancelled_keep_alive_leaves_the_names_of_an_ended_carrier_to_the_next_one()
     const ROUND_TRIP: Duration = Duration::from_millis(40);
     let loss = Loss::new();
     loss.proxy.delay(Direction::ToClient, ROUND_TRIP);
-    // Each attempt has time for one more round trip, so some are cancelled between the listing and the last write.
+    // Each attempt has time for one more round trip, so some are cancelled between the listing and the last
+    // write.
     let succeeded = (1..200).find(|trips| loss.node.keep_alive(ROUND_TRIP * *trips).is_ok());
     assert!(succeeded.is_some_and(|attempt| attempt > 1), "{succeeded:?}");
     loss.assert_restored();

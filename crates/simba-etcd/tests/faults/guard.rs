@@ -21,7 +21,8 @@ pub(crate) fn takes_over(node: &Node) -> u64 {
     })
 }
 
-// Guarantee: A session that etcd revokes too early still keeps its leases from others until its last promise has run out.
+// Guarantee: A session that etcd revokes too early still keeps its leases from others until its last promise
+// has run out.
 /// The test revokes a session that was just renewed, as a leader does that was replaced in its sleep.
 #[test]
 fn nobody_gets_what_the_owner_of_a_revoked_session_was_promised() {
@@ -40,8 +41,8 @@ fn nobody_gets_what_the_owner_of_a_revoked_session_was_promised() {
     assert_eq!(node.keep_alive(PLENTY), Ok(KeepAlive::Expired));
 }
 
-/// A leader that was replaced in its sleep knows every lease from before. So the guard of a session moves to a new one,
-/// once.
+/// A leader that was replaced in its sleep knows every lease from before. So the guard of a session moves to
+/// a new one, once.
 #[test]
 fn a_new_leader_moves_the_guard_of_a_session() {
     let cluster = stable();
@@ -78,10 +79,10 @@ fn ended_early() -> (Etcd, Node, u64) {
     (server, node, token)
 }
 
-// Guarantee: `simba status` shows the lease of a session that etcd revoked too early as held, and `simba force-release` or `simba evict`
-// frees it.
-/// Its node may work on, for an hour here: whoever asks who has the name must hear of it. A group that gets another
-/// number of partitions goes by that.
+// Guarantee: `simba status` shows the lease of a session that etcd revoked too early as held, and
+// `simba force-release` or `simba evict` frees it.
+/// Its node may work on, for an hour here: whoever asks who has the name must hear of it. A group that gets
+/// another number of partitions goes by that.
 #[test]
 fn a_name_whose_session_was_ended_early_is_shown_as_held() {
     let (server, node, token) = ended_early();
@@ -118,8 +119,8 @@ fn a_name_whose_session_was_ended_early_can_be_freed() {
     won(&open(&server.url()), "a");
 }
 
-/// The first call of an eviction deletes the guard, and the second one ends the session. A renewal in between puts the
-/// guard back.
+/// The first call of an eviction deletes the guard, and the second one ends the session. A renewal in between
+/// puts the guard back.
 #[test]
 fn a_renewal_within_an_eviction_keeps_no_name() {
     let server = Etcd::start();
@@ -143,8 +144,8 @@ fn a_renewal_within_an_eviction_keeps_no_name() {
 }
 
 // Guarantee: A full database promises no session that it cannot protect.
-/// A full database grants no lease, and so no new guard, while some versions let names be acquired there. After a
-/// change of the leader nothing is promised until there is room.
+/// A full database grants no lease, and so no new guard, while some versions let names be acquired there.
+/// After a change of the leader nothing is promised until there is room.
 #[test]
 fn a_full_database_promises_nothing_that_it_cannot_guard() {
     let mut server = Etcd::start_with(&["--quota-backend-bytes", "1048576"]);

@@ -59,8 +59,8 @@ fn a_forced_release_is_told_to_a_session_whose_counts_were_deleted() {
 }
 
 // Guarantee: Manually deleting an owner's key frees the lease only after its owner has noticed.
-/// A keep-alive looks at a few of many leases, and goes on behind them. In the end it finds the one that a person
-/// deleted.
+/// A keep-alive looks at a few of many leases, and goes on behind them. In the end it finds the one that a
+/// person deleted.
 #[test]
 fn a_change_by_hand_is_found_among_many() {
     let server = Etcd::start();
@@ -72,7 +72,8 @@ fn a_change_by_hand_is_found_among_many() {
         assert_eq!(server.ctl(&["del", &format!("simba//h/{victim}")]), "1");
         let other = open(&server.url());
         assert_eq!(other.take(victim, PLENTY), Ok(0), "its owner has not given it back");
-        // Without a word of the owner somebody else takes it: there are two who hold it, until the first one looks.
+        // Without a word of the owner somebody else takes it: there are two who hold it, until the first one
+        // looks.
         assert_eq!(server.ctl(&["del", &format!("simba//l/{victim}")]), "1");
         won(&other, victim);
         let known = Some(Version(200 + round as u64));
@@ -94,7 +95,8 @@ fn a_change_by_hand_is_found_among_many() {
     }
 }
 
-/// What a person deleted is won again by the same session before it has missed it: the new term's token counts.
+/// What a person deleted is won again by the same session before it has missed it: the new term's token
+/// counts.
 #[test]
 fn a_lease_that_was_deleted_by_hand_is_won_again_with_its_new_token() {
     let server = Etcd::start();

@@ -75,8 +75,8 @@ fn a_user_on_a_member_without_authentication_is_refused() {
     assert!(failure.message.contains("enable authentication"), "{failure:?}");
 }
 
-/// Tokens of users are forgotten with each change of the privileges, and after five minutes; calls get new ones by
-/// themselves.
+/// Tokens of users are forgotten with each change of the privileges, and after five minutes; calls get new
+/// ones by themselves.
 fn a_forgotten_token_costs_no_call(mut server: Etcd) {
     guarded(&server);
     let node = open(&url_of(&server, "simba:hunter2"));

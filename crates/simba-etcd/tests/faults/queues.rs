@@ -35,7 +35,8 @@ fn who_waits_for_very_many_leases_hears_of_each_release() {
     assert_eq!(places(), 0, "whoever gets a lease gives up the place");
 }
 
-/// Each number is a silent waiter, and says how many leading digits its session shares with the live one behind them.
+/// Each number is a silent waiter, and says how many leading digits its session shares with the live one
+/// behind them.
 #[test]
 fn a_waiter_is_notified_at_the_front_of_the_queue_and_not_at_the_front_of_its_samples() {
     let server = Etcd::start();

@@ -44,8 +44,9 @@ pub(crate) fn owner_on(url: &str) -> (Node, u64) {
     (node, token)
 }
 
-/// Runs `setup` on the owner of `name`, whose session expires soon; `setup` gets the token too. If the session expires
-/// before the acquire, or `setup` reports with `None` that it has, the next session lasts twice as long.
+/// Runs `setup` on the owner of `name`, whose session expires soon; `setup` gets the token too. If the
+/// session expires before the acquire, or `setup` reports with `None` that it has, the next session lasts
+/// twice as long.
 pub(crate) fn with_expiring_owner<T>(
     url: &str,
     name: &str,

@@ -31,7 +31,8 @@ fn b19_connections_that_were_cut_meanwhile_are_replaced() {
     assert!(won(&open(&url), "a") > token);
 }
 
-/// A frozen process answers nothing, and its kernel takes every connection and every byte: the hardest kind of silence.
+/// A frozen process answers nothing, and its kernel takes every connection and every byte: the hardest kind
+/// of silence.
 #[test]
 fn no_call_to_a_frozen_member_outlives_its_limit_and_the_connections_are_replaced() {
     let server = Etcd::start();
@@ -130,7 +131,8 @@ fn a_full_member_refuses_a_forced_release_and_names_the_eviction_that_works() {
 }
 
 // Guarantee: A compaction, a full database and foreign keys harm no session.
-/// Revisions are thrown away under the watch, the known revision of the set and the claims: none of them is needed.
+/// Revisions are thrown away under the watch, the known revision of the set and the claims: none of them is
+/// needed.
 #[test]
 fn a_compaction_harms_nothing() {
     let server = Etcd::start();

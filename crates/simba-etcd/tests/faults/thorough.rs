@@ -61,9 +61,9 @@ fn many_who_want_the_same_names_outlast_their_leaders() {
     });
 }
 
-/// The leader stands still for longer than a lease that its successor renews, and wakes. In some rounds (`SIMBA_WAKES`
-/// of them, 3 if that is not set) it ends the session then. Whether or not, nobody gets the lease before the last
-/// promise has run out.
+/// The leader stands still for longer than a lease that its successor renews, and wakes. In some rounds
+/// (`SIMBA_WAKES` of them, 3 if that is not set) it ends the session then. Whether or not, nobody gets the
+/// lease before the last promise has run out.
 #[test]
 fn a_leader_that_wakes_gives_nobody_a_lease_that_was_promised() {
     let cluster = EtcdCluster::start();

@@ -1,7 +1,7 @@
 //! No case of the suite is there for nothing: for each there is a flaw that it catches.
 //!
-//! Flaws of the store itself stand in `mutants.toml`. A layer around the store has those that no store in memory can have, or
-//! that would take many lines there.
+//! Flaws of the store itself stand in `mutants.toml`. A layer around the store has those that no store in
+//! memory can have, or that would take many lines there.
 
 mod bent;
 

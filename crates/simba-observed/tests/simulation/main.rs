@@ -1,4 +1,5 @@
-//! The protocol under real engines in virtual time, with faults from a seed. `SIMBA_SEEDS=1000` runs more seeds, and `SIMBA_SEED=7` one.
+//! The protocol under real engines in virtual time, with faults from a seed. `SIMBA_SEEDS=1000` runs more
+//! seeds, and `SIMBA_SEED=7` one.
 
 mod network;
 mod node;
@@ -100,7 +101,8 @@ fn explore(seeds: Range<u64>) {
     assert!(terms >= 3 * seeds.count(), "only {terms} terms began");
 }
 
-// Guarantee: Without a clock on the store, a lease has one owner under lost, delayed and repeated requests and stale reads.
+// Guarantee: Without a clock on the store, a lease has one owner under lost, delayed and repeated requests
+// and stale reads.
 #[test]
 fn no_fault_gives_a_lease_two_owners_or_leaves_it_without_one() {
     explore(seeds(12));

@@ -85,7 +85,8 @@ impl World {
         self.millis_below(most)
     }
 
-    /// A host whose clock gains this many parts per million, and whose wall clock is off by `skew` milliseconds.
+    /// A host whose clock gains this many parts per million, and whose wall clock is off by `skew`
+    /// milliseconds.
     pub(crate) fn host(self: &Arc<Self>, gain: u32, skew: i64) -> Link {
         Link { world: Arc::clone(self), gain, skew, is_cut_off: Arc::default() }
     }

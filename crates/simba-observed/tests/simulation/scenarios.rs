@@ -128,7 +128,8 @@ async fn a_store_that_ignores_conditions_is_refused() {
     }
 }
 
-/// The acquire is dropped at each moment of its course. Its last request arrives all the same, and its sender never asks again.
+/// The acquire is dropped at each moment of its course. Its last request arrives all the same, and its sender
+/// never asks again.
 #[tokio::test(start_paused = true)]
 async fn a_grant_whose_reply_was_lost_is_freed_by_the_next_keep_alive() {
     let (job, limit) = ([name("job")], seconds(5));
@@ -147,7 +148,8 @@ async fn a_grant_whose_reply_was_lost_is_freed_by_the_next_keep_alive() {
     }
 }
 
-/// The operator crashes at each moment of a forced release. Then it has either not happened, or the owner hears of it.
+/// The operator crashes at each moment of a forced release. Then it has either not happened, or the owner
+/// hears of it.
 #[tokio::test(start_paused = true)]
 async fn an_interrupted_forced_release_leaves_one_owner() {
     for millis in (0..150).step_by(3) {

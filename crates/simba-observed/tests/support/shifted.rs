@@ -1,4 +1,5 @@
-//! The conformance suite on a real server, without waiting for leases: it moves the clocks of the nodes, which alone decide on expiry.
+//! The conformance suite on a real server, without waiting for leases: it moves the clocks of the nodes,
+//! which alone decide on expiry.
 
 use std::{
     sync::{Arc, Mutex},

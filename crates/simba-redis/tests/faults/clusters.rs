@@ -33,7 +33,8 @@ fn goes_on(what: &str, node: &Node, held: u64) -> u64 {
     let owned = again(what, |limit| node.owned(limit));
     assert_eq!(owned, Some(vec![grant("a", held)]), "{what}");
     assert_eq!(again(what, |limit| node.take("a", limit)), held, "{what}: the same term");
-    // Nothing is released twice: a release that took effect and lost its answer changes nothing when repeated.
+    // Nothing is released twice: a release that took effect and lost its answer changes nothing when
+    // repeated.
     again(what, |limit| node.release("a", held, limit));
     let next = again(what, |limit| node.take("a", limit));
     assert!(next > held, "{what}: {next} is not above {held}");
@@ -140,8 +141,8 @@ fn a_cluster_that_fails_over_is_followed() {
     let old = cluster.master_of("{simba}:").expect("a master");
     let new = follower(&cluster, old);
     replicated(old, new);
-    // Redis abandons an order that is not done within 5 s, and holds no second election for four times the node timeout. A takeover
-    // needs no election, and the replica has everything.
+    // Redis abandons an order that is not done within 5 s, and holds no second election for four times the
+    // node timeout. A takeover needs no election, and the replica has everything.
     assert_eq!(new.cli(&["cluster", "failover", "takeover"]), "OK");
     eventually("every node knows the new master", || {
         cluster.servers().iter().all(|server| {

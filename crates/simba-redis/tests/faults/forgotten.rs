@@ -33,8 +33,8 @@ fn backdate(server: &Redis, name: &str) {
     assert_eq!(server.cli(&["eval", SCRIPT, "0", name]), "");
 }
 
-// Guarantee: On Redis, a name that was forgotten gets a higher token too. A name is not forgotten while a process with `tokens=counter`
-// holds it.
+// Guarantee: On Redis, a name that was forgotten gets a higher token too. A name is not forgotten while a
+// process with `tokens=counter` holds it.
 #[test]
 fn a_forgotten_name_gets_a_higher_token() {
     let server = Redis::start();

@@ -167,8 +167,9 @@ fn a_wrong_password_is_denied_and_no_password_is_ever_shown() {
     }
 }
 
-/// The failure of a login whose connection the server closes, on one thread as in the client. If the driver's task runs on another
-/// thread, and exits between a command's reservation in its channel and the send, that command waits for its whole limit.
+/// The failure of a login whose connection the server closes, on one thread as in the client. If the driver's
+/// task runs on another thread, and exits between a command's reservation in its channel and the send, that
+/// command waits for its whole limit.
 fn refusal(url: &str) -> Failure {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(store(url).open(LEASE, &owner(), PLENTY)).unwrap_err()

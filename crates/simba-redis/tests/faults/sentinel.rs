@@ -1,4 +1,5 @@
-//! A master that stood still, was replaced, and wakes: for some ten seconds it believes in itself, and serves.
+//! A master that stood still, was replaced, and wakes: for some ten seconds it believes in itself, and
+//! serves.
 
 use std::thread;
 

@@ -29,7 +29,8 @@ fn connections(server: &Redis) -> BTreeSet<String> {
         .collect()
 }
 
-// Guarantee: `SCRIPT FLUSH` and a restart that keeps the data end no term. Clients follow the Sentinels to a new master.
+// Guarantee: `SCRIPT FLUSH` and a restart that keeps the data end no term. Clients follow the Sentinels to a
+// new master.
 #[test]
 fn b26_scripts_that_the_server_forgets_are_sent_again() {
     let server = Redis::start();
@@ -83,7 +84,8 @@ fn tokens_of_the_clock_rise_where_the_server_has_lost_everything() {
     assert!(third > second, "{third} is not above {second}");
 }
 
-/// Whether a process of this host has a connection to this port that the server has closed, and has not read that yet.
+/// Whether a process of this host has a connection to this port that the server has closed, and has not read
+/// that yet.
 fn is_half_closed(port: u16) -> bool {
     const CLOSE_WAIT: &str = "08";
     let wanted = format!(":{port:04X} {CLOSE_WAIT} ");
@@ -192,7 +194,8 @@ fn a_restart_that_keeps_nothing_ends_the_session() {
     assert_eq!(again("an acquire", |limit| next.take("a", limit)), 1);
 }
 
-/// A frozen process answers nothing, and its kernel takes every connection and every byte: the hardest kind of silence.
+/// A frozen process answers nothing, and its kernel takes every connection and every byte: the hardest kind
+/// of silence.
 #[test]
 fn no_call_to_a_frozen_server_outlives_its_limit_and_the_connections_are_replaced() {
     let server = Redis::start();
@@ -248,8 +251,8 @@ fn a_full_server_is_busy_until_it_has_room() {
     assert_eq!(node.owned(PLENTY).unwrap().map(|leases| leases.len()), Some(2));
 }
 
-/// A person in an incident gets what was asked for, or nothing: a lease that was freed without a raised token would hand
-/// out the same token a second time.
+/// A person in an incident gets what was asked for, or nothing: a lease that was freed without a raised token
+/// would hand out the same token a second time.
 #[test]
 fn a_full_server_frees_no_lease_by_force_without_raising_its_token() {
     let server = Redis::start();
@@ -458,7 +461,8 @@ fn a_batch_runs_as_many_commands_as_one_lease() {
     assert_eq!(commands(&server, || release(&won)), 6, "a release");
 }
 
-/// Keys of a session that is over and that nobody asks for go by themselves, a minute after its end at the latest.
+/// Keys of a session that is over and that nobody asks for go by themselves, a minute after its end at the
+/// latest.
 #[test]
 fn what_a_crashed_node_leaves_is_cleared_away() {
     let server = Redis::start();

@@ -1,4 +1,5 @@
-//! The conformance suite once more, where the same scripts run on other servers, and a race that needs many attempts.
+//! The conformance suite once more, where the same scripts run on other servers, and a race that needs many
+//! attempts.
 
 use std::{
     net::{Ipv4Addr, TcpStream},

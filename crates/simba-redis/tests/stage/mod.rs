@@ -58,8 +58,8 @@ impl<S: Servers> Stage<S> {
         Self { servers: Arc::clone(servers), config: config.namespace(namespace) }
     }
 
-    /// Moves all recorded instants by `micros`. To the store this is the same as a clock that steps the other way: it only
-    /// compares the two.
+    /// Moves all recorded instants by `micros`. To the store this is the same as a clock that steps the other
+    /// way: it only compares the two.
     fn move_instants(&self, micros: &str) {
         const SCRIPT: &str = "
             for _, key in ipairs(redis.call('KEYS', KEYS[1] .. 's:*')) do

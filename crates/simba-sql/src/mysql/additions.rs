@@ -23,7 +23,8 @@ pub(crate) const KEYED: Addition = Addition {
     find: "select value from simba_meta where name = 'keyed_locks' and (select count(*) from information_schema.routines \
            where routine_schema = database() \
            and routine_name in ('simba_keyed_acquire', 'simba_keyed_release', 'simba_keyed_sweep')) = 3",
-    // The server checks the privileges of a statement when it prepares it, and those of a call before it counts the arguments.
+    // The server checks the privileges of a statement when it prepares it, and those of a call before it
+    // counts the arguments.
     probes: &[
         "prepare simba_probe from 'delete from simba_lease'; deallocate prepare simba_probe",
         "call simba_keyed_acquire()",

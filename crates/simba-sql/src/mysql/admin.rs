@@ -20,12 +20,13 @@ pub(crate) fn forced(results: &ResultSets) -> Parsed<Forced> {
     Ok(if column(row, 1)? { Forced::Freed { token } } else { Forced::Other { token } })
 }
 
-/// MySQL joins the sessions by a hash otherwise. That mixes up the order of the names, so it would read and sort all of them for each page.
-/// `MariaDB` does not know the switch.
+/// MySQL joins the sessions by a hash otherwise. That mixes up the order of the names, so it would read and
+/// sort all of them for each page. `MariaDB` does not know the switch.
 const IN_ORDER: &str = "set optimizer_switch = \
     if(@@optimizer_switch like '%block_nested_loop=%', 'block_nested_loop=off', @@optimizer_switch)";
 
-/// Raises a token that is below `above` to `next`, and selects the present one. The owner's version rises in the same step.
+/// Raises a token that is below `above` to `next`, and selects the present one. The owner's version rises in
+/// the same step.
 pub(crate) fn raise_text(key: &str, above: FencingToken, next: FencingToken) -> String {
     format!(
         "insert ignore into simba_lease (name, token, acquired_us) values ('{key}', {next}, 0);
@@ -35,8 +36,9 @@ pub(crate) fn raise_text(key: &str, above: FencingToken, next: FencingToken) -> 
     )
 }
 
-/// Selects a page of leases. `simba_inspect` knows neither the first name with a prefix nor the last one, so it would read all others. It begins
-/// behind a name, and ends after a number of rows, which are counted first by the primary key.
+/// Selects a page of leases. `simba_inspect` knows neither the first name with a prefix nor the last one, so
+/// it would read all others. It begins behind a name, and ends after a number of rows, which are counted
+/// first by the primary key.
 pub(crate) fn inspect_text(query: &InspectQuery, names: &StoredNames) -> String {
     let space = names.prefix();
     let wanted = format!("{space}{}", query.prefix);

@@ -32,7 +32,8 @@ use crate::{
     server::Parsed,
 };
 
-/// Leases on MySQL or MariaDB. Clones share the connections, which belong to the Tokio runtime of the first call.
+/// Leases on MySQL or MariaDB. Clones share the connections, which belong to the Tokio runtime of the first
+/// call.
 #[derive(Clone)]
 pub struct MysqlBackend(Arc<Inner>);
 

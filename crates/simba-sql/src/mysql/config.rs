@@ -50,8 +50,8 @@ impl MysqlConfig {
         self
     }
 
-    /// Sets whether the store terminates the connection of a fenced transaction whose term is over, if it blocks the next owner or a
-    /// release. By default it does. Otherwise it only names the connection.
+    /// Sets whether the store terminates the connection of a fenced transaction whose term is over, if it
+    /// blocks the next owner or a release. By default it does. Otherwise it only names the connection.
     pub const fn terminate(mut self, terminate: bool) -> Self {
         self.terminate = terminate;
         self
@@ -62,8 +62,8 @@ impl MysqlConfig {
         Self { password: fetched.map(Password).or_else(|| self.password.clone()), ..self.clone() }
     }
 
-    /// Sets whether a waiting client reads its leases five times a second, to learn of releases. By default it does. Otherwise a
-    /// handover takes up to a renew interval.
+    /// Sets whether a waiting client reads its leases five times a second, to learn of releases. By default
+    /// it does. Otherwise a handover takes up to a renew interval.
     pub const fn broadcast(mut self, broadcast: bool) -> Self {
         self.broadcast = broadcast;
         self

@@ -1,10 +1,12 @@
 //! Connections to the primary. A call that fails closes its connection, which also ends an open transaction.
 //!
-//! The server does not notice that a client has given up a call. The call would go on and hold its rows, or wait for a backup or a replica,
-//! and the next ones would do the same until the server has no connection left. So another connection kills it.
+//! The server does not notice that a client has given up a call. The call would go on and hold its rows, or
+//! wait for a backup or a replica, and the next ones would do the same until the server has no connection
+//! left. So another connection kills it.
 //!
-//! A switchover sets `read_only` on the old primary, and leaves its connections open. A user with all privileges may still write there. So
-//! each write also asks for the server's role, afterwards: a write that counts was done before the switchover, and is replicated.
+//! A switchover sets `read_only` on the old primary, and leaves its connections open. A user with all
+//! privileges may still write there. So each write also asks for the server's role, afterwards: a write that
+//! counts was done before the switchover, and is replicated.
 
 use std::{iter::once, sync::Arc, time::Duration};
 
@@ -23,7 +25,8 @@ use super::{
     tables,
 };
 
-/// After this pause a call first asks whether the server has ended the connection. The driver notices that only when it sends something.
+/// After this pause a call first asks whether the server has ended the connection. The driver notices that
+/// only when it sends something.
 const QUIET: Duration = Duration::from_secs(1);
 
 /// How long the attempt to kill a call may take.
@@ -130,7 +133,8 @@ impl Drop for OpenConnection {
     }
 }
 
-/// Kills a connection of the same user, unless the address leads to another server now, or to one that has restarted.
+/// Kills a connection of the same user, unless the address leads to another server now, or to one that has
+/// restarted.
 async fn kill(host: &MysqlConfig, id: u32, server: &Server) -> Option<()> {
     let (mut conn, found) = log_in(host).await.ok()?;
     if found.is_same_process(server) {

@@ -52,7 +52,8 @@ pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examinati
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
 }
 
-/// Whether a session could create the tables and procedures. Preparing a statement checks its privileges, and changes nothing.
+/// Whether a session could create the tables and procedures. Preparing a statement checks its privileges, and
+/// changes nothing.
 pub(super) async fn may_create(pool: &ConnectionPool, deadline: Deadline) -> bool {
     let ask = "prepare simba_probe from 'create table simba_probe (a int)'; deallocate prepare simba_probe; \
                select if(@@global.read_only in ('0', 'OFF'), 'writable', ''); show grants";
@@ -62,7 +63,8 @@ pub(super) async fn may_create(pool: &ConnectionPool, deadline: Deadline) -> boo
     says("writable") && (says("ALL PRIVILEGES") || says("CREATE ROUTINE"))
 }
 
-/// Selects settings, the cipher of this connection, and the clock. MariaDB and MySQL each lack some of the settings.
+/// Selects settings, the cipher of this connection, and the clock. MariaDB and MySQL each lack some of the
+/// settings.
 const ASK: &str = "\
 show global variables where variable_name in ('version', 'innodb_flush_log_at_trx_commit', 'sync_binlog', 'log_bin', \
     'read_only', 'super_read_only', 'innodb_doublewrite', 'rpl_semi_sync_master_enabled', \
@@ -117,7 +119,8 @@ fn judge(facts: &Facts, config: &MysqlConfig) -> Vec<Finding> {
     findings
 }
 
-/// On MariaDB every read spins while another thread registers a transaction. If that one is preempted, hundreds of readers starve it.
+/// On MariaDB every read spins while another thread registers a transaction. If that one is preempted,
+/// hundreds of readers starve it.
 fn judge_threads(facts: &Facts) -> Option<Finding> {
     let may_stall = facts.get("version").contains("MariaDB")
         && facts.is("thread_handling", "one-thread-per-connection")

@@ -70,14 +70,16 @@ fn of_login(config: &MysqlConfig, error: &DriverError) -> Option<String> {
         "auth_gssapi_client" | "authentication_kerberos_client" => "Kerberos authentication",
         other => &format!("the authentication plugin {other}"),
     };
-    // For an unknown user, MySQL chooses the kind of password at random, so that an attacker cannot find out who is known.
+    // For an unknown user, MySQL chooses the kind of password at random, so that an attacker cannot find out
+    // who is known.
     Some(format!(
         "the server requires {kind} for {user}, which is not supported; check the user in the URL, or switch the user to another \
          authentication plugin: {OTHER}"
     ))
 }
 
-/// Each call is a transaction, and an error rolls it back. But if somebody ends the connection, the call may have committed just before.
+/// Each call is a transaction, and an error rolls it back. But if somebody ends the connection, the call may
+/// have committed just before.
 fn of_server(error: &ServerError) -> (FailureKind, Effect, &'static str) {
     const NONE: Effect = Effect::None;
     match error.code {

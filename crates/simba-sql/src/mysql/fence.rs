@@ -1,8 +1,8 @@
 //! Fenced writes: a stale owner cannot change tables of yours.
 //!
 //! # A table with a token
-//! A column of the table records the highest token that each row has accepted. A write is one conditional update: unless the
-//! recorded token is higher, it changes the row and records the token of the term.
+//! A column of the table records the highest token that each row has accepted. A write is one conditional
+//! update: unless the recorded token is higher, it changes the row and records the token of the term.
 //!
 //! ```no_run
 //! use simba_backend::FencingToken;
@@ -30,8 +30,8 @@
 //! Do not rely on its count of *changed* rows: a repeated write of the same values changes none.
 //!
 //! # The lease itself
-//! Tables in the database of the leases need no column. Call [`check_lease`] in the transaction of the work: no other client can
-//! acquire the lease before that transaction ends.
+//! Tables in the database of the leases need no column. Call [`check_lease`] in the transaction of the work:
+//! no other client can acquire the lease before that transaction ends.
 
 use mysql_async::{Params, Row, Transaction, Value, prelude::Queryable};
 use simba_backend::{FencingToken, LeaseName, Namespace};
@@ -47,8 +47,8 @@ pub type FenceError = crate::fence::FenceError<mysql_async::Error>;
 pub struct FencedTable(Names);
 
 impl FencedTable {
-    /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records the token. Names may have
-    /// any characters.
+    /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records
+    /// the token. Names may have any characters.
     #[must_use]
     pub fn new(table: &str, key: &str) -> Self {
         Self(Names::new(table, key))
@@ -64,7 +64,8 @@ impl FencedTable {
     /// Creates the row of `key` if it is missing, with the other columns at their defaults.
     ///
     /// # Errors
-    /// [`FenceError`], for example if the row is missing, and another column has no default and must not be null.
+    /// [`FenceError`], for example if the row is missing, and another column has no default and must not be
+    /// null.
     pub async fn ensure(&self, db: &mut impl Queryable, key: Value) -> Result<(), FenceError> {
         match db.exec_drop(statements::ensure(&self.0), (&key,)).await {
             Err(error) if is_among(&error, &statements::NEW_ROW_REJECTED) => {
@@ -76,10 +77,12 @@ impl FencedTable {
 
     /// Sets columns of the row of `key`, unless the row has accepted a higher token.
     ///
-    /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the token.
+    /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the
+    /// token.
     ///
     /// # Cancel safety
-    /// If the future is dropped, the row may or may not have changed. Writing again with the same token is harmless.
+    /// If the future is dropped, the row may or may not have changed. Writing again with the same token is
+    /// harmless.
     ///
     /// # Errors
     /// [`FenceError`]: the token may or may not be stale. A stale token is no error.
@@ -104,9 +107,9 @@ impl FencedTable {
         statements::unchanged(&self.0, self.look(db, key, true).await?, token)
     }
 
-    /// Records `token` for the row of `key`, to protect the other writes of the transaction. After [`Written::Stale`], roll the
-    /// transaction back. A later owner's write waits until the transaction ends. If the leases are in the same database, that
-    /// owner logs which connection it waits for.
+    /// Records `token` for the row of `key`, to protect the other writes of the transaction. After
+    /// [`Written::Stale`], roll the transaction back. A later owner's write waits until the transaction ends.
+    /// If the leases are in the same database, that owner logs which connection it waits for.
     ///
     /// # Errors
     /// As [`write`](Self::write).
@@ -146,9 +149,10 @@ impl FencedTable {
     }
 }
 
-/// Checks in the transaction of the work that the term with `token` owns the lease. No other client can acquire the lease before the
-/// transaction ends. The connection must use the database of the leases. Call this first, and keep the transaction short, because
-/// a release of the lease waits for it. If it still blocks the lease when the term is over, Simba terminates the connection.
+/// Checks in the transaction of the work that the term with `token` owns the lease. No other client can
+/// acquire the lease before the transaction ends. The connection must use the database of the leases. Call
+/// this first, and keep the transaction short, because a release of the lease waits for it. If it still
+/// blocks the lease when the term is over, Simba terminates the connection.
 ///
 /// # Errors
 /// Those of the database.

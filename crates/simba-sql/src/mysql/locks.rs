@@ -1,7 +1,8 @@
 //! Finds who blocks a lease, a fenced row or a renewal.
 //!
-//! The mark of `check_lease` is a row of `simba_session`, so it proves an open transaction without the privilege to see the server's locks.
-//! Fenced rows have no marks, which would double the application's writes. Their blockers are only reported.
+//! The mark of `check_lease` is a row of `simba_session`, so it proves an open transaction without the
+//! privilege to see the server's locks. Fenced rows have no marks, which would double the application's
+//! writes. Their blockers are only reported.
 
 use std::{sync::Arc, time::Duration};
 
@@ -36,7 +37,8 @@ fn unused_marks() -> String {
     format!("{MARKS} and renewed_us < {NOW} - 5000000")
 }
 
-/// Statements to append to the renewal of an owner. They ask whether there are unused marks, and whether any connection waits for a row.
+/// Statements to append to the renewal of an owner. They ask whether there are unused marks, and whether any
+/// connection waits for a row.
 pub(crate) fn signs() -> String {
     format!("; select 1 from {} limit 1; show status like 'Innodb_row_lock_current_waits'", unused_marks())
 }
@@ -91,7 +93,8 @@ impl Dialect for MysqlConnector {
     }
 
     fn find(scope: &Scope) -> String {
-        // A released lease that is locked without a mark just counts as held. A `case` keeps the server from locking other rows.
+        // A released lease that is locked without a mark just counts as held. A `case` keeps the server from
+        // locking other rows.
         format!(
             "{DIRTY}; select m.pid, m.client, l.name, l.token, concat(hex(m.id), m.renewed_us) from (
                 select l.name, l.token, l.session from simba_lease l
@@ -114,7 +117,8 @@ impl Dialect for MysqlConnector {
         )
     }
 
-    /// The search has seen this version of the mark. If it has not committed now, and is still there afterwards, its transaction is open.
+    /// The search has seen this version of the mark. If it has not committed now, and is still there
+    /// afterwards, its transaction is open.
     fn terminate(scope: &Scope, connection: u64, mark: &str) -> String {
         let (id, instant) = mark.split_at_checked(32).unwrap_or_default();
         let (is_mark, is_over) =
@@ -161,7 +165,8 @@ impl Dialect for MysqlConnector {
     }
 }
 
-/// The rows have the ID and the description of a connection. `holders` is empty if the user may not see the server's locks.
+/// The rows have the ID and the description of a connection. `holders` is empty if the user may not see the
+/// server's locks.
 fn blocked_write(holders: &[Vec<String>], suspects: &[Vec<String>]) -> Finding {
     let list = |rows: &[Vec<String>]| {
         rows.iter().filter_map(|row| row.last().cloned()).collect::<Vec<_>>().join(" or ")
@@ -180,8 +185,9 @@ fn blocked_write(holders: &[Vec<String>], suspects: &[Vec<String>]) -> Finding {
     Finding::new(Level::Warn, format!("an open transaction{who} blocks a fenced write"), advice)
 }
 
-/// Selects how a renewal waits, and the busiest other connections that the user may see. Only a plugin or the performance schema would
-/// know which of them holds a table lock. A statement that waits for a row stays in one of two states that it otherwise leaves at once.
+/// Selects how a renewal waits, and the busiest other connections that the user may see. Only a plugin or the
+/// performance schema would know which of them holds a table lock. A statement that waits for a row stays in
+/// one of two states that it otherwise leaves at once.
 const HOLDERS: &str = "\
 select max(state like 'Waiting for %lock'), (
     select group_concat(connection separator ', ') from (
@@ -194,7 +200,8 @@ where db = database() and id <> connection_id() and (state like 'Waiting for %lo
     and info like '%from simba\\_session where id = %for update')
 having count(*) > 0";
 
-/// Says what kind of lock a renewal waits for, and who may hold it. The renewal occupies the node's connection, so a new one asks.
+/// Says what kind of lock a renewal waits for, and who may hold it. The renewal occupies the node's
+/// connection, so a new one asks.
 pub(crate) async fn holders(connector: &Arc<MysqlConnector>, limit: Duration) -> Option<String> {
     let pool = &ConnectionPool::new(connector, Stays::Briefly);
     let results = run(pool, HOLDERS.to_owned(), Access::Server, limit).await.ok()?;

@@ -11,8 +11,9 @@ use crate::server::Facts;
 /// The rows of each statement that returns some.
 pub(crate) type ResultSets = Vec<Vec<Row>>;
 
-/// Sets up a connection. The `select` returns 0 if `sysdate` advances during a statement, and 1 if it equals `now`. It is all one
-/// request, which a proxy that splits reads from writes sends to the primary. MariaDB and MySQL each lack some of the variables.
+/// Sets up a connection. The `select` returns 0 if `sysdate` advances during a statement, and 1 if it equals
+/// `now`. It is all one request, which a proxy that splits reads from writes sends to the primary. MariaDB
+/// and MySQL each lack some of the variables.
 const SET_UP: &str = "\
 set session transaction isolation level read committed; \
 set time_zone = '+00:00', autocommit = 1, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'; \
@@ -21,10 +22,12 @@ select 'now', unix_timestamp(); show status like 'Uptime'; \
 show global variables where variable_name in ('hostname', 'port', 'server_id', 'server_uuid', 'server_uid', 'datadir', 'read_only', \
     'innodb_read_only', 'transaction_read_only', 'tx_read_only', 'wsrep_on', 'group_replication_group_name')";
 
-/// Each of these makes a server read-only unless it is off. Aurora's readers have the second. MariaDB 12 has more values than `ON`.
+/// Each of these makes a server read-only unless it is off. Aurora's readers have the second. MariaDB 12 has
+/// more values than `ON`.
 const READ_ONLY: [&str; 4] = ["read_only", "innodb_read_only", "transaction_read_only", "tx_read_only"];
 
-/// Selects whether the server has become read-only. The other variables stop every user's writes, but not so this one.
+/// Selects whether the server has become read-only. The other variables stop every user's writes, but not so
+/// this one.
 pub(crate) const HAS_BECOME_READ_ONLY: &str = "select cast(@@global.read_only as char) not in ('0', 'OFF')";
 
 /// What a server says of itself.
@@ -39,7 +42,8 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Whether a connection ID means the same on both. After a restart the server gives the same IDs to other connections.
+    /// Whether a connection ID means the same on both. After a restart the server gives the same IDs to other
+    /// connections.
     pub(crate) fn is_same_process(&self, other: &Self) -> bool {
         self.id == other.id
             && self.started.zip(other.started).is_none_or(|(one, other)| one.abs_diff(other) <= 1)

@@ -6,14 +6,15 @@ use simba_store::{Address, CertificateCheck, Endpoint, SIGNS_OF_LIFE, Tls, crypt
 
 use super::config::MysqlConfig;
 
-/// The driver 0.37.1 should skip the check of the host name for `verify_ca`. It forgives only an error whose text contains this word,
-/// which rustls no longer writes. But that error quotes the expected name, and comes only after the CA has been verified.
+/// The driver 0.37.1 should skip the check of the host name for `verify_ca`. It forgives only an error whose
+/// text contains this word, which rustls no longer writes. But that error quotes the expected name, and comes
+/// only after the CA has been verified.
 const ANY_HOST: &str = "NotValidForName";
 
 const ACCESS_DENIED: u16 = 1045;
 
-/// Tries a refused login once more. The driver 0.37.1 cuts a final zero off the server's random challenge. So MariaDB refuses one of 256
-/// right logins by `ed25519`.
+/// Tries a refused login once more. The driver 0.37.1 cuts a final zero off the server's random challenge. So
+/// MariaDB refuses one of 256 right logins by `ed25519`.
 pub(crate) async fn open(config: &MysqlConfig) -> Result<Conn, Error> {
     match open_once(config).await {
         Err(Error::Server(error)) if error.code == ACCESS_DENIED => open_once(config).await,
@@ -58,7 +59,8 @@ fn options(config: &MysqlConfig, ssl: Option<SslOpts>) -> OptsBuilder {
     }
 }
 
-/// Whether only the right server can read a password in clear text. Logins by PAM, by LDAP or by a cloud's tokens need that.
+/// Whether only the right server can read a password in clear text. Logins by PAM, by LDAP or by a cloud's
+/// tokens need that.
 fn hides_a_password(config: &MysqlConfig) -> bool {
     matches!(config.server, Endpoint::Socket(_))
         || config.tls.as_ref().is_some_and(|tls| tls.check != CertificateCheck::Nothing)

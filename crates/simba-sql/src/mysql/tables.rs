@@ -44,8 +44,8 @@ pub(crate) async fn find(
     }
 }
 
-/// Selects the version of the tables. A missing procedure counts as no version, because a usual copy of a database has the tables but
-/// not the procedures.
+/// Selects the version of the tables. A missing procedure counts as no version, because a usual copy of a
+/// database has the tables but not the procedures.
 pub(crate) const VERSION: &str = "select value from simba_meta where name = 'schema' and (select count(*) from \
     information_schema.routines where routine_schema = database() and routine_name in ('simba_live', 'simba_reap', \
     'simba_open', 'simba_keep_alive', 'simba_take', 'simba_acquire', 'simba_acquire_one', \
@@ -63,11 +63,12 @@ async fn version(conn: &mut Conn) -> Result<Option<String>, Error> {
 /// The limit for creating the tables, however long the caller waits.
 const CREATING: Duration = Duration::from_secs(300);
 
-/// Creates the tables. MySQL cannot do this in a transaction. So each statement can be repeated, the last one records the version, and
-/// a named lock orders several clients.
+/// Creates the tables. MySQL cannot do this in a transaction. So each statement can be repeated, the last one
+/// records the version, and a named lock orders several clients.
 ///
-/// A slow disk may need longer than a call may take. If the call ended the creation, every call would start it again and none would
-/// finish. So a separate task goes on after the call was given up, and the next call finds the tables or waits for the lock.
+/// A slow disk may need longer than a call may take. If the call ended the creation, every call would start
+/// it again and none would finish. So a separate task goes on after the call was given up, and the next call
+/// finds the tables or waits for the lock.
 async fn create_tables(mut conn: Conn, deadline: Deadline) -> Result<(), Error> {
     let seconds = deadline.left().as_secs().clamp(1, 30);
     let lock = format!("select get_lock('simba_schema', {seconds})");

@@ -1,4 +1,5 @@
-//! The turnstile of a lease is a named lock of the server, which wakes only the connection that has waited longest.
+//! The turnstile of a lease is a named lock of the server, which wakes only the connection that has waited
+//! longest.
 //!
 //! | the client inside | what admits the next one |
 //! |---|---|
@@ -54,7 +55,8 @@ impl NamedLocks {
         Some(Arc::clone(connections.entry(name.clone()).or_default()))
     }
 
-    /// The name of the lock, as an expression. All databases of a server share these names, which have 64 characters at most.
+    /// The name of the lock, as an expression. All databases of a server share these names, which have 64
+    /// characters at most.
     fn lock_of(&self, name: &LeaseName) -> String {
         format!("concat('simba_', sha2(concat(database(), ' {}'), 224))", self.names.key(name))
     }

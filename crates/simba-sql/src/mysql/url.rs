@@ -22,7 +22,8 @@ enum Mode {
     On(CertificateCheck),
 }
 
-/// The parameters of the `mysql` client, of its library, of Connector/J and of drivers for Python, Ruby and Go, with our names.
+/// The parameters of the `mysql` client, of its library, of Connector/J and of drivers for Python, Ruby and
+/// Go, with our names.
 const SPELLINGS: [(&str, &str); 9] = [
     ("sslmode", "ssl-mode"),
     ("usessl", "useSSL"),
@@ -57,7 +58,8 @@ fn servers(url: &mut StoreUrl<'_>) -> Result<(Endpoint, Vec<Endpoint>), UrlError
     Ok((Endpoint::Socket(path), Vec::new()))
 }
 
-/// The TLS settings, and whether a server without TLS is accepted too. Of several parameters the strictest counts.
+/// The TLS settings, and whether a server without TLS is accepted too. Of several parameters the strictest
+/// counts.
 fn read_tls(url: &mut StoreUrl<'_>, server: &Endpoint) -> Result<(Option<Tls>, bool), UrlError> {
     let mut wanted = None;
     for name in ["ssl-mode", "useSSL", "tls"] {
@@ -101,8 +103,8 @@ fn mode_of(name: &str, value: &str) -> Result<Mode, UrlError> {
 }
 
 impl MysqlConfig {
-    /// Parses `mysql://USER[:PASSWORD]@HOST[:PORT][,HOST..]/DATABASE` or `mariadb://..`. Of several hosts the store uses the first that
-    /// accepts writes. Parameters:
+    /// Parses `mysql://USER[:PASSWORD]@HOST[:PORT][,HOST..]/DATABASE` or `mariadb://..`. Of several hosts the
+    /// store uses the first that accepts writes. Parameters:
     ///
     /// | parameter | values |
     /// |---|---|
@@ -156,7 +158,8 @@ impl MysqlConfig {
         })
     }
 
-    /// The shortest URL of the same tables, without credentials and without TLS. It is the same for every URL of them with this server.
+    /// The shortest URL of the same tables, without credentials and without TLS. It is the same for every URL
+    /// of them with this server.
     ///
     /// ```
     /// use simba_sql::mysql::MysqlConfig;

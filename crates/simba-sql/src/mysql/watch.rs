@@ -1,10 +1,12 @@
 //! Finds releases by polling, because the server announces none.
 //!
-//! An attempt is a transaction that locks rows, so a standby makes one only every few seconds. In between, one plain read on the node's
-//! connection covers all leases for which it waits. That needs no session state, so it works behind proxies, and with owners of any version.
+//! An attempt is a transaction that locks rows, so a standby makes one only every few seconds. In between,
+//! one plain read on the node's connection covers all leases for which it waits. That needs no session state,
+//! so it works behind proxies, and with owners of any version.
 //!
-//! A lease that has changed owners between two attempts is left out until the next attempt. Its candidate retries soon, or waits at the
-//! turnstile. Otherwise each handover of a contended lock would make all its waiters try, however slow the server has become.
+//! A lease that has changed owners between two attempts is left out until the next attempt. Its candidate
+//! retries soon, or waits at the turnstile. Otherwise each handover of a contended lock would make all its
+//! waiters try, however slow the server has become.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -23,7 +25,8 @@ use crate::{blockers::Dialect, names::StoredNames};
 /// The shortest pause between two polls.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// A read that takes this much longer than a few round trips indicates overload. The next one waits so many times the excess.
+/// A read that takes this much longer than a few round trips indicates overload. The next one waits so many
+/// times the excess.
 const SLOW: Duration = Duration::from_millis(50);
 const RELIEF: u32 = 8;
 
@@ -31,7 +34,8 @@ const RELIEF: u32 = 8;
 const LIMIT: Duration = Duration::from_secs(5);
 const PART: usize = 1_000;
 
-/// By default a candidate repeats its attempt within the limit of a call. After so many limits without one it has stopped waiting.
+/// By default a candidate repeats its attempt within the limit of a call. After so many limits without one it
+/// has stopped waiting.
 const LIMITS_AWAITED: u32 = 3;
 
 /// A lease, and `None` if it was won.
@@ -106,7 +110,8 @@ impl Watches {
     }
 }
 
-/// At least as long as the read took, so that the other calls keep half of the connection's time. Longer if the server seems overloaded.
+/// At least as long as the read took, so that the other calls keep half of the connection's time. Longer if
+/// the server seems overloaded.
 fn pause_after(took: Duration, fastest: Duration) -> Duration {
     took.max(took.saturating_sub(fastest * 4 + SLOW) * RELIEF).min(LIMIT)
 }

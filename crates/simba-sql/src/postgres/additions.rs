@@ -48,7 +48,8 @@ pub(crate) const RECORDS: Addition = Addition {
 };
 
 impl Installer for PostgresConnector {
-    /// In one transaction, and in the schema of the tables. It does nothing if the role may not create objects there.
+    /// In one transaction, and in the schema of the tables. It does nothing if the role may not create
+    /// objects there.
     async fn install(pool: &ConnectionPool, addition: &Addition, limit: Duration) -> Result<(), Failure> {
         let sql = format!(
             "do $apply$\ndeclare\n\

@@ -15,8 +15,8 @@ pub(crate) fn forced(rows: &[Row]) -> Parsed<Forced> {
     Ok(if column(row, 1)? { Forced::Freed { token } } else { Forced::Other { token } })
 }
 
-/// Raises the token of a lease. Parameters: the lease, the new token, the least token that may stay, and the longest wait for a lock.
-/// A trigger of the tables tells the owner, as if a person had changed the row.
+/// Raises the token of a lease. Parameters: the lease, the new token, the least token that may stay, and the
+/// longest wait for a lock. A trigger of the tables tells the owner, as if a person had changed the row.
 pub(crate) const RAISE: &str = "\
 with begun as materialized (select simba_begin($4)), raised as (
     insert into simba_lease as l (name, token, changed_us) select $1, $2, simba_now() from begun
@@ -26,9 +26,10 @@ with begun as materialized (select simba_begin($4)), raised as (
 select token from raised
 union all select token from simba_lease where name = $1 and not exists (select from raised)";
 
-/// Selects a page of leases. Parameters: the length of the namespace's prefix, the first possible key, the end, and how many rows.
-/// The server cannot see into a `case`. Otherwise it expects that few names match, and reads and sorts all of them for each page. The
-/// rows behind the end are no part of the page. They count, so that the server does not look for more.
+/// Selects a page of leases. Parameters: the length of the namespace's prefix, the first possible key, the
+/// end, and how many rows. The server cannot see into a `case`. Otherwise it expects that few names match,
+/// and reads and sorts all of them for each page. The rows behind the end are no part of the page. They
+/// count, so that the server does not look for more.
 pub(crate) const INSPECT: &str = "\
 select l.name, l.token, s.id::text, n.instant - l.changed_us, n.instant - s.renewed_us, \
     least(s.expires_us - n.instant, s.lease_us), s.node, s.host, s.pid, s.client \

@@ -1,10 +1,12 @@
 //! Lets a client stop listening while it waits at the back of a long queue that moves quickly.
 //!
-//! PostgreSQL wakes the server process of every listener for every notification, whatever the channel. So a handover takes longer the more
-//! clients listen. Nothing can wake a client that does not listen, so it reads its position instead: each time after about half of its
-//! remaining wait. It listens again near the front, when the queue is slow, and when it begins to wait for another lease.
+//! PostgreSQL wakes the server process of every listener for every notification, whatever the channel. So a
+//! handover takes longer the more clients listen. Nothing can wake a client that does not listen, so it reads
+//! its position instead: each time after about half of its remaining wait. It listens again near the front,
+//! when the queue is slow, and when it begins to wait for another lease.
 //!
-//! It keeps its advisory lock, so the queue still counts it as alive. If the queue more than doubles its speed, the client may miss its turn.
+//! It keeps its advisory lock, so the queue still counts it as alive. If the queue more than doubles its
+//! speed, the client may miss its turn.
 
 use std::{collections::HashSet, time::Duration};
 
@@ -79,7 +81,8 @@ pub(crate) struct Position {
 }
 
 impl Position {
-    /// Reads how many wait before this client, in the queue where they are fewest. Returns `None` at the front.
+    /// Reads how many wait before this client, in the queue where they are fewest. Returns `None` at the
+    /// front.
     async fn ahead(&mut self, client: &MarkedClient, names: &StoredNames) -> Result<Option<u32>, Error> {
         const AHEAD: &str = "select min((select count(*) from simba_queue a where a.name = q.name and a.place_us < q.place_us)) \
                              from simba_queue q where q.name = any($1) and q.listener = $2";
@@ -99,7 +102,8 @@ impl Position {
         Ok(ahead)
     }
 
-    /// If the client is far back: stops listening, waits until it should listen again, and does so. Returns whether it has stopped.
+    /// If the client is far back: stops listening, waits until it should listen again, and does so. Returns
+    /// whether it has stopped.
     pub(crate) async fn approach(
         &mut self,
         config: &PostgresConfig,
@@ -148,8 +152,9 @@ impl Estimate {
         }
     }
 
-    /// The time until the next read; `None` if the queue is so slow that the client should listen. More listeners would only add to an
-    /// overload, so slow reads make it more patient, and so does a position far back.
+    /// The time until the next read; `None` if the queue is so slow that the client should listen. More
+    /// listeners would only add to an overload, so slow reads make it more patient, and so does a position
+    /// far back.
     fn pause(&self) -> Option<Duration> {
         let patience: Duration =
             SLOW.max(self.slowest_read * 4) * (self.first.saturating_sub(self.ahead) + self.ahead / 4);
@@ -175,8 +180,8 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    /// A client behind `first` others, in a queue that stands still for a while and then moves. Returns its reads, and how many are before
-    /// it when it listens again.
+    /// A client behind `first` others, in a queue that stands still for a while and then moves. Returns its
+    /// reads, and how many are before it when it listens again.
     fn approach(first: u32, still: Duration, handover: Duration, read: Duration) -> (u32, u32) {
         let (mut estimate, mut now, mut reads) = (Estimate::new(first), Duration::ZERO, 0);
         while let Some(pause) = estimate.pause().filter(|_| estimate.ahead >= FRONT) {

@@ -140,8 +140,8 @@ impl PostgresBackend {
     }
 }
 
-/// The longest wait for a lock, except for a keep-alive. A blocked call must fail early enough for the keep-alive behind it, and with an
-/// error from the server, which unlike a timeout keeps the connection.
+/// The longest wait for a lock, except for a keep-alive. A blocked call must fail early enough for the
+/// keep-alive behind it, and with an error from the server, which unlike a timeout keeps the connection.
 fn lock_wait(limit: Duration) -> i32 {
     millis(limit / 4)
 }

@@ -1,12 +1,14 @@
 //! Calls that the server can find, and that it cancels when the client gives them up.
 //!
-//! The server does not notice that a client has left. The call would go on, hold its rows, or wait for a standby for ever, and the next ones
-//! would do the same until the server has no connection left. So each statement begins with a comment that names the call and its
-//! limit, by which others find it, also behind a pooler:
+//! The server does not notice that a client has left. The call would go on, hold its rows, or wait for a
+//! standby for ever, and the next ones would do the same until the server has no connection left. So each
+//! statement begins with a comment that names the call and its limit, by which others find it, also behind a
+//! pooler:
 //!
-//! * A client that gives up a call cancels it over another connection, once the other calls on that connection are over.
-//! * A client that has ended cannot do that. So each new client cancels the calls whose limits have passed, as does each new
-//!   connection after a call was given up.
+//! * A client that gives up a call cancels it over another connection, once the other calls on that
+//!   connection are over.
+//! * A client that has ended cannot do that. So each new client cancels the calls whose limits have passed,
+//!   as does each new connection after a call was given up.
 //!
 //! The protocol has a request for this, but `PgBouncer` 1.18 crashes on it.
 
@@ -68,7 +70,8 @@ impl MarkedClient {
         self.client.batch_execute(&self.marked(sql)).await
     }
 
-    /// Cancels the calls of another connection. After each one the server starts the next that it has received.
+    /// Cancels the calls of another connection. After each one the server starts the next that it has
+    /// received.
     pub(crate) async fn cancel(&self, connection: SessionId) -> Result<(), Error> {
         while self.cancel_where(&format!("starts_with(query, '/* simba {connection} ')")).await? {
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -83,7 +86,8 @@ impl MarkedClient {
         self.cancel_where(overdue).await.ok();
     }
 
-    /// Returns whether it found any. Only the role of the login sees and cancels its calls, not a role that it has taken.
+    /// Returns whether it found any. Only the role of the login sees and cancels its calls, not a role that
+    /// it has taken.
     async fn cancel_where(&self, condition: &str) -> Result<bool, Error> {
         let sql = format!(
             "set local role none; select pg_cancel_backend(pid) from pg_stat_activity \

@@ -18,7 +18,8 @@ use super::passfile::{self, Login};
 /// ```
 /// use simba_sql::postgres::PostgresConfig;
 ///
-/// let config = PostgresConfig::from_url("postgres://app:secret@db.example/app")?.namespace("staging".parse()?);
+/// let config =
+///     PostgresConfig::from_url("postgres://app:secret@db.example/app")?.namespace("staging".parse()?);
 /// assert!(!format!("{config:?}").contains("secret"));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
@@ -62,8 +63,8 @@ impl PostgresConfig {
         self
     }
 
-    /// Sets whether the store terminates the connection of a fenced transaction whose term is over, if it blocks the next owner or a
-    /// release. By default it does. Otherwise it only names the connection.
+    /// Sets whether the store terminates the connection of a fenced transaction whose term is over, if it
+    /// blocks the next owner or a release. By default it does. Otherwise it only names the connection.
     pub const fn terminate(mut self, terminate: bool) -> Self {
         self.terminate = terminate;
         self
@@ -79,7 +80,8 @@ impl PostgresConfig {
         self.server.get_ssl_mode() != SslMode::Disable
     }
 
-    /// libpq goes on without verification in silence. A process may open a store several times, and warns once for each file.
+    /// libpq goes on without verification in silence. A process may open a store several times, and warns
+    /// once for each file.
     pub(crate) fn warn_of_missing_ca(&self) {
         static WARNED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
         if let (Some(ca), None) = (&self.tls.files.ca, self.tls.in_effect().0.ca)

@@ -74,7 +74,8 @@ impl Connector for PostgresConnector {
     }
 }
 
-/// Runs `act` on the connection of a pool, within `limit`. `create` says whether a new connection may create missing tables.
+/// Runs `act` on the connection of a pool, within `limit`. `create` says whether a new connection may create
+/// missing tables.
 pub(crate) async fn call<T, F>(
     pool: &ConnectionPool,
     create: bool,

@@ -40,8 +40,8 @@ fn of_connection(causes: &str) -> (FailureKind, Effect, &'static str) {
     (FailureKind::Unreachable, Effect::Unknown, advice)
 }
 
-/// Each statement is a transaction, so after an error nothing has changed. But if the server ends the connection, it may have committed
-/// just before.
+/// Each statement is a transaction, so after an error nothing has changed. But if the server ends the
+/// connection, it may have committed just before.
 fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
     let code = error.code();
     if *code == SqlState::UNDEFINED_FUNCTION || *code == SqlState::UNDEFINED_TABLE {
@@ -86,7 +86,8 @@ fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
     }
 }
 
-/// Whether the connection is still good after this error: the server answered, is the right one, and its functions are unchanged.
+/// Whether the connection is still good after this error: the server answered, is the right one, and its
+/// functions are unchanged.
 pub(crate) fn keeps_connection(error: &Error) -> bool {
     let code = error.code().map_or("", SqlState::code);
     error.as_db_error().is_some() && code != "25006" && !code.starts_with("57") && !code.starts_with("42")

@@ -1,8 +1,9 @@
 //! Fenced writes: a stale owner cannot change tables of yours.
 //!
 //! # A table with a token
-//! A column of the table records the highest token that each row has accepted. A write is one conditional update: unless the
-//! recorded token is higher, it changes the row and records the token of the term. The table may be in any database.
+//! A column of the table records the highest token that each row has accepted. A write is one conditional
+//! update: unless the recorded token is higher, it changes the row and records the token of the term. The
+//! table may be in any database.
 //!
 //! ```no_run
 //! use simba_backend::FencingToken;
@@ -29,8 +30,8 @@
 //! ```
 //!
 //! # The lease itself
-//! Tables in the database of the leases need no column. Call [`check_lease`] in the transaction of the work: no other client can
-//! acquire the lease before that transaction ends.
+//! Tables in the database of the leases need no column. Call [`check_lease`] in the transaction of the work:
+//! no other client can acquire the lease before that transaction ends.
 
 use simba_backend::{FencingToken, LeaseName, Namespace};
 use tokio_postgres::{GenericClient, Transaction, types::ToSql};
@@ -48,8 +49,8 @@ type Value<'a> = &'a (dyn ToSql + Sync);
 pub struct FencedTable(Names);
 
 impl FencedTable {
-    /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records the token. Names may have
-    /// any characters.
+    /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records
+    /// the token. Names may have any characters.
     #[must_use]
     pub fn new(table: &str, key: &str) -> Self {
         Self(Names::new(table, key))
@@ -65,7 +66,8 @@ impl FencedTable {
     /// Creates the row of `key` if it is missing, with the other columns at their defaults.
     ///
     /// # Errors
-    /// [`FenceError`], for example if the row is missing, and another column has no default and must not be null.
+    /// [`FenceError`], for example if the row is missing, and another column has no default and must not be
+    /// null.
     pub async fn ensure(&self, db: &impl GenericClient, key: Value<'_>) -> Result<(), FenceError> {
         if db.query(&statements::look(&self.0), &[key]).await?.is_empty() {
             db.execute(&statements::ensure(&self.0), &[key]).await?;
@@ -75,10 +77,12 @@ impl FencedTable {
 
     /// Sets columns of the row of `key`, unless the row has accepted a higher token.
     ///
-    /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the token.
+    /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the
+    /// token.
     ///
     /// # Cancel safety
-    /// If the future is dropped, the row may or may not have changed. Writing again with the same token is harmless.
+    /// If the future is dropped, the row may or may not have changed. Writing again with the same token is
+    /// harmless.
     ///
     /// # Errors
     /// [`FenceError`]: the token may or may not be stale. A stale token is no error.
@@ -99,9 +103,10 @@ impl FencedTable {
         self.0.refusal(self.highest(db, key).await?, token)
     }
 
-    /// Records `token` for the row of `key`, to protect the other writes of the transaction. After [`Written::Stale`], roll the
-    /// transaction back. A later owner's write waits until the transaction ends. If the leases are in the same database, that
-    /// owner terminates the transaction's connection at its next renewal.
+    /// Records `token` for the row of `key`, to protect the other writes of the transaction. After
+    /// [`Written::Stale`], roll the transaction back. A later owner's write waits until the transaction ends.
+    /// If the leases are in the same database, that owner terminates the transaction's connection at its next
+    /// renewal.
     ///
     /// # Errors
     /// As [`write`](Self::write).
@@ -129,12 +134,14 @@ impl FencedTable {
     }
 }
 
-/// Checks in the transaction of the work that the term with `token` owns the lease. No other client can acquire the lease before the
-/// transaction ends. The connection must use the database of the leases. Call this first, and keep the transaction short, because
-/// a release of the lease waits for it. If it still blocks the lease when the term is over, Simba terminates the connection.
+/// Checks in the transaction of the work that the term with `token` owns the lease. No other client can
+/// acquire the lease before the transaction ends. The connection must use the database of the leases. Call
+/// this first, and keep the transaction short, because a release of the lease waits for it. If it still
+/// blocks the lease when the term is over, Simba terminates the connection.
 ///
 /// # Errors
-/// Those of the database. A transaction that is not read committed also fails if the lease has changed meanwhile.
+/// Those of the database. A transaction that is not read committed also fails if the lease has changed
+/// meanwhile.
 pub async fn check_lease(
     transaction: &Transaction<'_>,
     namespace: Option<&Namespace>,

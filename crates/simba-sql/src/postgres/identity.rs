@@ -1,7 +1,7 @@
 //! The identity of the tables: the row `store` of `simba_meta`, which older versions ignore.
 //!
-//! Each schema of a database may have its own tables, and the role's `search_path` decides which ones a process uses. So the
-//! place names the schema, and other schemas that have such tables.
+//! Each schema of a database may have its own tables, and the role's `search_path` decides which ones a
+//! process uses. So the place names the schema, and other schemas that have such tables.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,7 +18,8 @@ use super::{
 };
 use crate::server::Parsed;
 
-/// Selects the identity, whether there is no lease, the schema of the tables, and the other schemas that have some.
+/// Selects the identity, whether there is no lease, the schema of the tables, and the other schemas that have
+/// some.
 const FIND: &str = "\
 select (select value from simba_meta where key = 'store'), not exists (select 1 from simba_lease), \
     (select relnamespace::regnamespace::text from pg_class where oid = 'simba_meta'::regclass), \

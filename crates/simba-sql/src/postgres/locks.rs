@@ -11,7 +11,8 @@ use crate::{
     statements::postgres::{LEASE_MARK, MARK_HELD, MARK_PAIR},
 };
 
-/// Whether a transaction that may have a mark waits for a lock. Renewals ask this, so it avoids the view, which some servers hide.
+/// Whether a transaction that may have a mark waits for a lock. Renewals ask this, so it avoids the view,
+/// which some servers hide.
 macro_rules! a_mark_waits {
     () => {
         "exists (select from pg_lock_status() group by pid having bool_or(not granted) and bool_or(locktype = 'advisory'))"
@@ -44,8 +45,8 @@ fn blockers(scope: &Scope, is_alive: &str) -> String {
             where has_row and highest < waits.token"
         );
     }
-    // The `xmax` of a row is the transaction that has locked it, or a multixact of several. Simba's own calls lock a session first.
-    // A released lease that is locked without a mark just counts as held.
+    // The `xmax` of a row is the transaction that has locked it, or a multixact of several. Simba's own calls
+    // lock a session first. A released lease that is locked without a mark just counts as held.
     format!(
         "with {locks}, free as materialized (
             select l.name, l.token, case when l.session is not null then l.xmax end as locker, {LEASE_MARK} as mark
@@ -116,7 +117,8 @@ pub(crate) async fn unblock_rows(pool: ConnectionPool, log: BlockedWrites, limit
     log.found(unblock(&pool, &Scope::Rows, limit).await.err().map(|blocked| blocked.message));
 }
 
-/// Says who holds the locks for which calls on the sessions wait. A new connection asks, without a look at the tables, which may be locked.
+/// Says who holds the locks for which calls on the sessions wait. A new connection asks, without a look at
+/// the tables, which may be locked.
 pub(crate) async fn holders(connector: &PostgresConnector, limit: Duration) -> Option<String> {
     let sql = format!(
         "select string_agg(format('connection %s (%s)', pid, {CLIENT}), ', ') from (

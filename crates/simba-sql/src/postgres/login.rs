@@ -1,9 +1,11 @@
-//! Logs in to the host that accepts writes. A name may stand for several addresses, which are tried like several hosts.
+//! Logs in to the host that accepts writes. A name may stand for several addresses, which are tried like
+//! several hosts.
 //!
 //! # Poolers
-//! Simba sets the isolation of its transactions with `options`, which many poolers refuse. Each has its own words and its own code for
-//! that. So after any refusal that `options` may explain, the same address is tried without them. Other poolers drop them in silence, and
-//! a `search_path` that is dropped leads to other tables. So each login checks it.
+//! Simba sets the isolation of its transactions with `options`, which many poolers refuse. Each has its own
+//! words and its own code for that. So after any refusal that `options` may explain, the same address is
+//! tried without them. Other poolers drop them in silence, and a `search_path` that is dropped leads to other
+//! tables. So each login checks it.
 
 use std::{
     future::poll_fn,
@@ -73,7 +75,8 @@ impl Logins {
         Ok(Self { config, link, negotiated, cancelling, may_be_overdue: AtomicBool::new(true) })
     }
 
-    /// For a new connection. The search reads the state of all server processes, so a client must not repeat it at each login.
+    /// For a new connection. The search reads the state of all server processes, so a client must not repeat
+    /// it at each login.
     pub(crate) async fn cancel_overdue(&self, client: &MarkedClient) {
         if self.may_be_overdue.swap(false, Ordering::Relaxed) {
             client.cancel_overdue().await;
@@ -152,9 +155,11 @@ pub(crate) struct OpenConnection {
     host: usize,
     /// What tells its server from others.
     pub(crate) server: String,
-    /// Whether the version of the tables was checked, and if so, whether that check was allowed to create and upgrade them.
+    /// Whether the version of the tables was checked, and if so, whether that check was allowed to create and
+    /// upgrade them.
     pub(crate) checked: Option<bool>,
-    /// A pooler in transaction mode may give the server's connection away after a reply, while the next request is half sent.
+    /// A pooler in transaction mode may give the server's connection away after a reply, while the next
+    /// request is half sent.
     pub(crate) pipelines: bool,
     _driver: Arc<JoinSet<()>>,
     /// Set once a call was given up.
@@ -210,12 +215,14 @@ impl OpenConnection {
     }
 }
 
-/// Whether somebody has cancelled the wait for a standby. The server then reports a success, although a failover would lose it.
+/// Whether somebody has cancelled the wait for a standby. The server then reports a success, although a
+/// failover would lose it.
 fn lacks_the_standby(notice: &DbError) -> bool {
     notice.routine() == Some("SyncRepWaitForLSN")
 }
 
-/// A running call. If this is dropped before the call has finished, the server cancels the call when the connection closes: see `calls.rs`.
+/// A running call. If this is dropped before the call has finished, the server cancels the call when the
+/// connection closes: see `calls.rs`.
 pub(crate) struct RunningCall<'a> {
     logins: &'a Arc<Logins>,
     connection: (SessionId, usize),
@@ -305,14 +312,15 @@ impl Way {
     }
 }
 
-/// Whether a refusal may be one of `options`. It is not if the login, the database, the number of connections or the state of the server
-/// explains it. A pooler may use the code of any other error.
+/// Whether a refusal may be one of `options`. It is not if the login, the database, the number of connections
+/// or the state of the server explains it. A pooler may use the code of any other error.
 fn may_refuse_options(error: &Error) -> bool {
     let class = error.code().and_then(|code| code.code().get(..2));
     class.is_some_and(|class| !matches!(class, "28" | "3D" | "53" | "57"))
 }
 
-/// Whether a refusal may be one of a connection without TLS. The server gives it before it asks for a password.
+/// Whether a refusal may be one of a connection without TLS. The server gives it before it asks for a
+/// password.
 fn may_refuse_plain(error: &Error) -> bool {
     error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION) || may_refuse_options(error)
 }

@@ -8,30 +8,32 @@
 //! ```
 //!
 //! # How it keeps the contract
-//! * **Atomic calls.** Each call is one statement that calls one function, and so one transaction. The function locks the row of the
-//!   caller's session before it reads the clock. The first transaction that finds a session expired deletes its row. The header of
-//!   `schema.sql` explains the order of the locks, and why transactions never deadlock.
+//! * **Atomic calls.** Each call is one statement that calls one function, and so one transaction. The
+//!   function locks the row of the caller's session before it reads the clock. The first transaction that
+//!   finds a session expired deletes its row. The header of `schema.sql` explains the order of the locks, and
+//!   why transactions never deadlock.
 //! * **The clock** is the server's `clock_timestamp()`.
-//! * **Tokens** are in rows that are never deleted. These transactions use `synchronous_commit = on` even if the server or the role has
-//!   it off. A release does not wait for the disk. If a crash undoes it, the next renewal lists the lease to its owner, who releases
-//!   it again.
+//! * **Tokens** are in rows that are never deleted. These transactions use `synchronous_commit = on` even if
+//!   the server or the role has it off. A release does not wait for the disk. If a crash undoes it, the next
+//!   renewal lists the lease to its owner, who releases it again.
 //! * **Triggers** raise the version of a session. So its owner also notices a manual change in `psql`.
-//! * **Queues** are a later addition to the tables. A release notifies the next waiter with `NOTIFY`, in the same transaction. If nobody is
-//!   in the queue, or the tables have none, it announces the lease to everybody, unless it is a key that nobody waits for.
-//!   The header of `queues.sql` explains this.
+//! * **Queues** are a later addition to the tables. A release notifies the next waiter with `NOTIFY`, in the
+//!   same transaction. If nobody is in the queue, or the tables have none, it announces the lease to
+//!   everybody, unless it is a key that nobody waits for. The header of `queues.sql` explains this.
 //! * **Behind a pooler**, add `?broadcast=off` to the URL. Waiting clients then find free leases by polling.
 //!
 //! # Connections
-//! A store keeps one connection for all calls and the watch, and pipelines the calls unless a pooler may be in between. It briefly opens
-//! more while that one stalls. A connection whose call did not finish is closed, and the server cancels the call. If the
-//! server had closed the connection, the store retries releases, closes and other idempotent calls once. It prepares no statements, and no
-//! call needs session state, because a pooler may give each call another one. Of several hosts in the URL, it uses the one that accepts
+//! A store keeps one connection for all calls and the watch, and pipelines the calls unless a pooler may be
+//! in between. It briefly opens more while that one stalls. A connection whose call did not finish is closed,
+//! and the server cancels the call. If the server had closed the connection, the store retries releases,
+//! closes and other idempotent calls once. It prepares no statements, and no call needs session state,
+//! because a pooler may give each call another one. Of several hosts in the URL, it uses the one that accepts
 //! writes.
 //!
 //! # Limits
 //! * A step of the server's wall clock shifts every lease's expiry.
-//! * Replication is asynchronous unless `synchronous_standby_names` is set. A failover can then lose the last writes, and the server may
-//!   grant the same token twice.
+//! * Replication is asynchronous unless `synchronous_standby_names` is set. A failover can then lose the last
+//!   writes, and the server may grant the same token twice.
 //! * Transactions must be read committed, which is the server's default.
 //!
 //! `simba doctor` reports what applies to a server.

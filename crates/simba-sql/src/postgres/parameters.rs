@@ -1,9 +1,9 @@
 //! Reads a URL as libpq does, so that a URL that works for `psql` works for Simba.
 //!
 //! # Two hosts, one URL
-//! libpq fills gaps of a URL from the environment. Two hosts with the same URL could then use two databases, and one lease would have two
-//! owners. So a URL with a host and a user is complete, and no variable changes where it leads. Where a URL has a gap, the identity of
-//! the store shows the place that was found.
+//! libpq fills gaps of a URL from the environment. Two hosts with the same URL could then use two databases,
+//! and one lease would have two owners. So a URL with a host and a user is complete, and no variable changes
+//! where it leads. Where a URL has a gap, the identity of the store shows the place that was found.
 
 use std::{
     collections::BTreeMap,
@@ -67,8 +67,8 @@ const NO_KERBEROS: &str = "Kerberos is not supported; use a password or a certif
 const SEARCH_PATH: &str = "write options=-csearch_path%3DSCHEMA instead";
 const VERIFY: &str = "remove it, and authenticate the server with sslmode=verify-full";
 
-/// Parameters of which Simba honours only some values or none: the name, the environment variable if it can ask for security, those
-/// values, and what to do about the others.
+/// Parameters of which Simba honours only some values or none: the name, the environment variable if it can
+/// ask for security, those values, and what to do about the others.
 const LIMITED: [(&str, &str, &[&str], &str); 15] = [
     ("currentSchema", "", &[], SEARCH_PATH),
     ("gssdelegation", "", &[], NO_KERBEROS),
@@ -143,8 +143,8 @@ impl Given<'_> {
 }
 
 impl PostgresConfig {
-    /// Parses `postgres://[USER[:PASSWORD]@][HOST[:PORT][,HOST..]][/DATABASE]`, with the parameters and the semantics of libpq. Of several
-    /// hosts, the store uses the one that accepts writes.
+    /// Parses `postgres://[USER[:PASSWORD]@][HOST[:PORT][,HOST..]][/DATABASE]`, with the parameters and the
+    /// semantics of libpq. Of several hosts, the store uses the one that accepts writes.
     ///
     /// | parameter | values |
     /// |---|---|
@@ -155,9 +155,9 @@ impl PostgresConfig {
     /// | `broadcast` | `on` (the default), or `off` behind a pooler: whether waiting clients are notified of releases |
     /// | `terminate` | `on` (the default) or `off`: see [`terminate`](Self::terminate) |
     ///
-    /// It reads `PGHOST`, `PGPORT`, `PGDATABASE` and `PGUSER` if the URL names no host or no user, and `PGPASSWORD`, `PGPASSFILE`,
-    /// `PGCHANNELBINDING` and libpq's `PGSSL..` environment variables for what it leaves out. It refuses a security setting that it cannot
-    /// honour.
+    /// It reads `PGHOST`, `PGPORT`, `PGDATABASE` and `PGUSER` if the URL names no host or no user, and
+    /// `PGPASSWORD`, `PGPASSFILE`, `PGCHANNELBINDING` and libpq's `PGSSL..` environment variables for what it
+    /// leaves out. It refuses a security setting that it cannot honour.
     ///
     /// # Errors
     /// [`UrlError`] says what is wrong with the URL. It does not show the URL, which may hold a password.
@@ -250,7 +250,8 @@ fn place(url: &StoreUrl<'_>, given: &Given<'_>) -> Result<(Config, Vec<Address>)
     Ok((server, hosts.collect()))
 }
 
-/// The hosts with their ports, as the driver parses them. `gap` returns a variable if the URL is not complete.
+/// The hosts with their ports, as the driver parses them. `gap` returns a variable if the URL is not
+/// complete.
 fn hosts(written: &str, given: &Given<'_>, gap: &dyn Fn(&str) -> Option<String>) -> Result<String, UrlError> {
     let escaped = |list: &str| list.split(',').map(escape).collect::<Vec<_>>().join(",");
     let list = match (given.get("host"), given.get("hostaddr")) {
@@ -325,7 +326,8 @@ fn ssl_mode(given: &Given<'_>) -> Result<Option<&'static str>, UrlError> {
     Ok(strictest.map(|rank| MODES[rank]))
 }
 
-/// Sets whether `server` encrypts. Returns what to verify, and whether to encrypt after the server has refused a plain connection.
+/// Sets whether `server` encrypts. Returns what to verify, and whether to encrypt after the server has
+/// refused a plain connection.
 fn tls(given: &Given<'_>, hosts: &[Address], server: &mut Config) -> Result<(Tls, bool), UrlError> {
     let binding = match given.either("channel_binding", "PGCHANNELBINDING").as_deref() {
         Some("disable") => ChannelBinding::Disable,
@@ -365,7 +367,8 @@ fn tls(given: &Given<'_>, hosts: &[Address], server: &mut Config) -> Result<(Tls
     let ca = match encryption {
         _ if is_system || mode == "disable" => None,
         SslMode::Require => given.file("sslrootcert", "PGSSLROOTCERT", "root.crt"),
-        // The environment's CA may be that of another server. libpq then connects without TLS, so it protects nothing.
+        // The environment's CA may be that of another server. libpq then connects without TLS, so it protects
+        // nothing.
         _ => given.get("sslrootcert").map(PathBuf::from),
     };
     let has_ca = ca.as_deref().is_some_and(|ca| !is_missing(ca));
@@ -379,7 +382,8 @@ fn tls(given: &Given<'_>, hosts: &[Address], server: &mut Config) -> Result<(Tls
     Ok((Tls::with_optional_files(TlsFiles { ca, identity }, check, TLS), mode == "allow"))
 }
 
-/// The setting or file from which libpq takes a revocation list when it verifies the server. It ignores a missing file.
+/// The setting or file from which libpq takes a revocation list when it verifies the server. It ignores a
+/// missing file.
 fn revocation_list(given: &Given<'_>, has_ca: bool) -> Option<&'static str> {
     let source = |name, variable| if given.get(name).is_some() { name } else { variable };
     match (given.either("sslcrl", "PGSSLCRL"), given.either("sslcrldir", "PGSSLCRLDIR")) {

@@ -1,4 +1,5 @@
-//! The password file, `~/.pgpass`: lines of `HOST:PORT:DATABASE:USER:PASSWORD`, of which the first that fits counts.
+//! The password file, `~/.pgpass`: lines of `HOST:PORT:DATABASE:USER:PASSWORD`, of which the first that fits
+//! counts.
 
 use std::{fs, path::Path};
 

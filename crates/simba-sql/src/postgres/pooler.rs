@@ -1,8 +1,9 @@
 //! Finds out whether notifications reach a connection.
 //!
-//! Behind a pooler in transaction mode `LISTEN` succeeds, but no notification arrives, because the pooler gives the listening
-//! server connection to other clients. So a client sends itself a notification from another connection. It skips that on a direct
-//! connection, because each notification wakes the server processes of all listeners.
+//! Behind a pooler in transaction mode `LISTEN` succeeds, but no notification arrives, because the pooler
+//! gives the listening server connection to other clients. So a client sends itself a notification from
+//! another connection. It skips that on a direct connection, because each notification wakes the server
+//! processes of all listeners.
 
 use std::time::Duration;
 
@@ -28,7 +29,8 @@ pub(crate) async fn is_direct(client: &MarkedClient, limit: Duration) -> bool {
     answer.is_ok_and(|rows| rows.is_ok_and(|rows| !rows.is_empty()))
 }
 
-/// Sends a notification through `sender`, and returns whether it is `heard`. Sending and waiting may each take `limit`.
+/// Sends a notification through `sender`, and returns whether it is `heard`. Sending and waiting may each
+/// take `limit`.
 pub(crate) async fn notification_arrives(
     sender: &ConnectionPool,
     heard: &mut UnboundedReceiver<String>,

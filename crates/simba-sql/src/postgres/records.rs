@@ -6,19 +6,22 @@ use tokio_postgres::Row;
 use super::replies::{self, column};
 use crate::{names::StoredNames, server::Parsed};
 
-/// Parameters: the kind, the first possible key, the end, the length of the namespace's prefix, and how many rows.
+/// Parameters: the kind, the first possible key, the end, the length of the namespace's prefix, and how many
+/// rows.
 pub(crate) const READ: &str = "\
 select name, version, content from simba_record \
 where kind = $1 and name >= $2::text collate \"C\" and name < $3::text collate \"C\" and strpos(substr(name, $4::int + 1), '/') = 0 \
 order by name limit $5";
 
-/// Parameters: the kind, the key, the version to replace, the longest wait for a lock, and the content. Returns a row if it has written.
+/// Parameters: the kind, the key, the version to replace, the longest wait for a lock, and the content.
+/// Returns a row if it has written.
 pub(crate) const WRITE: &str = "\
 insert into simba_record (kind, name, version, content) select $1, $2, $3 + 1, $5 where simba_lock_record($1, $2, $3, $4) \
 on conflict (kind, name) do update set version = excluded.version, content = excluded.content returning version";
 
-/// Parameters: those of `simba_claim`, the kind and the version. The `case` keeps the claim from running unless the version matches.
-/// Returns the columns of `simba_claim`, whether that has returned a row, and whether the version matches.
+/// Parameters: those of `simba_claim`, the kind and the version. The `case` keeps the claim from running
+/// unless the version matches. Returns the columns of `simba_claim`, whether that has returned a row, and
+/// whether the version matches.
 pub(crate) const CLAIM_UNLESS: &str = "\
 with guard as materialized (select simba_lock_record($8, $2, $9, $7) as matches), \
 claim as materialized ( \

@@ -15,7 +15,8 @@ use crate::{
     server::{Parsed, micros, owner, planned, step, token, version},
 };
 
-/// A parameter and its type. Statements are not prepared, because a pooler may give the next call another connection.
+/// A parameter and its type. Statements are not prepared, because a pooler may give the next call another
+/// connection.
 pub(crate) type Param<'a> = (&'a (dyn ToSql + Sync), Type);
 
 pub(crate) fn column<'a, T: FromSql<'a>>(row: &'a Row, index: usize) -> Parsed<T> {

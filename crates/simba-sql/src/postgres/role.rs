@@ -57,7 +57,8 @@ async fn ask(client: &MarkedClient) -> Result<[String; 5], Error> {
     Ok(found)
 }
 
-/// The last value that `options` gives a setting. As for the server, whitespace separates words unless a backslash precedes it.
+/// The last value that `options` gives a setting. As for the server, whitespace separates words unless a
+/// backslash precedes it.
 fn setting(options: &str, name: &str) -> Option<String> {
     let (mut words, mut chars) = (vec![String::new()], options.chars());
     while let Some(char) = chars.next() {

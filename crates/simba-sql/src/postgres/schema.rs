@@ -43,7 +43,8 @@ pub const fn sql() -> &'static str {
     SQL
 }
 
-/// The last part of [`sql`]: the queues of waiting clients. Tables of earlier programs lack it, and work without it.
+/// The last part of [`sql`]: the queues of waiting clients. Tables of earlier programs lack it, and work
+/// without it.
 ///
 /// ```
 /// use simba_sql::postgres::schema;
@@ -80,11 +81,12 @@ pub(crate) fn apply() -> String {
     )
 }
 
-/// Whether the functions of the queues are those of this program, or newer. Their number stands at the end of `queues.sql`.
+/// Whether the functions of the queues are those of this program, or newer. Their number stands at the end of
+/// `queues.sql`.
 const IS_NEWEST: &str = "exists (select from simba_meta where key = 'queue_functions' and value::int >= 7)";
 
-/// Selects a row if the tables have queues of version 1, and the user may use them: whether their functions are those of this program, or
-/// newer.
+/// Selects a row if the tables have queues of version 1, and the user may use them: whether their functions
+/// are those of this program, or newer.
 pub(crate) fn find_queues() -> String {
     format!(
         "select {IS_NEWEST} \
@@ -95,8 +97,9 @@ pub(crate) fn find_queues() -> String {
     )
 }
 
-/// Adds the queues to tables without them, or replaces their older functions, in one transaction, if the user may do so in the schema of these
-/// tables. While it waits for another client that does the same, `to_regclass` would remember that there is no such table.
+/// Adds the queues to tables without them, or replaces their older functions, in one transaction, if the user
+/// may do so in the schema of these tables. While it waits for another client that does the same,
+/// `to_regclass` would remember that there is no such table.
 pub(crate) fn add_queues() -> String {
     format!(
         "do $apply$\ndeclare\n\

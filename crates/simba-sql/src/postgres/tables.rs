@@ -9,7 +9,8 @@ use tokio_postgres::{Error, error::SqlState};
 use super::{calls::MarkedClient, failure::before, login::Logins, schema};
 use crate::server::not_made;
 
-/// Checks that the functions are those of this version. Returns whether there are queues that the user may use.
+/// Checks that the functions are those of this version. Returns whether there are queues that the user may
+/// use.
 pub(crate) async fn find(logins: &Logins, client: &MarkedClient, create: bool) -> Result<bool, Failure> {
     let config = &logins.config;
     let unsuitable = |what: &str| {

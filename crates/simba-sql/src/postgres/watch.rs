@@ -1,9 +1,10 @@
 //! Learns of releases through `LISTEN`.
 //!
-//! The node's one connection listens, because a server counts each connection. When another one replaces it, the watch moves there.
+//! The node's one connection listens, because a server counts each connection. When another one replaces it,
+//! the watch moves there.
 //!
-//! A connection that was lost without notice looks like a quiet store. Renewals notice that, and after a quiet time the watch pings
-//! the server.
+//! A connection that was lost without notice looks like a quiet store. Renewals notice that, and after a
+//! quiet time the watch pings the server.
 
 use std::time::Duration;
 

@@ -95,7 +95,8 @@ impl Statements {
         Ok(Applied { value: Forced::Freed { token: raised }, freed: true })
     }
 
-    /// Raises a token that is below `above` to `next`, and returns the present one. The triggers tell the owner.
+    /// Raises a token that is below `above` to `next`, and returns the present one. The triggers tell the
+    /// owner.
     pub(crate) fn raise_token(
         &self,
         tx: &Transaction<'_>,

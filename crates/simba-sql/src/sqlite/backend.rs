@@ -57,8 +57,9 @@ impl SqliteBackend {
     /// A store in the file of `config`. The first call opens it.
     ///
     /// # Errors
-    /// The path cannot be a store: it is a directory, its directory is missing, the file is not a database, it is on a network file system,
-    /// this user lacks permissions, this process was forked from one that has the file open, or [`SqliteConfig::sharing`] rules it out.
+    /// The path cannot be a store: it is a directory, its directory is missing, the file is not a database,
+    /// it is on a network file system, this user lacks permissions, this process was forked from one that has
+    /// the file open, or [`SqliteConfig::sharing`] rules it out.
     pub fn new(config: SqliteConfig) -> Result<Self, Failure> {
         refuse_inherited(&config)?;
         check_file(&config, config.create)?;
@@ -200,7 +201,8 @@ impl Backend for SqliteBackend {
                 refused.map(|(name, _)| name).filter(|name| !once.contains(name)).cloned().collect();
             if !waits.is_empty() {
                 self.0.wakeups.install(session);
-                // In a transaction of its own, which does not wait for the disk. Without a place, the client finds the lease by itself.
+                // In a transaction of its own, which does not wait for the disk. Without a place, the client
+                // finds the lease by itself.
                 let join = move |statements: &Statements, tx: &Transaction<'_>| {
                     statements.join_queues(tx, session, &waits)
                 };

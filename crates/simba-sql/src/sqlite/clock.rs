@@ -1,4 +1,5 @@
-//! The clock of leases, which all processes of the host read alike and nobody can set; and the limits of calls.
+//! The clock of leases, which all processes of the host read alike and nobody can set; and the limits of
+//! calls.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -12,8 +13,9 @@ const MOUNTED: &str = "mounted:";
 
 /// A clock in nanoseconds, and the domain in which its readings are comparable: the boot of the host.
 ///
-/// Sessions of another domain are over, because the host has rebooted since. This does not hold if either domain begins with
-/// `mounted:`. LXC and systemd-nspawn mount a boot id of their own over the kernel's, although such containers share its clock.
+/// Sessions of another domain are over, because the host has rebooted since. This does not hold if either
+/// domain begins with `mounted:`. LXC and systemd-nspawn mount a boot id of their own over the kernel's,
+/// although such containers share its clock.
 #[derive(Clone)]
 pub struct StoreClock {
     read: Arc<dyn Fn() -> u64 + Send + Sync>,
@@ -41,7 +43,8 @@ impl StoreClock {
         !self.domain.starts_with(MOUNTED)
     }
 
-    /// The kernel's boot-time clock, without the offset of a time namespace, so that all processes of the host agree.
+    /// The kernel's boot-time clock, without the offset of a time namespace, so that all processes of the
+    /// host agree.
     ///
     /// # Errors
     /// The boot's id cannot be read. Without it, the store could not recognize sessions from before a reboot.

@@ -32,33 +32,37 @@ pub struct SqliteConfig {
 
 /// When the store shares its file with an application.
 ///
-/// A process with a second copy of `SQLite`, such as a Python interpreter, corrupts a file that both copies open. There, choose one of the
-/// restrictions for every store of the process.
+/// A process with a second copy of `SQLite`, such as a Python interpreter, corrupts a file that both copies
+/// open. There, choose one of the restrictions for every store of the process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Sharing {
     /// The file may hold other tables, and this process may open it through [`rusqlite`].
     #[default]
     Always,
-    /// The file may hold other tables. The store refuses it if it notices that this process has opened it in another way.
+    /// The file may hold other tables. The store refuses it if it notices that this process has opened it in
+    /// another way.
     OtherProcesses,
     /// The store also refuses a file that holds other tables, before it writes to it.
     Never,
 }
 
 impl SqliteConfig {
-    /// The file at `path`. The first session creates the file and its tables. Several processes may do so at once.
+    /// The file at `path`. The first session creates the file and its tables. Several processes may do so at
+    /// once.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         let sharing = Sharing::default();
         Self { path: path.into(), namespace: None, create: true, clock: None, max_pages: None, sharing }
     }
 
-    /// Parses `sqlite:PATH`. It also accepts `sqlite://` before an absolute path, as other tools write it. `%XX` stands for a byte of the
-    /// path, such as `%20` for a space. Whitespace, quotes and invisible characters around the URL are ignored.
+    /// Parses `sqlite:PATH`. It also accepts `sqlite://` before an absolute path, as other tools write it.
+    /// `%XX` stands for a byte of the path, such as `%20` for a space. Whitespace, quotes and invisible
+    /// characters around the URL are ignored.
     ///
     /// # Errors
-    /// [`UrlError`] quotes the URL and says what is wrong with it. Earlier versions took such characters and `%XX` as parts of the path. If
-    /// the URL names a different file than it did then, and the earlier one exists, that is an error too.
+    /// [`UrlError`] quotes the URL and says what is wrong with it. Earlier versions took such characters and
+    /// `%XX` as parts of the path. If the URL names a different file than it did then, and the earlier one
+    /// exists, that is an error too.
     pub fn from_url(url: &str) -> Result<Self, UrlError> {
         let refuse = |fault| UrlError::new(url, fault);
         let path = read_path(trim_url(url)).map_err(|fault| {
@@ -117,7 +121,8 @@ impl SqliteConfig {
         self
     }
 
-    /// Measures leases with another clock than the kernel's, for tests. All processes that use the file need the same clock.
+    /// Measures leases with another clock than the kernel's, for tests. All processes that use the file need
+    /// the same clock.
     pub fn clock(mut self, clock: StoreClock) -> Self {
         self.clock = Some(clock);
         self
@@ -138,8 +143,9 @@ impl SqliteConfig {
         self
     }
 
-    /// With the full name of the file instead of the path. A deployment may switch a link in the path, such as `current`, while the
-    /// store is in use. So each connection resolves the path again, and closes once the path leads to another file.
+    /// With the full name of the file instead of the path. A deployment may switch a link in the path, such
+    /// as `current`, while the store is in use. So each connection resolves the path again, and closes once
+    /// the path leads to another file.
     pub(crate) fn followed(&self) -> Self {
         Self { path: self.leads_to(), ..self.clone() }
     }
@@ -147,7 +153,8 @@ impl SqliteConfig {
     /// The full name of the file to which the path leads now.
     pub(crate) fn leads_to(&self) -> PathBuf {
         let full = self.path.canonicalize().or_else(|error| {
-            // A file that does not exist yet has no full name, but its directory has. 40 links are the kernel's limit.
+            // A file that does not exist yet has no full name, but its directory has. 40 links are the
+            // kernel's limit.
             let mut path = self.path.clone();
             for _ in 0..40 {
                 let Ok(to) = path.read_link() else { break };

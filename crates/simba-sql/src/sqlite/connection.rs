@@ -58,8 +58,8 @@ impl LazyConnection {
         Self { config, open: None, stop_at: Arc::new(AtomicU64::new(u64::MAX)) }
     }
 
-    /// Runs `act` in one immediate transaction, which has the write lock from its start. So `act` reads the clock after the wait
-    /// for the lock, and an error undoes everything.
+    /// Runs `act` in one immediate transaction, which has the write lock from its start. So `act` reads the
+    /// clock after the wait for the lock, and an error undoes everything.
     pub(crate) fn write<T>(
         &mut self,
         create: Create,
@@ -156,8 +156,8 @@ fn check_reached(config: &SqliteConfig, conn: &FileConnection) -> Result<(), Fai
     )))
 }
 
-/// Begins an immediate transaction. `SQLite` itself would wait up to a tenth of a second between two attempts, far longer than a
-/// handover takes; this waits a millisecond, unless the machine is overloaded.
+/// Begins an immediate transaction. `SQLite` itself would wait up to a tenth of a second between two
+/// attempts, far longer than a handover takes; this waits a millisecond, unless the machine is overloaded.
 fn begin<'c>(conn: &'c Connection, path: &Path, limit: Limit) -> Result<Transaction<'c>, Failure> {
     retry_busy(path, limit, || Transaction::new_unchecked(conn, TransactionBehavior::Immediate))
 }
@@ -181,7 +181,8 @@ fn is_busy(error: &rusqlite::Error) -> bool {
     matches!(error.sqlite_error_code(), Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked))
 }
 
-/// Has the next transaction write from the start of the log. There it needs no new space, so renewals go on while the disk is full.
+/// Has the next transaction write from the start of the log. There it needs no new space, so renewals go on
+/// while the disk is full.
 fn reuse_log(conn: &Connection) {
     // A reader, or a file that has to grow first, prevents it.
     conn.query_row("pragma wal_checkpoint(restart)", [], |_| Ok(())).ok();

@@ -1,8 +1,8 @@
 //! Fenced writes: a stale owner cannot change a table of yours.
 //!
-//! A column of the table records the highest token that each row has accepted. A write is one conditional update: unless the
-//! recorded token is higher, it changes the row and records the token of the term. A retry within a term has the same token, and
-//! the row accepts it again.
+//! A column of the table records the highest token that each row has accepted. A write is one conditional
+//! update: unless the recorded token is higher, it changes the row and records the token of the term. A retry
+//! within a term has the same token, and the row accepts it again.
 //!
 //! ```
 //! use simba_backend::FencingToken;
@@ -29,8 +29,8 @@
 //! where id = ? and (fencing_token is null or fencing_token <= :token);
 //! ```
 //!
-//! Declare the token column `integer`. A `real` column rounds tokens above 2^53, and a `text` column compares them as text. Both would
-//! accept a stale owner, so this writer refuses them.
+//! Declare the token column `integer`. A `real` column rounds tokens above 2^53, and a `text` column compares
+//! them as text. Both would accept a stale owner, so this writer refuses them.
 
 use rusqlite::{Connection, OptionalExtension, ToSql};
 use simba_backend::FencingToken;
@@ -43,8 +43,8 @@ use crate::statements::{Names, sqlite as statements};
 pub struct FencedTable(Names);
 
 impl FencedTable {
-    /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records the token. Names may have
-    /// any characters.
+    /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records
+    /// the token. Names may have any characters.
     #[must_use]
     pub fn new(table: &str, key: &str) -> Self {
         Self(Names::new(table, key))
@@ -68,7 +68,8 @@ impl FencedTable {
 
     /// Sets columns of the row of `key`, unless the row has accepted a higher token.
     ///
-    /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the token.
+    /// The write is atomic. It may also be part of your transaction: a rollback undoes the values and the
+    /// token.
     ///
     /// # Errors
     /// [`FenceError`]: nothing was written, and the token may or may not be stale. A stale token is no error.
@@ -87,12 +88,12 @@ impl FencedTable {
         if changed == 1 { Ok(Written::Accepted) } else { self.explain(db, key, token) }
     }
 
-    /// Records `token` for the row of `key`, to protect the other writes of your transaction. After [`Written::Stale`], roll the
-    /// transaction back.
+    /// Records `token` for the row of `key`, to protect the other writes of your transaction. After
+    /// [`Written::Stale`], roll the transaction back.
     ///
     /// # Errors
-    /// `FenceError::NoTransaction` outside a transaction, where a later owner could write in between. Otherwise as
-    /// [`write`](Self::write).
+    /// `FenceError::NoTransaction` outside a transaction, where a later owner could write in between.
+    /// Otherwise as [`write`](Self::write).
     pub fn admit(
         &self,
         db: &Connection,
@@ -155,7 +156,8 @@ mod tests {
 
     const PLAIN: &str = "id integer primary key, v integer, fencing_token integer not null default 0";
 
-    // Guarantee: The fenced writers accept an equal or higher token and reject a lower one. A rejected write changes nothing.
+    // Guarantee: The fenced writers accept an equal or higher token and reject a lower one. A rejected write
+    // changes nothing.
     #[test]
     fn equal_tokens_are_accepted_and_lower_ones_change_nothing() {
         let (db, t) = table(PLAIN);

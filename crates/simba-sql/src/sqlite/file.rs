@@ -40,7 +40,8 @@ pub(crate) fn wake_path(path: &Path) -> PathBuf {
     beside(path, "-wake")
 }
 
-/// Opens the wake file. A new one gets the owner and the permissions of the database, as `SQLite` does with its log.
+/// Opens the wake file. A new one gets the owner and the permissions of the database, as `SQLite` does with
+/// its log.
 pub(crate) fn open_wake(path: &Path) -> io::Result<File> {
     let open = |is_new| OpenOptions::new().append(true).create_new(is_new).open(wake_path(path));
     let file = match open(true) {
@@ -48,7 +49,8 @@ pub(crate) fn open_wake(path: &Path) -> io::Result<File> {
         created => created?,
     };
     if let Ok(database) = path.metadata() {
-        // Only root may change the owner, and only a member the group. The doctor reports a file that a user cannot write.
+        // Only root may change the owner, and only a member the group. The doctor reports a file that a user
+        // cannot write.
         fchown(&file, None, Some(database.gid()))
             .and_then(|()| fchown(&file, Some(database.uid()), None))
             .ok();
@@ -57,7 +59,8 @@ pub(crate) fn open_wake(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Refuses the database (`suffix` is empty), or a file beside it, if it exists and this user cannot read and write it.
+/// Refuses the database (`suffix` is empty), or a file beside it, if it exists and this user cannot read and
+/// write it.
 pub(crate) fn check_access(path: &Path, suffix: &str) -> Result<(), Failure> {
     let file = beside(path, suffix);
     match accessat(CWD, &file, Access::READ_OK | Access::WRITE_OK, AtFlags::EACCESS) {
@@ -134,8 +137,9 @@ fn refuse_network(path: &Path) -> Result<(), Failure> {
     )))
 }
 
-/// SQLite keeps the log and its index beside the path by which it has opened the file. If only the file is mounted, as into a
-/// container, the container has another log than the host. Both could then grant the same lease.
+/// SQLite keeps the log and its index beside the path by which it has opened the file. If only the file is
+/// mounted, as into a container, the container has another log than the host. Both could then grant the same
+/// lease.
 fn refuse_lone_mount(path: &Path) -> Result<(), Failure> {
     if !is_mount_point(path) {
         return Ok(());
@@ -147,8 +151,8 @@ fn refuse_lone_mount(path: &Path) -> Result<(), Failure> {
     )))
 }
 
-/// Reads the first page through `SQLite`: if this process closed a descriptor of its own, the kernel would drop all locks that the
-/// process has on the file.
+/// Reads the first page through `SQLite`: if this process closed a descriptor of its own, the kernel would
+/// drop all locks that the process has on the file.
 pub(crate) fn check_header(path: &Path) -> Result<(), Failure> {
     let read = open_read_only(path, "immutable=1")
         .and_then(|conn| conn.query_row("pragma schema_version", [], |_| Ok(())));

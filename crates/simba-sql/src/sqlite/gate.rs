@@ -1,7 +1,8 @@
 //! Lets the threads of one process wait in turn for a lock that wakes nobody.
 //!
-//! A thread [polls](super::pauses) for such a lock. Hundreds of them would leave no processor to the one that has it. So only the thread inside
-//! the gate polls, and the others sleep until it leaves. A gate protects nothing: the lock behind it does.
+//! A thread [polls](super::pauses) for such a lock. Hundreds of them would leave no processor to the one that
+//! has it. So only the thread inside the gate polls, and the others sleep until it leaves. A gate protects
+//! nothing: the lock behind it does.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 

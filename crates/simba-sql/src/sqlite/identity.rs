@@ -1,4 +1,5 @@
-//! The identity of the file: the row `store` of `simba_meta`, which older versions ignore. A copy of the file has the same one.
+//! The identity of the file: the row `store` of `simba_meta`, which older versions ignore. A copy of the file
+//! has the same one.
 
 use rusqlite::Connection;
 use simba_backend::{Failure, Identity, IdentityState, SchemaState, StoreId};

@@ -1,4 +1,5 @@
-//! Keyed locks (C18). A held key has a row `~FAMILY=KEY` in `simba_lease`, and a free one has none. The row `~FAMILY` counts the tokens.
+//! Keyed locks (C18). A held key has a row `~FAMILY=KEY` in `simba_lease`, and a free one has none. The row
+//! `~FAMILY` counts the tokens.
 
 use rusqlite::{Transaction, params};
 use simba_backend::{Held, LeaseName, Outcome};

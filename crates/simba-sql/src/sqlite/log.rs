@@ -1,25 +1,29 @@
 //! The write-ahead log and its index beside a database, which a person may remove while they are in use.
 //!
 //! # The problem
-//! The next process that opens the database starts a new log, and sees nothing of the old one. Both sides would then own the same
-//! lease. So a connection whose log is gone must stop, and the process must open a new one.
+//! The next process that opens the database starts a new log, and sees nothing of the old one. Both sides
+//! would then own the same lease. So a connection whose log is gone must stop, and the process must open a
+//! new one.
 //!
 //! # The wrong answer
-//! *Each connection reopens itself.* Within a process, SQLite shares one index between all connections to a file, and finds the
-//! log by its path. While an old connection is open, a new one would write the new log by the old index, over the writes of
-//! others.
+//! *Each connection reopens itself.* Within a process, SQLite shares one index between all connections to a
+//! file, and finds the log by its path. While an old connection is open, a new one would write the new log by
+//! the old index, over the writes of others.
 //!
 //! # The idea
-//! All connections of this process to a file share one [`FileUse`]. While a connection with an old log is open, no new one opens. The
-//! old ones close at their next call, or after a moment without one. Opening and closing exclude each other.
+//! All connections of this process to a file share one [`FileUse`]. While a connection with an old log is
+//! open, no new one opens. The old ones close at their next call, or after a moment without one. Opening and
+//! closing exclude each other.
 //!
-//! The last connection to close removes the log by its path, unless another log is there by then. And a database that was deleted
-//! alone leaves its log behind, which other processes may have open, so creating a new database removes that log first.
+//! The last connection to close removes the log by its path, unless another log is there by then. And a
+//! database that was deleted alone leaves its log behind, which other processes may have open, so creating a
+//! new database removes that log first.
 //!
 //! # Limits
 //! * Connections that the program itself opens are not counted.
 //! * A new log loses what only the old one held.
-//! * A forked child cannot open a file that its parent has open, because SQLite would take the parent's locks for the child's.
+//! * A forked child cannot open a file that its parent has open, because SQLite would take the parent's locks
+//!   for the child's.
 
 use std::{
     collections::BTreeMap,
@@ -56,7 +60,8 @@ type LogFiles = [FileId; 2];
 
 const SUFFIXES: [&str; 2] = ["-wal", "-shm"];
 
-/// The files beside a database. There are none if no process has it open, or if another program uses it without a log.
+/// The files beside a database. There are none if no process has it open, or if another program uses it
+/// without a log.
 fn log_files(path: &Path) -> Option<LogFiles> {
     let [log, index] = SUFFIXES.map(|suffix| identity(&beside(path, suffix)));
     Some([log?, index?])
@@ -117,7 +122,8 @@ impl FileUse {
         check_header(config.path())
     }
 
-    /// Closes a connection. If the store refuses the file, the connection stays open for ever: closing would drop the application's locks.
+    /// Closes a connection. If the store refuses the file, the connection stays open for ever: closing would
+    /// drop the application's locks.
     fn close(self: &Arc<Self>, config: &SqliteConfig, conn: Connection) -> Result<(), Failure> {
         let others: &OtherUsers = &self.others;
         let checked = others.check_descriptors(config).and_then(|()| others.check_tables(config, &conn));
@@ -208,7 +214,8 @@ impl FileConnection {
         let path = config.path();
         let open = || Connection::open_with_flags(path, flags).map_err(|error| before(path, &error));
         if config.sharing != Sharing::Always && flags.contains(OpenFlags::SQLITE_OPEN_CREATE) {
-            // Another thread would take a descriptor for the application's. If this fails, SQLite creates the file or says why it cannot.
+            // Another thread would take a descriptor for the application's. If this fails, SQLite creates the
+            // file or says why it cannot.
             create_empty(path).ok();
         }
         // A new file has no identity before it is opened, and no older connections.
@@ -259,8 +266,8 @@ impl FileConnection {
         self.file_use.writers.enter(limit)
     }
 
-    /// Whether a process that opens the store now gets this file, by the same name. The name matters because the log lies beside it,
-    /// and stays there if only the file is moved.
+    /// Whether a process that opens the store now gets this file, by the same name. The name matters because
+    /// the log lies beside it, and stays there if only the file is moved.
     pub(crate) fn is_reached_by(&self, store: &SqliteConfig) -> bool {
         let path = store.leads_to();
         path == self.config.path() && identity(&path) == Some(self.file)
@@ -303,7 +310,8 @@ impl Drop for FileConnection {
     }
 }
 
-/// Removes the log of a deleted database, and creates the new database. If two processes come at once, the second finds it.
+/// Removes the log of a deleted database, and creates the new database. If two processes come at once, the
+/// second finds it.
 pub(crate) fn clear(path: &Path, limit: Limit) -> Result<(), Failure> {
     let files = SUFFIXES.map(|suffix| beside(path, suffix));
     let is_left = || identity(path).is_none() && files.iter().any(|file| identity(file).is_some());
@@ -334,7 +342,8 @@ pub(crate) fn clear(path: &Path, limit: Limit) -> Result<(), Failure> {
     create_empty(path).map_err(refused)
 }
 
-/// Creates the database without a descriptor, because closing one would drop the locks that this process has on the file.
+/// Creates the database without a descriptor, because closing one would drop the locks that this process has
+/// on the file.
 fn create_empty(path: &Path) -> io::Result<()> {
     match create_unopened(path) {
         // Another process may have created it.

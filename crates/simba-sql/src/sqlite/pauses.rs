@@ -25,8 +25,8 @@ impl Pauses {
         self.slept(Duration::from_nanos(wait_clock().saturating_sub(begun)));
     }
 
-    /// A thread that wakes late has waited for a processor. Then it pauses longer: hundreds of threads that try every millisecond would
-    /// leave no processor to the one that has the lock.
+    /// A thread that wakes late has waited for a processor. Then it pauses longer: hundreds of threads that
+    /// try every millisecond would leave no processor to the one that has the lock.
     fn slept(&mut self, time: Duration) {
         let late: Duration = time.saturating_sub(self.next + SLACK);
         let toward_usual: Duration = USUAL.clamp(self.next * 3 / 4, self.next * 2);

@@ -1,11 +1,13 @@
 //! Queues of waiting sessions (clause C17).
 //!
-//! A refused session that waits has a row in `simba_queue`. When a lease becomes free, the same transaction reserves it briefly for the
-//! first live session of its queue, and notifies that session. The notification replaces the released name in `simba_freed`, unless it
-//! reaches the session's [wake-up socket](super::wakeup). Only the notified session tries, and the next one if the first does not.
+//! A refused session that waits has a row in `simba_queue`. When a lease becomes free, the same transaction
+//! reserves it briefly for the first live session of its queue, and notifies that session. The notification
+//! replaces the released name in `simba_freed`, unless it reaches the session's [wake-up
+//! socket](super::wakeup). Only the notified session tries, and the next one if the first does not.
 //!
-//! If the next one has no socket, it may have been killed. Then a later session that has one is told to try after the turn, too. Its attempt
-//! notifies the second, and it retries after each turn until somebody acquires the lease.
+//! If the next one has no socket, it may have been killed. Then a later session that has one is told to try
+//! after the turn, too. Its attempt notifies the second, and it retries after each turn until somebody
+//! acquires the lease.
 //!
 //! Programs that do not know the table ignore the queues, and take a free lease whenever they ask.
 
@@ -32,7 +34,8 @@ pub(crate) fn newest(tx: &rusqlite::Connection) -> Sql<i64> {
     tx.prepare_cached("select coalesce(max(seq), 0) from simba_freed")?.query_row([], |row| row.get(0))
 }
 
-/// Sends the notifications of this transaction to their sessions, and takes those that have arrived out of `simba_freed`.
+/// Sends the notifications of this transaction to their sessions, and takes those that have arrived out of
+/// `simba_freed`.
 pub(crate) fn send_notifications(tx: &Transaction<'_>, newest_before: i64) -> Sql<()> {
     let rows: Vec<(i64, String)> = tx
         .prepare_cached(
@@ -52,7 +55,8 @@ pub(crate) fn send_notifications(tx: &Transaction<'_>, newest_before: i64) -> Sq
 }
 
 impl Statements {
-    /// Whether it is another session's turn to get this free lease. If that session has not been notified, it is notified now.
+    /// Whether it is another session's turn to get this free lease. If that session has not been notified, it
+    /// is notified now.
     pub(crate) fn gives_way(
         &self,
         tx: &Transaction<'_>,
@@ -143,7 +147,8 @@ impl Statements {
         Ok(freed)
     }
 
-    /// Notifies the next waiter for each lease that this transaction has freed, instead of announcing it to all.
+    /// Notifies the next waiter for each lease that this transaction has freed, instead of announcing it to
+    /// all.
     pub(crate) fn notify_next_waiters(&self, tx: &Transaction<'_>, newest_before: i64) -> Sql<()> {
         let freed: Vec<(i64, String)> = tx
             .prepare_cached(
@@ -173,8 +178,8 @@ impl Statements {
         Ok(!notifications.is_empty())
     }
 
-    /// Reserves a free lease for the first live session of its queue. Returns the notifications for it and the next one, in the form of
-    /// [`read_turn`](simba_store::read_turn).
+    /// Reserves a free lease for the first live session of its queue. Returns the notifications for it and
+    /// the next one, in the form of [`read_turn`](simba_store::read_turn).
     fn notify(&self, tx: &Transaction<'_>, key: &str) -> Sql<Vec<String>> {
         let is_free: Option<bool> = tx
             .prepare_cached(
@@ -200,7 +205,8 @@ impl Statements {
         Ok(notifications)
     }
 
-    /// The first living session after a place. Those before it are removed: they are over, or their turn has passed.
+    /// The first living session after a place. Those before it are removed: they are over, or their turn has
+    /// passed.
     fn first(&self, tx: &Transaction<'_>, key: &str, after: i64) -> Sql<Option<Place>> {
         let now = self.clock.now();
         let mut follows_a_pass: bool = false;
@@ -238,7 +244,8 @@ impl Statements {
     }
 }
 
-/// The first session after a place that has a wake-up socket. If none has, as in other containers, the one that came last.
+/// The first session after a place that has a wake-up socket. If none has, as in other containers, the one
+/// that came last.
 fn deputy(tx: &Transaction<'_>, key: &str, after: i64) -> Sql<Option<String>> {
     let mut later: Vec<String> = tx
         .prepare_cached(

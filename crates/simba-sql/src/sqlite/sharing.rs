@@ -1,18 +1,23 @@
-//! Keeps the store off a file that another copy of `SQLite` in this process may use, such as Python's `sqlite3`.
+//! Keeps the store off a file that another copy of `SQLite` in this process may use, such as Python's
+//! `sqlite3`.
 //!
 //! # The problem
-//! POSIX locks belong to the process. Two copies of `SQLite` in one process do not see each other's locks, and each drops the other's
-//! when it unlocks or closes a descriptor. Both then write at once, and each deletes the write-ahead log under the other.
+//! POSIX locks belong to the process. Two copies of `SQLite` in one process do not see each other's locks,
+//! and each drops the other's when it unlocks or closes a descriptor. Both then write at once, and each
+//! deletes the write-ahead log under the other.
 //!
 //! # The wrong answer
-//! *Open the file, list its tables, close it.* That drops the locks of the application, which may be in a transaction.
+//! *Open the file, list its tables, close it.* That drops the locks of the application, which may be in a
+//! transaction.
 //!
 //! # The idea
-//! The store refuses a file of which the process has more descriptors than the store opened. It needs no descriptor to count them.
-//! An application may also open its file only now and then, so the store refuses other tables too. It first reads them over a connection
-//! that takes no lock and writes nothing, and again under the write lock of each transaction.
+//! The store refuses a file of which the process has more descriptors than the store opened. It needs no
+//! descriptor to count them. An application may also open its file only now and then, so the store refuses
+//! other tables too. It first reads them over a connection that takes no lock and writes nothing, and again
+//! under the write lock of each transaction.
 //!
-//! Once the store has refused a file, it neither uses nor closes its connections to it. The refusal lasts as long as they do.
+//! Once the store has refused a file, it neither uses nor closes its connections to it. The refusal lasts as
+//! long as they do.
 //!
 //! # Limits
 //! If the application opens the file after the store, the damage can come before the next check.
@@ -37,7 +42,8 @@ use super::{
 #[derive(Debug, Default)]
 pub(crate) struct OtherUsers {
     file: FileId,
-    /// These outnumber the connections, because `SQLite` keeps the descriptor of a closed one while another has a lock.
+    /// These outnumber the connections, because `SQLite` keeps the descriptor of a closed one while another
+    /// has a lock.
     own_descriptors: AtomicUsize,
     /// On [`wait_clock`].
     next_count: AtomicU64,
@@ -81,7 +87,8 @@ impl OtherUsers {
         self.own_descriptors.store(self.count(config).unwrap_or(usize::MAX), Relaxed);
     }
 
-    /// A server can have thousands of descriptors. So calls spend a hundredth of the time on counting, but count once a second.
+    /// A server can have thousands of descriptors. So calls spend a hundredth of the time on counting, but
+    /// count once a second.
     pub(crate) fn is_count_due(&self, config: &SqliteConfig) -> bool {
         config.sharing != Sharing::Always && wait_clock() >= self.next_count.load(Relaxed)
     }
@@ -98,7 +105,8 @@ impl OtherUsers {
     }
 }
 
-/// Opens a connection that takes no lock and changes no file. Closing it drops the locks of the store's own connections too.
+/// Opens a connection that takes no lock and changes no file. Closing it drops the locks of the store's own
+/// connections too.
 pub(crate) fn open_without_locks(config: &SqliteConfig) -> rusqlite::Result<Connection> {
     // SQLite would create a missing log, and delete the log or the journal of an empty database.
     let has_log: bool =

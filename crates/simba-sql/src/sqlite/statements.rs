@@ -1,8 +1,9 @@
 //! The statements of sessions and leases: one function for each call, inside one immediate transaction.
 //!
-//! The transaction has the write lock from its start. Each function then reads the clock, and deletes the caller's session if it has
-//! expired. Only after that does it look at leases. If a lease belongs to another expired session, the same transaction deletes
-//! that session and takes the lease. The lock alone orders concurrent calls.
+//! The transaction has the write lock from its start. Each function then reads the clock, and deletes the
+//! caller's session if it has expired. Only after that does it look at leases. If a lease belongs to another
+//! expired session, the same transaction deletes that session and takes the lease. The lock alone orders
+//! concurrent calls.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -93,7 +94,8 @@ impl Statements {
         let now = self.clock.now();
         let mut freed = self.reap(tx, now)?;
         freed |= self.sweep_keys(tx)?;
-        // After a reboot the clock starts at zero. If no boot id proves the reboot, old sessions get one lease time from now.
+        // After a reboot the clock starts at zero. If no boot id proves the reboot, old sessions get one
+        // lease time from now.
         tx.prepare_cached(
             "update simba_session set expires_ns = ?1 + lease_ns where expires_ns > ?1 + lease_ns",
         )?
@@ -185,7 +187,8 @@ impl Statements {
         !self.clock.is_of_a_later_boot(clock) && from_sql(expires) > now
     }
 
-    /// Deletes a session's row, which frees all its leases although their rows still name it. Returns whether it had any.
+    /// Deletes a session's row, which frees all its leases although their rows still name it. Returns whether
+    /// it had any.
     pub(crate) fn end_session(&self, tx: &Transaction<'_>, id: &str) -> Sql<bool> {
         let deleted = tx.prepare_cached("delete from simba_session where id = ?1")?.execute([id])?;
         if deleted == 0 {
@@ -310,8 +313,8 @@ impl Statements {
                 return Ok(Outcome::Won { token });
             }
             if self.is_live(&clock, expires, now) {
-                // If more than the lease time is left, the clock has stepped back, as it may in a test. The owner may be dead, so it
-                // gets no more than one lease time from now.
+                // If more than the lease time is left, the clock has stepped back, as it may in a test. The
+                // owner may be dead, so it gets no more than one lease time from now.
                 let most = Duration::from_nanos(from_sql(lease));
                 let mut left = between(now, from_sql(expires));
                 if left > most {

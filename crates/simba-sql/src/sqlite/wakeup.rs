@@ -1,11 +1,13 @@
 //! Wake-up sockets: they notify one waiting session without waking the others.
 //!
-//! A waiting session binds an abstract Unix socket with the session's id in its name. The kernel removes the socket when the process
-//! exits. Sending to it fails if the session is in another network namespace, or if its program binds no such socket. The notification
-//! then stays in `simba_freed`, which every watch reads. macOS has no such sockets, so there it always does.
+//! A waiting session binds an abstract Unix socket with the session's id in its name. The kernel removes the
+//! socket when the process exits. Sending to it fails if the session is in another network namespace, or if
+//! its program binds no such socket. The notification then stays in `simba_freed`, which every watch reads.
+//! macOS has no such sockets, so there it always does.
 //!
-//! A notification is sent before its transaction commits, so no crash loses it. The notified session waits for the write lock, and so
-//! sees the commit. If the transaction fails, the session makes one needless attempt.
+//! A notification is sent before its transaction commits, so no crash loses it. The notified session waits
+//! for the write lock, and so sees the commit. If the transaction fails, the session makes one needless
+//! attempt.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -29,7 +31,8 @@ fn address(session: &str) -> io::Result<SocketAddr> {
     abstract_address(&format!("simba-turn-{session}"))
 }
 
-/// Sends a row of `simba_freed` to the session that it names. Returns `false` if it is no notification, or was not delivered.
+/// Sends a row of `simba_freed` to the session that it names. Returns `false` if it is no notification, or
+/// was not delivered.
 pub(crate) fn send(row: &str) -> bool {
     let send_to = |session: &str| -> io::Result<usize> {
         let socket: UnixDatagram = UnixDatagram::unbound()?;
@@ -40,8 +43,8 @@ pub(crate) fn send(row: &str) -> bool {
     row.split_once(' ').is_some_and(|(session, _)| send_to(session).is_ok())
 }
 
-/// Whether a session has a wake-up socket. That of a killed process is gone. On a system without such sockets every session counts as
-/// reachable, so a killed waiter delays its queue as a paused one does.
+/// Whether a session has a wake-up socket. That of a killed process is gone. On a system without such sockets
+/// every session counts as reachable, so a killed waiter delays its queue as a paused one does.
 pub(crate) fn is_reachable(session: &str) -> bool {
     let connected = address(session).and_then(|address| UnixDatagram::unbound()?.connect_addr(&address));
     connected.err().is_none_or(|error| error.kind() == io::ErrorKind::Unsupported)

@@ -1,4 +1,5 @@
-//! Learns of releases. A release writes the names to `simba_freed`, and after the commit touches a file that others watch.
+//! Learns of releases. A release writes the names to `simba_freed`, and after the commit touches a file that
+//! others watch.
 //!
 //! A missed touch costs only time, because a watch also reads the table once a second.
 
@@ -32,7 +33,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The limit for opening the file. The clients of one process open it one after the other.
 const OPENING: Duration = Duration::from_secs(5);
 
-/// Announces new rows in `simba_freed`. An error costs other processes only time, so the call succeeds all the same.
+/// Announces new rows in `simba_freed`. An error costs other processes only time, so the call succeeds all
+/// the same.
 pub(crate) fn touch(path: &Path) {
     let touched = open_wake(path).and_then(|mut file| {
         // The file never grows beyond a page.

@@ -1,7 +1,7 @@
 //! A thread with its own connection, which runs calls one after the other.
 //!
-//! If a caller gives up before its turn, the thread skips the call. It interrupts a running call at the limit. So an abandoned call
-//! delays the next one only until then.
+//! If a caller gives up before its turn, the thread skips the call. It interrupts a running call at the
+//! limit. So an abandoned call delays the next one only until then.
 
 use std::{
     io, process,
@@ -38,7 +38,8 @@ impl Worker {
         Self { name, config, calls: Mutex::default(), pid: process::id() }
     }
 
-    /// Runs `act` on the thread, and waits for its result. If the future is dropped before its turn, `act` does not run.
+    /// Runs `act` on the thread, and waits for its result. If the future is dropped before its turn, `act`
+    /// does not run.
     pub(crate) async fn call<T: Send + 'static>(
         &self,
         limit: Duration,

@@ -13,7 +13,8 @@ pub(crate) trait Databases: Clone + Send + 'static {
     /// The same server with databases that are made of other statements.
     fn bent(&self, sql: &str) -> Self;
 
-    /// A database without sessions and leases. If it restarts, cases may restart the server, which nobody else uses meanwhile.
+    /// A database without sessions and leases. If it restarts, cases may restart the server, which nobody
+    /// else uses meanwhile.
     fn store(&self, namespace: Option<Namespace>, restarts: bool) -> Box<dyn Store>;
 }
 
@@ -30,7 +31,8 @@ pub(crate) fn passes_over_restarts(databases: &impl Databases) -> bool {
     judged.len() >= 2 && failures.is_empty()
 }
 
-/// A mistake in the schema: its name, each text as it should be and as it is with the mistake, and the case that must fail.
+/// A mistake in the schema: its name, each text as it should be and as it is with the mistake, and the case
+/// that must fail.
 pub(crate) type Mistake = (&'static str, &'static [(&'static str, &'static str)], &'static str);
 
 pub(crate) fn catches_all(databases: &impl Databases, shipped: &str, mistakes: &[Mistake]) -> bool {

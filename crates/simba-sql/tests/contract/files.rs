@@ -81,7 +81,8 @@ fn what_is_no_database_is_refused_and_kept_byte_for_byte() {
     assert_eq!(contents(rig.directory()), before);
 }
 
-/// Damage inside a store is told where it is met. A panic would end the store's thread, and its failure says so.
+/// Damage inside a store is told where it is met. A panic would end the store's thread, and its failure says
+/// so.
 fn damage_is_told(seeds: std::ops::Range<u64>) {
     for seed in seeds {
         let mut rng = crate::rig::Rng::new(seed);
@@ -207,8 +208,8 @@ fn a_symbolic_link_leads_to_the_same_leases() {
     assert_eq!(holder(&b.store, "x"), Some(a.session));
 }
 
-// Guarantee: If the file is deleted, replaced or moved, or a symlink to it is changed, a lease can have two owners until the next renewal,
-// but no longer.
+// Guarantee: If the file is deleted, replaced or moved, or a symlink to it is changed, a lease can have two
+// owners until the next renewal, but no longer.
 #[test]
 fn a_deleted_file_is_noticed_before_anything_is_granted() {
     let rig = Rig::new();
@@ -227,7 +228,8 @@ fn a_deleted_file_is_noticed_before_anything_is_granted() {
     assert_eq!(whole, "ok");
 }
 
-/// Whoever still has the old database open has the index of its log open too, and closing that would drop the locks on it.
+/// Whoever still has the old database open has the index of its log open too, and closing that would drop the
+/// locks on it.
 #[test]
 fn a_new_file_has_nothing_of_a_deleted_one() {
     let rig = Rig::new();
@@ -261,8 +263,8 @@ fn a_link_to_a_file_that_is_not_there_yet_is_that_file() {
     assert_eq!((a.take("x"), b.take("x"), b.take("y")), (1, 0, 1));
 }
 
-/// A link in the path is switched while a session lives, as the `current` of a deployment is: whoever starts now finds another
-/// file, and so must everyone else.
+/// A link in the path is switched while a session lives, as the `current` of a deployment is: whoever starts
+/// now finds another file, and so must everyone else.
 #[test]
 fn a_link_that_is_switched_makes_no_second_owner() {
     for (link, path, targets) in [
@@ -318,8 +320,8 @@ pub(crate) fn put_in_place_of(old: &Rig, new: &Rig) {
     fs::rename(new.path(), old.path()).unwrap();
 }
 
-/// The file is replaced while a call waits for the lock of the old one: nothing is granted in a file that nobody
-/// else can reach.
+/// The file is replaced while a call waits for the lock of the old one: nothing is granted in a file that
+/// nobody else can reach.
 #[test]
 fn a_file_replaced_during_the_wait_for_the_lock_grants_nothing() {
     let rig = Rig::new();
@@ -346,7 +348,8 @@ fn a_file_replaced_during_the_wait_for_the_lock_grants_nothing() {
     assert_eq!(a.acquire(&["y"]), Ok(Acquired::Expired));
 }
 
-/// The file is replaced while a first call waits to make its tables: it is not bound to a file that nobody else can reach.
+/// The file is replaced while a first call waits to make its tables: it is not bound to a file that nobody
+/// else can reach.
 #[test]
 fn a_file_replaced_while_it_is_opened_makes_no_second_owner() {
     let rig = Rig::new();
@@ -424,8 +427,8 @@ fn a_renewal_on_a_full_disk_needs_no_new_space() {
     assert_eq!(log(), size);
 }
 
-/// Closing any descriptor of a file drops every lock that the process holds on it. If that happened here, the next
-/// process to leave would take this one for gone, and delete the log under it.
+/// Closing any descriptor of a file drops every lock that the process holds on it. If that happened here, the
+/// next process to leave would take this one for gone, and delete the log under it.
 #[test]
 fn the_locks_of_this_process_are_kept_whatever_else_it_does_with_the_file() {
     let rig = Rig::new();
@@ -435,7 +438,8 @@ fn the_locks_of_this_process_are_kept_whatever_else_it_does_with_the_file() {
     assert_eq!(another.take("x"), 0);
     let inode = format!(":{} ", fs::metadata(rig.path()).unwrap().ino());
     let process = format!(" {} ", std::process::id());
-    // The list is read in parts, and may lack a line when others lock and unlock meanwhile. A lock that is lost never comes back.
+    // The list is read in parts, and may lack a line when others lock and unlock meanwhile. A lock that is
+    // lost never comes back.
     let is_kept = || {
         let locks = fs::read_to_string("/proc/locks").unwrap();
         locks.lines().any(|line| line.contains(&inode) && line.contains(&process))

@@ -98,7 +98,8 @@ fn be_refused_alone(directory: &Path) {
     say(&format!("{:?}: {failure}", failure.kind));
 }
 
-/// Somebody has taken the log and its index away. Whoever comes then begins new ones, in which nothing of the old ones stands.
+/// Somebody has taken the log and its index away. Whoever comes then begins new ones, in which nothing of the
+/// old ones stands.
 #[test]
 fn a_log_that_is_taken_away_makes_no_second_owner() {
     one_owner_is_left_after(|directory| {
@@ -108,7 +109,8 @@ fn a_log_that_is_taken_away_makes_no_second_owner() {
     });
 }
 
-/// The file alone is moved, and a link put in its place: whoever comes then looks for the log where the file is now.
+/// The file alone is moved, and a link put in its place: whoever comes then looks for the log where the file
+/// is now.
 #[test]
 fn a_file_that_is_moved_without_its_log_makes_no_second_owner() {
     one_owner_is_left_after(move_alone);
@@ -132,7 +134,8 @@ fn one_owner_is_left_after(part: fn(&Path)) {
     assert!(said == ["0 1"] || !is_renewed, "the lease has two owners: {said:?}");
 }
 
-/// What stands in the old log is not written into the file any more: others have begun a new log over what the file held.
+/// What stands in the old log is not written into the file any more: others have begun a new log over what
+/// the file held.
 #[test]
 fn a_file_that_is_moved_without_its_log_stays_whole() {
     let rig = Rig::new();
@@ -163,9 +166,10 @@ fn a_file_that_is_moved_without_its_log_stays_whole() {
     assert!(whole == Ok("ok".to_owned()), "{whole:?}");
 }
 
-// Guarantee: If the WAL is removed, a lease can have two owners until the next renewal, but no longer. Processes then continue with the new
-// WAL.
-/// SQLite has one index a process: a new log is not opened before all that knew the old one has let it go, and then it is.
+// Guarantee: If the WAL is removed, a lease can have two owners until the next renewal, but no longer.
+// Processes then continue with the new WAL.
+/// SQLite has one index a process: a new log is not opened before all that knew the old one has let it go,
+/// and then it is.
 #[test]
 fn a_process_whose_log_was_taken_away_goes_on_with_the_new_one() {
     let rig = Rig::new();
@@ -361,7 +365,8 @@ fn a_file_without_the_permissions_is_refused_before_anything_is_written() {
     }
     mode(rig.directory(), 0o755);
     let program = rig.directory().join("program");
-    // In another process: a child that this one forks meanwhile would keep the copy open for writing, and so busy.
+    // In another process: a child that this one forks meanwhile would keep the copy open for writing, and so
+    // busy.
     assert!(
         Command::new("cp").arg(std::env::current_exe().unwrap()).arg(&program).status().unwrap().success()
     );
@@ -494,8 +499,8 @@ mod as_root {
         said(&String::from_utf8_lossy(&output.stdout))
     }
 
-    // Guarantee: Containers with boot ids of their own can share a file. After a reboot that Simba cannot prove, old sessions last one more
-    // lease duration at most.
+    // Guarantee: Containers with boot ids of their own can share a file. After a reboot that Simba cannot
+    // prove, old sessions last one more lease duration at most.
     /// As LXC and systemd-nspawn do it: each container has a boot id of its own, mounted over the kernel's.
     #[test]
     fn processes_that_see_other_boot_ids_end_nobodys_session() {
@@ -515,7 +520,8 @@ mod as_root {
         assert_eq!(clocks, 3, "the sessions of the host and of both containers are there");
     }
 
-    /// As a container gets it that is given the file alone: its log would lie beside another path than the host's.
+    /// As a container gets it that is given the file alone: its log would lie beside another path than the
+    /// host's.
     #[test]
     fn a_file_that_is_mounted_without_its_directory_is_refused() {
         let rig = Rig::new();

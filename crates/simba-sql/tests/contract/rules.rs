@@ -6,8 +6,8 @@ use simba_backend::{Acquired, Backend, InspectQuery, KeepAlive, Owned};
 
 use crate::rig::{FOREVER, LEASE, Node, PLENTY, Rig, Rng, holder, name, record, wait};
 
-/// A takeover and a keep-alive meet at the very nanosecond of expiry, while the clock steps back: the session is
-/// either renewed or dead, and a dead one stays dead.
+/// A takeover and a keep-alive meet at the very nanosecond of expiry, while the clock steps back: the session
+/// is either renewed or dead, and a dead one stays dead.
 fn the_dead_stay_dead(rounds: u32) {
     const SEED: u64 = 20_261_201;
     let rig = Rig::new();
@@ -80,7 +80,8 @@ mod thorough {
     }
 }
 
-// Guarantee: Each term of a name has a higher token than the terms before it. Release, expiry and restart reset nothing.
+// Guarantee: Each term of a name has a higher token than the terms before it. Release, expiry and restart
+// reset nothing.
 /// Through release, close, expiry and reopening the token rises by one, and within a term it stays.
 #[test]
 fn i5_tokens_rise_through_release_close_expiry_and_reopening() {
@@ -225,8 +226,8 @@ fn sessions_of_an_earlier_boot_are_over() {
     assert!(!before.is_alive());
 }
 
-/// Containers whose boot ids are not the kernel's share the file with each other and with the host; and after a reboot that
-/// no id proves, a session has its lease from then on, and no more.
+/// Containers whose boot ids are not the kernel's share the file with each other and with the host; and after
+/// a reboot that no id proves, a session has its lease from then on, and no more.
 #[test]
 fn containers_with_boot_ids_of_their_own_share_a_file() {
     for (mine, theirs) in [
@@ -312,7 +313,8 @@ fn a_clock_that_steps_back_prolongs_nothing_beyond_the_lease() {
     assert_eq!(remaining, LEASE);
 }
 
-/// `simba status` reads page after page. The rows in the middle are destroyed here, so a call that reads them fails.
+/// `simba status` reads page after page. The rows in the middle are destroyed here, so a call that reads them
+/// fails.
 #[test]
 fn a_page_of_leases_does_not_read_the_others() {
     let rig = Rig::new();

@@ -77,7 +77,8 @@ impl Drop for Watch {
 /// How long a watch that nobody wakes sleeps after each look at the table.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A watch that only polls cannot report two releases in a row within its interval, however fast the machine is.
+/// A watch that only polls cannot report two releases in a row within its interval, however fast the machine
+/// is.
 fn is_woken(watch: &Watch, holder: &Node) {
     let wakes = |_| {
         let start = now();

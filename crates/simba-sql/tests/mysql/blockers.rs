@@ -215,7 +215,8 @@ pub(crate) fn an_owner_deletes_expired_marks<B: Brand>() {
     assert!(work.run("commit"));
 }
 
-/// Each renewal would read rows of `simba_session`, and the application may still need the ID of its last insert.
+/// Each renewal would read rows of `simba_session`, and the application may still need the ID of its last
+/// insert.
 pub(crate) fn a_fenced_write_changes_nothing_but_its_row<B: Brand>() {
     let database = shared::<B>();
     let mut db = database.connect();
@@ -254,7 +255,8 @@ pub(crate) fn a_transaction_that_began_before_the_term_can_check_its_lease<B: Br
     }
 }
 
-/// Two connections write in turn, with rising tokens, so nobody is ever blocked. The many marks of an older version make each search slow.
+/// Two connections write in turn, with rising tokens, so nobody is ever blocked. The many marks of an older
+/// version make each search slow.
 pub(crate) fn a_write_that_commits_during_a_search_is_never_terminated<B: Brand>() {
     let database = shared::<B>();
     let owner = database.node("app");

@@ -29,7 +29,8 @@ pub(crate) fn a_restart_that_keeps_everything_ends_no_term<B: Brand>() {
     );
 }
 
-// Guarantee: Connections that the server resets, closes or leaves half-open are replaced, and no call runs twice.
+// Guarantee: Connections that the server resets, closes or leaves half-open are replaced, and no call runs
+// twice.
 pub(crate) fn b19_connections_that_the_server_ends_are_replaced<B: Brand>() {
     let database = Database::<B>::new();
     let url = database.url();
@@ -51,7 +52,8 @@ pub(crate) fn b19_connections_that_the_server_ends_are_replaced<B: Brand>() {
     assert_eq!(crate::node(&url).take("a", PLENTY), Ok(2));
 }
 
-/// Servers and poolers end quiet connections, and the driver does not notice. The test waits as long as such a pause is.
+/// Servers and poolers end quiet connections, and the driver does not notice. The test waits as long as such
+/// a pause is.
 pub(crate) fn a_connection_that_the_server_ended_in_a_quiet_time_fails_no_call<B: Brand>() {
     let database = Database::<B>::new();
     let node = node(&database.url());
@@ -93,7 +95,8 @@ pub(crate) fn a_server_that_lost_everything_ends_the_sessions_and_serves_new_one
 }
 
 // Guarantee: A row that another client keeps locked delays only its own lease.
-/// Somebody keeps a transaction open on the rows. Nobody waits for a lease, and a wait for the own session ends in time.
+/// Somebody keeps a transaction open on the rows. Nobody waits for a lease, and a wait for the own session
+/// ends in time.
 pub(crate) fn b08_rows_that_somebody_has_locked_hold_nobody_up<B: Brand>() {
     let database = Database::<B>::new();
     let url = database.url();
@@ -116,13 +119,15 @@ pub(crate) fn b08_rows_that_somebody_has_locked_hold_nobody_up<B: Brand>() {
 }
 
 /// Otherwise it would hold the row of the session, and the owner could not renew it.
-/// The server numbers its connections from 1 again, and the application has got the number of the abandoned one.
+/// The server numbers its connections from 1 again, and the application has got the number of the abandoned
+/// one.
 pub(crate) fn a_call_that_was_given_up_kills_nobody_after_a_restart<B: Brand>() {
     let mut server = Mysqld::<B>::start();
     server.create_database("leases");
     let direct = server.url("leases");
     let proxy = Proxy::start(SocketAddr::from((Ipv4Addr::LOCALHOST, server.port()))).expect("a proxy");
-    // Room for the connections that wait for the restart. The start times must differ by more than their precision.
+    // Room for the connections that wait for the restart. The start times must differ by more than their
+    // precision.
     let highest = (0..40).map(|_| connect(&direct).id()).max().expect("an ID") + 20;
     thread::sleep(Duration::from_secs(2));
     let node = node(&direct.replace(&format!(":{}", server.port()), &format!(":{}", proxy.addr().port())));

@@ -115,9 +115,10 @@ pub(crate) fn what_cannot_be_judged_is_an_error_and_not_a_stale_token<B: Brand>(
     });
 }
 
-// Guarantee: On MariaDB and MySQL, a stale owner is rejected even in a transaction that began before the next owner wrote.
-/// A transaction sees the rows as they were when it first read: the token of the next owner, and the row of a new key too,
-/// have come since.
+// Guarantee: On MariaDB and MySQL, a stale owner is rejected even in a transaction that began before the next
+// owner wrote.
+/// A transaction sees the rows as they were when it first read: the token of the next owner, and the row of a
+/// new key too, have come since.
 pub(crate) fn a_stale_owner_is_told_so_in_a_transaction_that_began_before<B: Brand>() {
     let database = Database::<B>::new();
     let (mut old, mut new) = (connect(&database.url()), connect(&database.url()));
@@ -155,8 +156,8 @@ fn works_under_a_lease(url: &str) {
         );
         // The owner can renew meanwhile.
         a.store.keep_alive(a.session, None, PLENTY).await.expect("a keep-alive");
-        // Its release waits for the end of the work, and nothing else waits for that: neither the renewal of the session
-        // nor the release of another lease; nor does a person, whose wait would hold them up.
+        // Its release waits for the end of the work, and nothing else waits for that: neither the renewal of
+        // the session nor the release of another lease; nor does a person, whose wait would hold them up.
         let other = a.store.acquire(a.session, &[name("other")], PLENTY).await.expect("an answer");
         assert!(format!("{other:?}").contains("Won"), "{other:?}");
         let both = [grant("job", first), grant("other", 1)];
@@ -190,8 +191,8 @@ fn works_under_a_lease(url: &str) {
     });
 }
 
-// Guarantee: On PostgreSQL, MariaDB and MySQL, a lease that your transaction has checked stays in place until the transaction ends.
-// Renewals do not wait for it.
+// Guarantee: On PostgreSQL, MariaDB and MySQL, a lease that your transaction has checked stays in place until
+// the transaction ends. Renewals do not wait for it.
 pub(crate) fn a_lease_that_a_transaction_has_checked_stays_until_the_transaction_ends<B: Brand>() {
     works_under_a_lease(&Database::<B>::new().url());
 }

@@ -103,7 +103,8 @@ fn each_kind_of_login_on_mariadb_works_or_is_named() {
 mod thorough {
     use super::*;
 
-    /// The driver alone fails at six of these on average. Two such challenges in a row are rare, and possible.
+    /// The driver alone fails at six of these on average. Two such challenges in a row are rare, and
+    /// possible.
     #[test]
     fn a_login_by_ed25519_survives_a_challenge_that_ends_in_zero() {
         let server = server_with_logins();

@@ -1,4 +1,5 @@
-//! MariaDB and MySQL as they are met: servers that fail, races at the instant of expiry, fenced writers, users with few privileges.
+//! MariaDB and MySQL as they are met: servers that fail, races at the instant of expiry, fenced writers,
+//! users with few privileges.
 
 mod blockers;
 mod faults;

@@ -59,7 +59,8 @@ pub(crate) fn whoever_cannot_enter_is_told_why_without_the_password<B: Brand>() 
             "{failure}"
         );
     }
-    // MySQL asks a user who is not there for a password of any kind, also of one that the driver does not know.
+    // MySQL asks a user who is not there for a password of any kind, also of one that the driver does not
+    // know.
     for n in 0..20 {
         let nobody = url.replace("simba:simba@", &format!("nobody{n}:hunter2@"));
         let failure = Node::open(store(&nobody)).expect_err("nobody may enter");
@@ -104,7 +105,8 @@ pub(crate) fn many_make_the_tables_at_once<B: Brand>() {
 }
 
 // Guarantee: MariaDB and MySQL: slow creation of the tables completes even if the caller stopped waiting.
-/// The disk may be slower than a call may take: were the making given up with its call, no call would ever find the tables.
+/// The disk may be slower than a call may take: were the making given up with its call, no call would ever
+/// find the tables.
 pub(crate) fn tables_are_made_although_nobody_waits_any_more<B: Brand>() {
     let database = Database::<B>::alone(&[]);
     let url = database.url();

@@ -1,9 +1,9 @@
 //! A renewal that was sent in time waits for a lock that a takeover holds.
 //!
-//! Each round is the worst case by construction: the taker's transaction locks the session's row; the owner's keep-alive
-//! is sent, and is seen to wait; the taker moves its expiry to the present, takes the lease and
-//! commits. The taker is a person's
-//! transaction here, since a procedure cannot be stopped in its middle; it does what the procedures do.
+//! Each round is the worst case by construction: the taker's transaction locks the session's row; the owner's
+//! keep-alive is sent, and is seen to wait; the taker moves its expiry to the present, takes the lease and
+//! commits. The taker is a person's transaction here, since a procedure cannot be stopped in its middle; it
+//! does what the procedures do.
 
 use simba_backend::KeepAlive;
 use simba_services::Brand;
@@ -12,8 +12,8 @@ use simba_tck::rig::{Node, PLENTY, wait};
 
 use crate::{Database, connect, store};
 
-/// Returns in how many rounds the keep-alive was answered as if the session lived. `end` is what the taker does with the row
-/// of a session that it found expired.
+/// Returns in how many rounds the keep-alive was answered as if the session lived. `end` is what the taker
+/// does with the row of a session that it found expired.
 fn race(url: &str, rounds: u32, end: &str) -> usize {
     let (mut taker, mut watcher) = (connect(url), connect(url));
     let store = store(url);
@@ -53,7 +53,8 @@ fn database<B: Brand>(sql: &str) -> Database<B> {
     database
 }
 
-/// Two things keep a session dead, and each alone is enough: the taker deletes its row, and the clock is read after the lock.
+/// Two things keep a session dead, and each alone is enough: the taker deletes its row, and the clock is read
+/// after the lock.
 fn nobody_is_revived<B: Brand>(rounds: u32) {
     let database = database::<B>(schema::sql());
     for end in ["delete from simba_session where id = x'SESSION'", "do 1"] {

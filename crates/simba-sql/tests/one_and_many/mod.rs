@@ -1,5 +1,5 @@
-//! A call for one lease is carried out by a function of its own. It must answer what the call for many does, and leave
-//! the same behind.
+//! A call for one lease is carried out by a function of its own. It must answer what the call for many does,
+//! and leave the same behind.
 
 use simba_backend::{Acquired, Grant, Outcome, VersionStep};
 use simba_tck::rig::{Node, PLENTY, grant, name, wait};
@@ -16,7 +16,8 @@ fn steps(step: VersionStep) -> u64 {
     step.after.0 - step.before.0
 }
 
-/// Asks for some leases; what became of the first, and by how much the version rose. `None`: the session is over.
+/// Asks for some leases; what became of the first, and by how much the version rose. `None`: the session is
+/// over.
 fn acquire(node: &Node, names: &[&str]) -> Option<(Outcome, u64)> {
     let names: Vec<_> = names.iter().map(|text| name(text)).collect();
     match wait(node.store.acquire(node.session, &names, PLENTY)).expect("an answer") {

@@ -1,6 +1,8 @@
-//! An application that makes fenced writes under contended keyed locks, in two schemas, beside ordinary transactions.
+//! An application that makes fenced writes under contended keyed locks, in two schemas, beside ordinary
+//! transactions.
 //!
-//! `SIMBA_SOAK_SECONDS` makes it run longer. With `--nocapture` it prints the latency of a keep-alive at the start and at the end.
+//! `SIMBA_SOAK_SECONDS` makes it run longer. With `--nocapture` it prints the latency of a keep-alive at the
+//! start and at the end.
 
 use std::{
     collections::VecDeque,
@@ -20,7 +22,8 @@ const KEYS: usize = 3;
 /// Each key protects a row that every term writes, and this many others.
 const ROWS: usize = 2_000;
 
-/// Makes transactions until `end`, and returns how many were fenced and how many there were. Each adds 1 to the table `work`.
+/// Makes transactions until `end`, and returns how many were fenced and how many there were. Each adds 1 to
+/// the table `work`.
 fn work<C: Connection>(node: &Node, pool: &Mutex<VecDeque<C>>, schema: &str, end: Instant) -> (usize, usize) {
     let count = format!("update {schema}.work set done = done + 1");
     let (mut fenced, mut all) = (0, 0);
@@ -63,7 +66,8 @@ pub(crate) fn no_connection_of_a_busy_application_is_terminated<S: Shared>(share
         Mutex::new(pool)
     });
     let nodes: Vec<Node> = (0..CONNECTIONS).map(|number| S::node_at(&urls[number % 2])).collect();
-    // Only the renewals of owners look for blockers. The same rows get very different tokens in the two schemas.
+    // Only the renewals of owners look for blockers. The same rows get very different tokens in the two
+    // schemas.
     for (number, node) in nodes.iter().enumerate() {
         assert_eq!(node.take(&format!("owner-{number}"), PLENTY), Ok(1));
     }

@@ -1,4 +1,5 @@
-//! Transactions that stay open, as those of a paused leader do. The same cases run on each server, as users without special privileges.
+//! Transactions that stay open, as those of a paused leader do. The same cases run on each server, as users
+//! without special privileges.
 
 mod beside;
 
@@ -27,7 +28,8 @@ pub(crate) trait Shared: Sync {
     const IMPATIENT: &str;
 
     fn url_of(&self, user: &str) -> String;
-    /// Creates another schema with the same tables. Returns its URL for `app`, and how it names the first schema.
+    /// Creates another schema with the same tables. Returns its URL for `app`, and how it names the first
+    /// schema.
     fn tenant(&self) -> (String, String);
     fn node_at(url: &str) -> Node;
     fn connect_to(url: &str) -> Self::Connection;
@@ -52,7 +54,8 @@ pub(crate) trait Connection: Send {
     fn run(&mut self, sql: &str) -> bool;
     /// Begins a transaction with `check_lease`, and leaves it open.
     fn check(&mut self, lease: &str, token: FencingToken) -> LeaseCheck;
-    /// Commits `then` in a transaction that begins with `check_lease` of the lease, if there is one, and with `admit`.
+    /// Commits `then` in a transaction that begins with `check_lease` of the lease, if there is one, and with
+    /// `admit`.
     fn commit(&mut self, lease: Option<&str>, key: &str, token: FencingToken, then: &str);
     /// Whether `ensure` succeeds.
     fn ensure(&mut self, table: &str, key: &str) -> bool;
@@ -165,7 +168,8 @@ pub(crate) fn a_transaction_that_blocks_nobody_is_left_alone<S: Shared>(shared: 
     assert!(slow.run("commit"));
 }
 
-/// The transactions stay open after `Over`. One of the keys has no row any more, and the new keys sort right beside it.
+/// The transactions stay open after `Over`. One of the keys has no row any more, and the new keys sort right
+/// beside it.
 pub(crate) fn a_stale_check_locks_nothing(shared: &impl Shared) {
     let owner = shared.node("app");
     let stale = ["~account=m", "~account=x", "job"].map(|lease| {
@@ -247,7 +251,8 @@ pub(crate) fn a_healthy_owner_is_left_alone(shared: &impl Shared) {
     assert_eq!(shared.sql("select count(*) from work"), "1");
 }
 
-/// Two connections have finished their fenced transactions, and do other work. A third one locks the lease as older versions do.
+/// Two connections have finished their fenced transactions, and do other work. A third one locks the lease as
+/// older versions do.
 pub(crate) fn nobody_is_terminated_without_proof<S: Shared>(shared: &S) {
     let ((old, mut committed), new) = (working(shared), shared.node("app"));
     let [mut undone, mut unmarked] = [(); 2].map(|()| shared.connect());

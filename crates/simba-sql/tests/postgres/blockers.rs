@@ -122,7 +122,8 @@ fn a_forced_release_terminates_a_transaction_that_checked_an_expired_lease() {
     paused::a_forced_release_unblocks(&shared());
 }
 
-/// An ordinary update and a second transaction of the old term are in the queue for the row, and the tokens differ in both halves.
+/// An ordinary update and a second transaction of the old term are in the queue for the row, and the tokens
+/// differ in both halves.
 #[test]
 fn the_next_owner_terminates_a_transaction_that_was_admitted_with_a_lower_token() {
     let shared = shared();

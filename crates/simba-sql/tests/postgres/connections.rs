@@ -108,7 +108,8 @@ fn a_blocked_call_costs_no_renewal_on_a_full_server() {
     });
 }
 
-/// Servers and poolers do so after a quiet time, which the test waits for. No call and no watch may report that as an outage.
+/// Servers and poolers do so after a quiet time, which the test waits for. No call and no watch may report
+/// that as an outage.
 #[test]
 fn a_server_that_ends_quiet_connections_fails_nothing() {
     let database = Database::new();

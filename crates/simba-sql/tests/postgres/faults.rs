@@ -47,7 +47,8 @@ fn a_release_that_a_crash_undoes_is_told_to_its_owner() {
     assert!(undone, "no crash has undone a release");
 }
 
-/// A person changes the row of a session, and takes a lease from it, in one transaction: its owner hears of it.
+/// A person changes the row of a session, and takes a lease from it, in one transaction: its owner hears of
+/// it.
 fn is_told_of_what_was_taken_by_hand(url: &str) -> bool {
     let (node, person) = (node(url), connect(url));
     for lease in ["a", "b", "c"] {
@@ -149,7 +150,8 @@ fn a_promoted_standby_serves_the_same_session() {
     assert_eq!(again("a take", |limit| node.take("a", limit)), 2);
 }
 
-/// Somebody keeps a transaction open on the rows. Nobody waits for a lease, and a wait for the own session ends in time.
+/// Somebody keeps a transaction open on the rows. Nobody waits for a lease, and a wait for the own session
+/// ends in time.
 #[test]
 fn b08_rows_that_somebody_has_locked_hold_nobody_up() {
     let database = Database::new();

@@ -115,8 +115,8 @@ fn works_under_a_lease(url: &str) {
             check_lease(&work, None, &name("job"), token(first)).await.expect("an answer"),
             LeaseCheck::Owned
         );
-        // Its release waits for the end of the work, and nothing else waits for that: neither the renewal of the session
-        // nor the release of another lease; nor does a person, whose wait would hold them up.
+        // Its release waits for the end of the work, and nothing else waits for that: neither the renewal of
+        // the session nor the release of another lease; nor does a person, whose wait would hold them up.
         let other = a.store.acquire(a.session, &[name("other")], PLENTY).await.expect("an answer");
         assert!(format!("{other:?}").contains("Won"), "{other:?}");
         let both = [grant("job", first), grant("other", 1)];

@@ -1,4 +1,5 @@
-//! PostgreSQL as it is met: servers that fail, races at the instant of expiry, fenced writers, users with few privileges.
+//! PostgreSQL as it is met: servers that fail, races at the instant of expiry, fenced writers, users with few
+//! privileges.
 
 mod blockers;
 mod connections;

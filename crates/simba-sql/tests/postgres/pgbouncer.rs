@@ -62,7 +62,8 @@ fn a_pooler_that_is_restarted_ends_no_term() {
     assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", 1)]));
 }
 
-/// PgBouncer has one code for all errors. A wrong password must not look like an outage, for which nodes wait.
+/// PgBouncer has one code for all errors. A wrong password must not look like an outage, for which nodes
+/// wait.
 #[test]
 fn a_password_that_a_pooler_refuses_is_a_wrong_password() {
     let server = Postgres::start_with(&["fsync=off"]);

@@ -85,8 +85,8 @@ fn rows(plan: &str) -> usize {
     worst
 }
 
-/// Acquires names, finds them held by another session, which then waits for them, and releases them: some, then all, of which some are
-/// free already. The functions with queues run those without.
+/// Acquires names, finds them held by another session, which then waits for them, and releases them: some,
+/// then all, of which some are free already. The functions with queues run those without.
 fn whole_life(explained: &Explained, state: &str, first_token: u32) {
     let [own, other] = ["00000000-0000-0000-0000-00000000000a", "00000000-0000-0000-0000-00000000000b"];
     let names = |count| format!("(select array_agg('a-' || n) from generate_series(1, {count}) n)");

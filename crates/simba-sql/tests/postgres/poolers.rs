@@ -41,7 +41,8 @@ fn frozen() -> (TcpListener, u16) {
     (listener, port)
 }
 
-/// Amazon's RDS Proxy, PgBouncer, pgcat and others have a code each. Of two poolers in a URL, one may be frozen.
+/// Amazon's RDS Proxy, PgBouncer, pgcat and others have a code each. Of two poolers in a URL, one may be
+/// frozen.
 #[test]
 fn poolers_that_refuse_options_in_their_own_words_are_asked_without_them() {
     let database = Database::new();

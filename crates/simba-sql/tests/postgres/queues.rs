@@ -189,7 +189,8 @@ fn the_back_of_a_long_queue_stops_listening_and_is_still_notified() {
     last.is_called("on its own channel");
 }
 
-/// Otherwise a client that is called and does not come would keep the lease from all others for as long as the step.
+/// Otherwise a client that is called and does not come would keep the lease from all others for as long as
+/// the step.
 #[test]
 fn a_clock_that_steps_back_prolongs_no_turn() {
     let database = Database::new();

@@ -1,7 +1,8 @@
 //! A renewal that was sent in time waits for a lock that a takeover holds.
 //!
-//! Each round is the worst case by construction: the taker's transaction locks the session's row; the owner's keep-alive
-//! is sent, and is seen to wait; the taker moves its expiry to the present, takes the lease and commits.
+//! Each round is the worst case by construction: the taker's transaction locks the session's row; the owner's
+//! keep-alive is sent, and is seen to wait; the taker moves its expiry to the present, takes the lease and
+//! commits.
 
 use simba_backend::KeepAlive;
 use simba_tck::rig::{Node, PLENTY, wait};

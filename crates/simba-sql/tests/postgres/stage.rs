@@ -48,7 +48,8 @@ impl Ground {
         Self { server, pooler: None, sql, create: true, used: Arc::default() }.bent(schema::sql())
     }
 
-    /// The same server, whose databases have the tables of earlier versions, and whose users may not add to them.
+    /// The same server, whose databases have the tables of earlier versions, and whose users may not add to
+    /// them.
     pub(crate) fn without_queues(&self) -> Self {
         Self { create: false, ..self.bent(tables()) }
     }

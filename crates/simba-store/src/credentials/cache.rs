@@ -1,13 +1,16 @@
 //! When credentials are fetched, and which ones a request uses.
 //!
 //! # The problem
-//! A fetch takes seconds, and fails now and then. Credentials may expire early, and new ones may not be valid yet.
+//! A fetch takes seconds, and fails now and then. Credentials may expire early, and new ones may not be valid
+//! yet.
 //!
 //! # The idea
-//! One task fetches for all connections: ahead of time, and after a refusal, each with backoff. A request uses the newest credentials, and
-//! then the last ones that the server has accepted. It waits for a fetch only if it has nothing left to try.
+//! One task fetches for all connections: ahead of time, and after a refusal, each with backoff. A request
+//! uses the newest credentials, and then the last ones that the server has accepted. It waits for a fetch
+//! only if it has nothing left to try.
 //!
-//! Only the server decides that credentials have expired. If it does so sooner than planned, later fetches come sooner too.
+//! Only the server decides that credentials have expired. If it does so sooner than planned, later fetches
+//! come sooner too.
 
 use std::{
     fmt,
@@ -25,7 +28,8 @@ use tokio::{
 
 use super::program::{LIMIT, unavailable};
 
-/// The least time between two fetches ahead of time. A refused request waits for a fetch that starts within this time.
+/// The least time between two fetches ahead of time. A refused request waits for a fetch that starts within
+/// this time.
 const SOON: Duration = Duration::from_secs(1);
 
 /// A call that waits much longer for a fetch times out, and would blame the store.
@@ -38,8 +42,8 @@ fn backoff(count: u32) -> Duration {
     (Duration::from_millis(500) * (1 << count.min(5))).min(Duration::from_secs(10))
 }
 
-/// When to replace credentials that expire in so many milliseconds: five minutes before, or else halfway. If they seem to have expired, a
-/// clock is wrong.
+/// When to replace credentials that expire in so many milliseconds: five minutes before, or else halfway. If
+/// they seem to have expired, a clock is wrong.
 #[must_use]
 pub fn refresh_before(millis: i64) -> Duration {
     let Ok(left) = u64::try_from(millis).map(Duration::from_millis) else { return Duration::from_secs(60) };
@@ -57,7 +61,8 @@ pub struct Fetched<T> {
 
 type Fetch<T> = Arc<dyn Fn(bool) -> BoxFuture<'static, Result<Fetched<T>, Failure>> + Send + Sync>;
 
-/// Credentials that expire. Clones share them. The fetches start with the first use, and stop when the last clone is dropped.
+/// Credentials that expire. Clones share them. The fetches start with the first use, and stop when the last
+/// clone is dropped.
 pub struct Credentials<T> {
     fetch: Fetch<T>,
     state: watch::Sender<State<T>>,
@@ -121,7 +126,8 @@ impl<T> State<T> {
 }
 
 impl<T: Send + Sync + 'static> Credentials<T> {
-    /// `fetch` is told whether the server has refused its last result. Then it must bypass any cache of its own.
+    /// `fetch` is told whether the server has refused its last result. Then it must bypass any cache of its
+    /// own.
     pub fn new<F>(fetch: impl Fn(bool) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<Fetched<T>, Failure>> + Send + 'static,
@@ -149,7 +155,8 @@ impl<T: Send + Sync + 'static> Credentials<T> {
         Self::of(Arc::clone(&self.fetch))
     }
 
-    /// Makes a request. If it is [denied](FailureKind::Denied) without an effect, repeats it with other credentials. It never times out.
+    /// Makes a request. If it is [denied](FailureKind::Denied) without an effect, repeats it with other
+    /// credentials. It never times out.
     ///
     /// # Errors
     /// Those of the request, or that of the last fetch if there are no credentials that work.
@@ -184,7 +191,8 @@ impl<T: Send + Sync + 'static> Credentials<T> {
         self.state.send_modify(|state| state.is_refused = true);
     }
 
-    /// Only a fetch that has helped the refused request ends the backoff: a missing permission refuses some requests and not others.
+    /// Only a fetch that has helped the refused request ends the backoff: a missing permission refuses some
+    /// requests and not others.
     fn accept(&self, used: Arc<T>, has_helped: bool) {
         self.state.send_if_modified(|state| {
             state.accepted = Some(used);

@@ -1,4 +1,5 @@
-//! Credentials that expire: passwords from a command, the keys of a bucket, the tokens of a Kubernetes plugin.
+//! Credentials that expire: passwords from a command, the keys of a bucket, the tokens of a Kubernetes
+//! plugin.
 
 mod cache;
 mod password;

@@ -17,7 +17,8 @@ const REFRESH: Duration = Duration::from_secs(300);
 pub struct PasswordSource(Option<Credentials<String>>);
 
 impl PasswordSource {
-    /// Takes the passwords from a function, which may block. A line break at the end is not part of a password.
+    /// Takes the passwords from a function, which may block. A line break at the end is not part of a
+    /// password.
     pub fn new(fetch: impl Fn() -> io::Result<String> + Send + Sync + 'static) -> Self {
         let fetch = Arc::new(fetch);
         Self(Some(Credentials::new(move |_| {

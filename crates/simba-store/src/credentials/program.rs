@@ -25,7 +25,8 @@ pub fn unavailable(text: impl Into<String>) -> Failure {
     Failure::new(FailureKind::Unreachable, Effect::None, text)
 }
 
-/// Runs a blocking function. Unlike with `spawn_blocking`, one that hangs does not delay the shutdown of the runtime.
+/// Runs a blocking function. Unlike with `spawn_blocking`, one that hangs does not delay the shutdown of the
+/// runtime.
 ///
 /// # Errors
 /// The function has failed or panicked, or the system has refused a thread.
@@ -38,10 +39,12 @@ pub async fn on_thread<T: Send + 'static>(
     result.await.map_err(|_| unavailable("the function that fetches the credentials panicked"))?
 }
 
-/// Runs a program, and returns its standard output. Only an interactive one gets this process's standard input and standard error.
+/// Runs a program, and returns its standard output. Only an interactive one gets this process's standard
+/// input and standard error.
 ///
 /// # Errors
-/// Its status and its standard error. The error shows neither the command nor its standard output, which may hold secrets.
+/// Its status and its standard error. The error shows neither the command nor its standard output, which may
+/// hold secrets.
 pub fn run(command: &mut Command, is_interactive: bool) -> io::Result<String> {
     if !is_interactive {
         command.stdin(Stdio::null()).stderr(Stdio::piped());
@@ -73,7 +76,8 @@ pub fn run(command: &mut Command, is_interactive: bool) -> io::Result<String> {
     Err(io::Error::other(format!("{status}: {}", errors.trim()).trim_end_matches([':', ' '])))
 }
 
-/// Hides each line of `secret` in a text, and shortens it. A script that traces its commands prints its output twice.
+/// Hides each line of `secret` in a text, and shortens it. A script that traces its commands prints its
+/// output twice.
 fn hide(text: String, secret: &str) -> String {
     let lines = secret.lines().map(str::trim).filter(|line| !line.is_empty());
     lines.take(SHOWN).fold(text, |text, line| text.replace(line, "*")).chars().take(SHOWN).collect()

@@ -56,10 +56,11 @@ impl Deadline {
     }
 }
 
-/// Makes a call, and repeats it once if the server had closed the connection. The repetition has the rest of the limit.
+/// Makes a call, and repeats it once if the server had closed the connection. The repetition has the rest of
+/// the limit.
 ///
-/// Use it only for calls that do nothing the second time, such as a release or a close. Without it, a client that stops after a
-/// quiet time would leave its leases until the session expires.
+/// Use it only for calls that do nothing the second time, such as a release or a close. Without it, a client
+/// that stops after a quiet time would leave its leases until the session expires.
 ///
 /// # Errors
 /// Those of the call.

@@ -1,4 +1,5 @@
-//! A claim as the value of a key: its scheduled time in milliseconds, its token, and 1 if it has finished or else 0.
+//! A claim as the value of a key: its scheduled time in milliseconds, its token, and 1 if it has finished or
+//! else 0.
 
 use simba_backend::{Claim, PlannedInstant};
 

@@ -4,8 +4,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use simba_backend::{Finding, Level};
 
-/// Findings about the server's clock, given in microseconds since 1970. Its offset from this host decides nothing, but a large one
-/// suggests that the clock steps.
+/// Findings about the server's clock, given in microseconds since 1970. Its offset from this host decides
+/// nothing, but a large one suggests that the clock steps.
 #[must_use]
 pub fn clock_findings(server_us: i64) -> [Finding; 2] {
     #[expect(clippy::disallowed_methods, reason = "only people see it")]

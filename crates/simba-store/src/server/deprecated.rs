@@ -41,15 +41,17 @@ const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-/// The pauses of an acquire that does not wait, before it asks again for a lease that is reserved for a waiter.
+/// The pauses of an acquire that does not wait, before it asks again for a lease that is reserved for a
+/// waiter.
 #[deprecated(since = "0.1.1", note = "use `Retries`, which also passes silent waiters")]
 pub const PAUSES: [Duration; 5] = [millis(5), millis(10), millis(20), millis(35), millis(35)];
 
 /// Removes silent sessions from the front of a queue, for a session that waits behind them.
 ///
-/// * `take_kept` returns the version at which the session has found the lease free and reserved, once. It runs after each of the `changes`.
-/// * `pass_first` removes the first place. It returns `false` if a term has begun after that version, the session's own place is the first,
-///   or another client was quicker.
+/// * `take_kept` returns the version at which the session has found the lease free and reserved, once. It
+///   runs after each of the `changes`.
+/// * `pass_first` removes the first place. It returns `false` if a term has begun after that version, the
+///   session's own place is the first, or another client was quicker.
 ///
 /// # Errors
 /// The first one of `pass_first`.

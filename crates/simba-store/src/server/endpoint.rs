@@ -34,7 +34,8 @@ impl fmt::Display for Endpoint {
 }
 
 impl Address {
-    /// Connects to all addresses of the host at once, because some may be silent, and keeps the first connection.
+    /// Connects to all addresses of the host at once, because some may be silent, and keeps the first
+    /// connection.
     ///
     /// # Errors
     /// The host has no address, or all refuse.

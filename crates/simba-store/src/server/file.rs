@@ -9,8 +9,8 @@ use std::{
 /// The most bytes of such a file. The CAs of a whole system take 0.3 MiB.
 const LARGEST: u64 = 8 * 1_024 * 1_024;
 
-/// Reads a file of at most 8 MiB. Another one that was named by mistake, such as a log or `/dev/zero`, could fill the
-/// memory.
+/// Reads a file of at most 8 MiB. Another one that was named by mistake, such as a log or `/dev/zero`, could
+/// fill the memory.
 ///
 /// ```
 /// let refused = simba_store::read_file("/dev/zero".as_ref()).unwrap_err();

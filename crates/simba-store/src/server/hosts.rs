@@ -1,13 +1,15 @@
 //! Choosing among the hosts of a URL, some of which may be silent.
 //!
 //! # The problem
-//! A host that is switched off or frozen neither answers nor refuses. Trying hosts in turn makes each one wait for the silent ones
-//! before it. Dividing the time among them fails on a slow network, where no share is enough for a login.
+//! A host that is switched off or frozen neither answers nor refuses. Trying hosts in turn makes each one
+//! wait for the silent ones before it. Dividing the time among them fails on a slow network, where no share
+//! is enough for a login.
 //!
 //! # The idea
-//! No attempt has a timeout of its own. [`Hosts::dial`] starts the next attempt beside those that have not answered, as Happy Eyeballs
-//! (RFC 8305) does, and takes the first success. [`gather`] asks all hosts at once, and waits only briefly after the first answer.
-//! Together they spend less than a second on a silent host.
+//! No attempt has a timeout of its own. [`Hosts::dial`] starts the next attempt beside those that have not
+//! answered, as Happy Eyeballs (RFC 8305) does, and takes the first success. [`gather`] asks all hosts at
+//! once, and waits only briefly after the first answer. Together they spend less than a second on a silent
+//! host.
 
 use std::{
     future::{Future, pending},
@@ -85,7 +87,8 @@ impl Hosts {
             .ok();
     }
 
-    /// Takes the refusal of a server that a timed-out dial has seen. It says more than the silence of the others.
+    /// Takes the refusal of a server that a timed-out dial has seen. It says more than the silence of the
+    /// others.
     pub(crate) fn take_refusal(&self) -> Option<Failure> {
         self.refusal.send_replace(None)
     }
@@ -104,7 +107,8 @@ impl Hosts {
     }
 }
 
-/// Whether a server has answered, and another attempt would end the same way. A rejected certificate counts as unreachable.
+/// Whether a server has answered, and another attempt would end the same way. A rejected certificate counts
+/// as unreachable.
 pub(crate) fn is_final(failure: &Failure) -> bool {
     matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable)
         || failure.message.contains("'s certificate")
@@ -117,8 +121,8 @@ fn weight(failure: &Failure) -> u8 {
 
 /// Runs all `questions` at once, and returns their answers: as soon as they are `enough`, and within `limit`.
 ///
-/// After the first answer the others get `grace`, or on a slow network as long as the first one took. They get at most half of the
-/// remaining time, because the caller needs the rest.
+/// After the first answer the others get `grace`, or on a slow network as long as the first one took. They
+/// get at most half of the remaining time, because the caller needs the rest.
 pub async fn gather<T>(
     questions: impl Iterator<Item = impl Future<Output = Option<T>>>,
     enough: impl Fn(&[T]) -> bool,
@@ -148,7 +152,8 @@ mod tests {
 
     const SILENT: u64 = 3_600_000;
 
-    /// Each host answers after so many milliseconds, with success or a failure. Returns the result and its time.
+    /// Each host answers after so many milliseconds, with success or a failure. Returns the result and its
+    /// time.
     async fn dial(
         hosts: &Hosts,
         answers: &[(u64, Option<FailureKind>)],

@@ -22,8 +22,8 @@ pub fn http_failure(status: u16, text: impl Into<String>) -> Failure {
     Failure::new(kind, effect, text)
 }
 
-/// The failure for a response that lacks the store's own form. Whatever its status, it proves no more than a 502: a proxy without a
-/// backend may answer 404, and a login page 200.
+/// The failure for a response that lacks the store's own form. Whatever its status, it proves no more than a
+/// 502: a proxy without a backend may answer 404, and a login page 200.
 pub fn foreign_response(at: impl Display, status: impl Display) -> Failure {
     let text = format!(
         "{at}: the response ({status}) is not from the store; check the address, and any proxy in front of it"

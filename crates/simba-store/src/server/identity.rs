@@ -1,7 +1,7 @@
 //! Whether the servers of one URL are one store with one primary.
 //!
-//! Two clusters in one URL, or an old primary that has booted again, give one lease two owners. So a client compares the servers before
-//! each session. It cannot know which one is right, and names both.
+//! Two clusters in one URL, or an old primary that has booted again, give one lease two owners. So a client
+//! compares the servers before each session. It cannot know which one is right, and names both.
 
 use std::{future::Future, time::Duration};
 
@@ -15,8 +15,8 @@ const DOCTORS_GRACE: Duration = Duration::from_secs(3);
 /// Which answers a question needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
-    /// For a client that uses the store `own`: it continues if more than half of the servers are that store, whatever the others are.
-    /// Clients of another server find no such majority.
+    /// For a client that uses the store `own`: it continues if more than half of the servers are that store,
+    /// whatever the others are. Clients of another server find no such majority.
     Most {
         /// The identity of the store in use.
         own: Option<StoreId>,
@@ -25,10 +25,11 @@ pub enum Need {
     All,
 }
 
-/// Asks each server of a URL for the identity of its store, all at once. Returns a finding that names two servers if they are
-/// different stores. A server that does not answer in time proves nothing.
+/// Asks each server of a URL for the identity of its store, all at once. Returns a finding that names two
+/// servers if they are different stores. A server that does not answer in time proves nothing.
 ///
-/// Each answer must be as new as the identity of the store in use. Then a server without an identity is another store.
+/// Each answer must be as new as the identity of the store in use. Then a server without an identity is
+/// another store.
 ///
 /// ```
 /// use std::time::Duration;
@@ -67,8 +68,8 @@ where
 pub struct ServerIdentity {
     /// The identity of its store.
     pub store: Option<StoreId>,
-    /// What distinguishes it from other primaries; the same for all members of a cluster with synchronous writes. `None` on stores in which
-    /// only a quorum can write.
+    /// What distinguishes it from other primaries; the same for all members of a cluster with synchronous
+    /// writes. `None` on stores in which only a quorum can write.
     pub primary: Option<String>,
 }
 
@@ -91,7 +92,8 @@ impl ServerIdentity {
 /// A server and what it says, unless it has refused the login.
 type Answer = Option<(String, ServerIdentity)>;
 
-/// As [`other_store`], and also returns a finding if two different servers accept writes. The question fails for a replica.
+/// As [`other_store`], and also returns a finding if two different servers accept writes. The question fails
+/// for a replica.
 pub async fn survey(
     servers: impl Iterator<Item = (String, impl Future<Output = Result<ServerIdentity, Failure>>)>,
     need: Need,

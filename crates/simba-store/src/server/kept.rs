@@ -1,7 +1,8 @@
 //! A connection between two calls.
 //!
-//! A server accepts few connections, and counts the idle ones too. So a connection that no call uses for a while is closed, and the next
-//! call opens another one. The pause before a call says when the next one may come: a connection that is used again and again stays open.
+//! A server accepts few connections, and counts the idle ones too. So a connection that no call uses for a
+//! while is closed, and the next call opens another one. The pause before a call says when the next one may
+//! come: a connection that is used again and again stays open.
 
 use std::{
     sync::{Arc, Weak},
@@ -116,7 +117,8 @@ impl<C: Send + 'static> KeptGuard<C> {
         self.state.idle.as_ref().map(|(connection, _)| connection)
     }
 
-    /// Announces that the next call comes within this time. [`put`](Self::put) then keeps the connection for it, unless the time is long.
+    /// Announces that the next call comes within this time. [`put`](Self::put) then keeps the connection for
+    /// it, unless the time is long.
     pub fn expect_call(&mut self, within: Duration) {
         if within < QUIET {
             self.state.stays = self.state.stays.max(Stays::Briefly.after(within));

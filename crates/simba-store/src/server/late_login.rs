@@ -1,17 +1,20 @@
 //! Lets a login go on after its call has timed out, so that the next call gets the connection.
 //!
 //! # The problem
-//! A server handles logins in the order of their arrival, and PostgreSQL starts a process for each. If hundreds of clients log in at once, a login waits for
-//! longer than a call may take. If each client then gives up and starts another one, the server serves only logins that were given up.
+//! A server handles logins in the order of their arrival, and PostgreSQL starts a process for each. If
+//! hundreds of clients log in at once, a login waits for longer than a call may take. If each client then
+//! gives up and starts another one, the server serves only logins that were given up.
 //!
 //! # The idea
-//! The oldest login goes on. While the server answers renewals and no other login is quicker, later calls wait for that one. Otherwise its
-//! way to the server may be cut, so they start their own, and take the first result.
+//! The oldest login goes on. While the server answers renewals and no other login is quicker, later calls
+//! wait for that one. Otherwise its way to the server may be cut, so they start their own, and take the first
+//! result.
 //!
 //! # Limits
 //! A single login that hangs while the server answers renewals delays the calls of its connection for 30 s.
 //!
-//! The server may fail while a late connection waits for a call. Then that call fails, and the next one logs in again.
+//! The server may fail while a late connection waits for a call. Then that call fails, and the next one logs
+//! in again.
 
 use std::{
     future::pending,
@@ -38,7 +41,8 @@ const GOES_ON: Duration = Duration::from_secs(60);
 /// How long calls rely on it. A load balancer may have sent it to a dead server.
 const TRUSTED: Duration = Duration::from_secs(30);
 
-/// How long its connection waits for a call. By default a candidate that has backed off returns within this time.
+/// How long its connection waits for a call. By default a candidate that has backed off returns within this
+/// time.
 pub(super) const WAITS: Duration = Duration::from_secs(15);
 
 type Login<C> = BoxFuture<'static, Result<C, Failure>>;
@@ -57,7 +61,8 @@ impl<C: Send + 'static> LateLogin<C> {
         Self { task: Mutex::default(), start: Mutex::default(), arrival: Arc::new(arrival) }
     }
 
-    /// Whether the late login seems to wait in the server's queue, where another one would only wait behind it.
+    /// Whether the late login seems to wait in the server's queue, where another one would only wait behind
+    /// it.
     fn is_queued(&self, line: &Line) -> bool {
         let mut task: MutexGuard<'_, JoinSet<()>> = lock(&self.task);
         let is_running: bool = task.try_join_next().is_none() && !task.is_empty();
@@ -66,10 +71,12 @@ impl<C: Send + 'static> LateLogin<C> {
                 .is_some_and(|(start, trusted)| line.is_queued(start) && !trusted.left().is_zero())
     }
 
-    /// Returns the late connection or the result of `login`, whichever comes first. If this future is dropped, `login` may go on.
+    /// Returns the late connection or the result of `login`, whichever comes first. If this future is
+    /// dropped, `login` may go on.
     pub(crate) async fn or(&self, login: Login<C>, line: &Line, deadline: Deadline) -> Result<C, Failure> {
         if self.is_queued(line) {
-            // With less time the call would probably time out, which closes the connection. The next call gets it instead.
+            // With less time the call would probably time out, which closes the connection. The next call
+            // gets it instead.
             let Ok(connection) = timeout(deadline.left() / 2, self.arrival.next()).await else {
                 return pending().await;
             };

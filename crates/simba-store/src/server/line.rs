@@ -1,18 +1,22 @@
 //! The way to a server, which may be cut without a word.
 //!
 //! # The problem
-//! A firewall, a router or a load balancer forgets an open connection. Nobody tells the client: its next call gets no reply,
-//! while a new connection works at once. A client that waits for the whole limit loses its session over that.
+//! A firewall, a router or a load balancer forgets an open connection. Nobody tells the client: its next call
+//! gets no reply, while a new connection works at once. A client that waits for the whole limit loses its
+//! session over that.
 //!
 //! # The idea
-//! * Beside a renewal that takes far longer than usual, another one is sent on a new connection. The store cannot tell it from
-//!   a renewal that its client has repeated, and the deadline counts from the first one. So this changes no promise.
-//! * If the new connection is the first with a reply, no old connection of the store is used any more. Neither is one that was
-//!   quiet for a minute.
-//! * While another login waits for the server, the server is probably overloaded, and more logins would delay all renewals. Then the second
-//!   renewal waits for half of the limit. A slow login also makes later renewals count as late less soon.
+//! * Beside a renewal that takes far longer than usual, another one is sent on a new connection. The store
+//!   cannot tell it from a renewal that its client has repeated, and the deadline counts from the first one.
+//!   So this changes no promise.
+//! * If the new connection is the first with a reply, no old connection of the store is used any more.
+//!   Neither is one that was quiet for a minute.
+//! * While another login waits for the server, the server is probably overloaded, and more logins would delay
+//!   all renewals. Then the second renewal waits for half of the limit. A slow login also makes later
+//!   renewals count as late less soon.
 //!
-//! Only renewals are sent again: [`Pace`] says when one is late. A large batch of acquires may well take seconds.
+//! Only renewals are sent again: [`Pace`] says when one is late. A large batch of acquires may well take
+//! seconds.
 
 use std::{
     future::Future,
@@ -85,8 +89,8 @@ impl Line {
         last.cuts == self.cuts.load(Ordering::Relaxed) && last.at.elapsed() < QUIET
     }
 
-    /// Makes a renewal. If its reply is late, or its connection was cut, `again` makes another one on a new connection. The
-    /// first reply counts, so a way that has become slow costs nothing.
+    /// Makes a renewal. If its reply is late, or its connection was cut, `again` makes another one on a new
+    /// connection. The first reply counts, so a way that has become slow costs nothing.
     ///
     /// # Errors
     /// Those of `first`, if neither succeeds.
@@ -166,7 +170,8 @@ impl Line {
         }
     }
 
-    /// Whether an unfinished login seems to wait in the server's queue: the server has answered since, and no other login has overtaken it.
+    /// Whether an unfinished login seems to wait in the server's queue: the server has answered since, and no
+    /// other login has overtaken it.
     pub(crate) fn is_queued(&self, start: LoginStart) -> bool {
         let now: LoginStart = self.login_starts();
         now.renewed != start.renewed && now.logged_in == start.logged_in
@@ -209,7 +214,8 @@ mod tests {
 
     const FAST: Duration = Duration::from_millis(3);
 
-    // Guarantee: A renewal that is late is sent again on a new connection, since a firewall may have dropped the old one.
+    // Guarantee: A renewal that is late is sent again on a new connection, since a firewall may have dropped
+    // the old one.
     #[tokio::test(start_paused = true)]
     async fn a_late_renewal_is_sent_again_on_a_new_connection() {
         let line = Line::default();

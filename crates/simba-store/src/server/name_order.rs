@@ -1,4 +1,5 @@
-//! Keeps the calls for one name in order, on stores where a call takes several requests or requests overtake each other.
+//! Keeps the calls for one name in order, on stores where a call takes several requests or requests overtake
+//! each other.
 
 use std::{
     collections::BTreeSet,

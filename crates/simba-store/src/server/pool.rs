@@ -1,20 +1,21 @@
 //! The one connection of a node, which is opened when a call needs it.
 //!
-//! Calls check the connection out in the order of their arrival. If the driver matches replies to requests, a call
-//! [passes it on](Checkout::pipeline) at once. Otherwise it returns it when it has finished.
+//! Calls check the connection out in the order of their arrival. If the driver matches replies to requests, a
+//! call [passes it on](Checkout::pipeline) at once. Otherwise it returns it when it has finished.
 //!
-//! A call that is dropped or times out *retires* its connection. The other calls in flight still get their replies, the last one closes
-//! it, and new calls look for the primary again.
+//! A call that is dropped or times out *retires* its connection. The other calls in flight still get their
+//! replies, the last one closes it, and new calls look for the primary again.
 //!
-//! An SQL server runs the calls of a connection one after the other, so a call that waits for a lock stalls the rest. Then new calls use
-//! [a spare connection](Pool::with_spare), and keep-alives are [hedged](Pool::hedged). If the server refuses another connection, both go
-//! on waiting for the first one.
+//! An SQL server runs the calls of a connection one after the other, so a call that waits for a lock stalls
+//! the rest. Then new calls use [a spare connection](Pool::with_spare), and keep-alives are
+//! [hedged](Pool::hedged). If the server refuses another connection, both go on waiting for the first one.
 //!
-//! A store supplies a [`Connector`]. The pool queues calls, closes idle connections, notices half-open ones, hedges
-//! keep-alives, lets slow logins finish, and keeps all connections on one primary.
+//! A store supplies a [`Connector`]. The pool queues calls, closes idle connections, notices half-open ones,
+//! hedges keep-alives, lets slow logins finish, and keeps all connections on one primary.
 //!
-//! On a slow link a call may fit its limit only without a login. Then one timeout would cause the next, forever. So if a call got no reply
-//! after a slow login, the next slow login leaves its connection to the call after it.
+//! On a slow link a call may fit its limit only without a login. Then one timeout would cause the next,
+//! forever. So if a call got no reply after a slow login, the next slow login leaves its connection to the
+//! call after it.
 
 use std::{
     future::{Future, pending},
@@ -70,7 +71,8 @@ pub trait Connector: Send + Sync + 'static {
     /// Logs in to a server that can serve calls, with [`Hosts::dial`]. It needs no timeout.
     fn connect(&self) -> impl Future<Output = Result<Self::Connection, Failure>> + Send;
 
-    /// What distinguishes the connection's primary from other servers; `None` if any server of the store will do.
+    /// What distinguishes the connection's primary from other servers; `None` if any server of the store will
+    /// do.
     fn primary(_connection: &Self::Connection) -> Option<&str> {
         None
     }
@@ -194,7 +196,8 @@ impl<C: Connector> Pool<C> {
         Self { main: Inner::new(connector, stays), spare: None, is_urgent: false }
     }
 
-    /// A pool that keeps one connection, and briefly opens a second one for calls that have waited long for it.
+    /// A pool that keeps one connection, and briefly opens a second one for calls that have waited long for
+    /// it.
     pub fn with_spare(connector: &Arc<C>) -> Self {
         Self { spare: Some(Inner::new(connector, Stays::Briefly)), ..Self::new(connector, Stays::Long) }
     }
@@ -242,7 +245,8 @@ impl<C: Connector> Pool<C> {
         }
     }
 
-    /// Waits until the main connection is late. While a login is running, another one would only add to the server's load.
+    /// Waits until the main connection is late. While a login is running, another one would only add to the
+    /// server's load.
     async fn spare_checkout(&self, deadline: Deadline) -> Result<Checkout<'_, C>, Failure> {
         let line: &Line = &self.main.connector.link().line;
         let Some(spare) = &self.spare else { return pending().await };
@@ -254,8 +258,8 @@ impl<C: Connector> Pool<C> {
         spare.checkout(guard, deadline).await
     }
 
-    /// Makes a keep-alive, ahead of the calls that wait. If its reply is late, makes it again on a new connection, and keeps that
-    /// connection if it is faster.
+    /// Makes a keep-alive, ahead of the calls that wait. If its reply is late, makes it again on a new
+    /// connection, and keeps that connection if it is faster.
     ///
     /// # Errors
     /// Those of the first call, if neither succeeds.
@@ -270,7 +274,8 @@ impl<C: Connector> Pool<C> {
         let another = Self::new(&self.main.connector, Stays::Long);
         let (first, again) = (|limit| call(self.urgent(), limit), |limit| call(another.clone(), limit));
         let answer = self.main.connector.link().line.renew(limit, first, again).await?;
-        // The late keep-alive has closed its connection, and the call that waited behind it would log in once more.
+        // The late keep-alive has closed its connection, and the call that waited behind it would log in once
+        // more.
         if let Some(open) = self.main.kept.try_inherit(&another.main.kept) {
             self.main.late_login.offer(open, limit);
         }
@@ -285,7 +290,8 @@ impl<C: Connector> Pool<C> {
         }
     }
 
-    /// Looks at the connection if it is open and idle, and keeps it open for a call that comes within `expected`.
+    /// Looks at the connection if it is open and idle, and keeps it open for a call that comes within
+    /// `expected`.
     pub fn with_idle<T>(&self, expected: Duration, look: impl FnOnce(&C::Connection) -> T) -> Option<T> {
         let mut guard = self.main.kept.try_lock()?;
         let open = guard.take()?;
@@ -338,7 +344,8 @@ impl<'a, C: Connector> Checkout<'a, C> {
         Self { open, guard: Some(guard), call: InFlight { pool, traffic, patience, is_reusable: false } }
     }
 
-    /// Lets the next call use the connection before this one has its reply. It must close when its last clone is dropped.
+    /// Lets the next call use the connection before this one has its reply. It must close when its last clone
+    /// is dropped.
     pub fn pipeline(&mut self)
     where
         C::Connection: Clone,
@@ -441,7 +448,8 @@ mod tests {
         results
     }
 
-    // Guarantee: A node on a slow link recovers from a lost connection, even if a login and a call do not fit one timeout.
+    // Guarantee: A node on a slow link recovers from a lost connection, even if a login and a call do not fit
+    // one timeout.
     #[tokio::test(start_paused = true)]
     async fn calls_that_fit_their_limit_only_without_a_login_succeed_in_the_end() {
         for pause in [Duration::ZERO, LIMIT] {
@@ -480,7 +488,8 @@ mod tests {
         }
     }
 
-    /// Makes calls, each with its start and its duration in milliseconds. Returns the connections that have answered.
+    /// Makes calls, each with its start and its duration in milliseconds. Returns the connections that have
+    /// answered.
     async fn pipelined<const N: usize>(connections: u32, calls: [(u64, u64); N]) -> Vec<Option<u32>> {
         let pool = &Pool::with_spare(&Arc::new(Sql(Link::default(), 0.into(), connections)));
         let call = |(start, takes)| async move {

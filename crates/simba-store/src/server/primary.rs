@@ -1,8 +1,8 @@
 //! Keeps all connections of a client on one primary.
 //!
-//! After a failover the old primary may resume and serve for a while. A connection from before the failover would then grant leases
-//! that the new primary has granted to others. So connections belong to an epoch, which ends when a new connection finds another
-//! primary. Every connection of an earlier epoch is replaced.
+//! After a failover the old primary may resume and serve for a while. A connection from before the failover
+//! would then grant leases that the new primary has granted to others. So connections belong to an epoch,
+//! which ends when a new connection finds another primary. Every connection of an earlier epoch is replaced.
 
 use std::{
     sync::{Mutex, MutexGuard, PoisonError},
@@ -40,8 +40,9 @@ impl Primary {
         self.history().epoch += 1;
     }
 
-    /// Returns the epoch of a new connection to `server`, whose search began in the epoch `begun`. Returns `None` if the server was
-    /// deposed, or if another search has found another primary meanwhile: either may be the later one.
+    /// Returns the epoch of a new connection to `server`, whose search began in the epoch `begun`. Returns
+    /// `None` if the server was deposed, or if another search has found another primary meanwhile: either may
+    /// be the later one.
     pub(crate) fn found(&self, begun: u64, server: &str) -> Option<u64> {
         let mut history = self.history();
         if history.current.as_deref() == Some(server) {

@@ -1,4 +1,5 @@
-//! Chooses the leases that a keep-alive checks for manual deletions, so that its cost does not grow with their number.
+//! Chooses the leases that a keep-alive checks for manual deletions, so that its cost does not grow with
+//! their number.
 
 use std::{collections::BTreeMap, ops::Bound};
 

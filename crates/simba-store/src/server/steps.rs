@@ -4,9 +4,9 @@ use simba_backend::{Version, VersionStep};
 
 /// The version step of a call that takes several transactions.
 ///
-/// It counts only the call's own changes. If others change the session's leases between two transactions, the version that the caller then
-/// knows is not the session's, and the next keep-alive returns the list. Otherwise the caller would keep a lease that an operator has freed
-/// in between.
+/// It counts only the call's own changes. If others change the session's leases between two transactions, the
+/// version that the caller then knows is not the session's, and the next keep-alive returns the list.
+/// Otherwise the caller would keep a lease that an operator has freed in between.
 ///
 /// ```
 /// use simba_backend::Version;
@@ -26,7 +26,8 @@ pub struct Steps {
 }
 
 impl Steps {
-    /// Adds a transaction: how many leases the session gained or lost, and the version after it. The order does not matter.
+    /// Adds a transaction: how many leases the session gained or lost, and the version after it. The order
+    /// does not matter.
     pub fn add(&mut self, own: u64, after: Version) {
         // The lowest version is the one before the first transaction.
         let before = Version(after.0.saturating_sub(own));

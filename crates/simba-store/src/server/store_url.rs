@@ -1,4 +1,5 @@
-//! URLs of stores on servers: `SCHEME://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]..][/PATH][?NAME=VALUE[&..]]`.
+//! URLs of stores on servers:
+//! `SCHEME://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]..][/PATH][?NAME=VALUE[&..]]`.
 //!
 //! No error shows the URL, which may hold a password.
 
@@ -194,8 +195,8 @@ impl<'a> StoreUrl<'a> {
     /// Parses a URL, without the whitespace, quotes and invisible characters around it.
     ///
     /// # Errors
-    /// It has no `://`, a special character in a name or password is not written as `%XX`, or a character inside it may have come with a
-    /// copy.
+    /// It has no `://`, a special character in a name or password is not written as `%XX`, or a character
+    /// inside it may have come with a copy.
     pub fn read(kind: StoreKind, url: &'a str) -> Result<Self, UrlError> {
         let url = trim_url(url);
         if let Some(hidden) = hidden_in(url) {
@@ -204,7 +205,8 @@ impl<'a> StoreUrl<'a> {
         let (scheme, rest) = url.split_once("://").ok_or_else(|| kind.refuse("it has no ://"))?;
         let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, path) = place.split_once('/').unwrap_or((place, ""));
-        // A special character in a password that is not written as %XX makes a host or a parameter of the rest.
+        // A special character in a password that is not written as %XX makes a host or a parameter of the
+        // rest.
         if rest.contains('#')
             || query.contains('@')
             || path.contains('@')
@@ -285,8 +287,8 @@ impl<'a> StoreUrl<'a> {
         decode(self.path)
     }
 
-    /// Gives parameters that other programs spell in their own way the names of this store. Each pair is such a spelling, in lower case
-    /// and without `-` and `_`, and the name.
+    /// Gives parameters that other programs spell in their own way the names of this store. Each pair is such
+    /// a spelling, in lower case and without `-` and `_`, and the name.
     ///
     /// # Errors
     /// Two spellings of one parameter have different values.

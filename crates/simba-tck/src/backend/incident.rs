@@ -48,8 +48,8 @@ async fn a_forced_release_frees_and_raises_the_token(store: Shared) -> Verdict {
     Ok(())
 }
 
-// Guarantee: `simba force-release` revokes exactly the term whose token you name, and raises the token. `simba evict` terminates one
-// session.
+// Guarantee: `simba force-release` revokes exactly the term whose token you name, and raises the token.
+// `simba evict` terminates one session.
 async fn a_forced_release_hits_no_other_term(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let first = a.win("job").await?;

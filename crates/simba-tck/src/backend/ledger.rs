@@ -65,7 +65,8 @@ impl Node {
     }
 }
 
-// Guarantee: Only the current leader can claim a scheduled time or mark it as done, and a lost reply loses no run.
+// Guarantee: Only the current leader can claim a scheduled time or mark it as done, and a lost reply loses no
+// run.
 async fn an_instant_is_claimed_once(store: Shared) -> Verdict {
     let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
     ensure!(a.last("job").await?.is_none(), "nothing was claimed yet");
@@ -204,7 +205,8 @@ async fn a_claim_survives_a_restart(store: Shared) -> Verdict {
     Ok(())
 }
 
-/// A term that is taken away while it claims, and the next one: whoever comes first, an instant is claimed by one.
+/// A term that is taken away while it claims, and the next one: whoever comes first, an instant is claimed by
+/// one.
 async fn of_two_owners_that_race_one_claims(store: Shared) -> Verdict {
     let a = Arc::new(Node::lasting(&store, "a").await?);
     let b = Arc::new(Node::lasting(&store, "b").await?);

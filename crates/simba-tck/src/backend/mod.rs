@@ -32,7 +32,8 @@ pub trait Store: Send + Sync {
     /// Opens another connection to this store, like another process.
     fn handle(&self) -> Arc<dyn DynBackend>;
 
-    /// Advances the store's clock by this much, or waits. With [observed expiry](simba_backend::Expiry) it advances the clocks of all handles.
+    /// Advances the store's clock by this much, or waits. With [observed expiry](simba_backend::Expiry) it
+    /// advances the clocks of all handles.
     fn advance(&self, by: Duration);
 
     /// Sets the store's clock back. Returns whether it can.
@@ -46,13 +47,14 @@ pub trait Store: Send + Sync {
         false
     }
 
-    /// Whether only [`advance`](Self::advance) moves the store's clock, and by exactly that much. If not, the suite
-    /// leaves out cases that need an exact instant.
+    /// Whether only [`advance`](Self::advance) moves the store's clock, and by exactly that much. If not, the
+    /// suite leaves out cases that need an exact instant.
     fn exact(&self) -> bool {
         false
     }
 
-    /// Blocks all calls until the returned value is dropped, like a lock of another process; `None` if it cannot.
+    /// Blocks all calls until the returned value is dropped, like a lock of another process; `None` if it
+    /// cannot.
     fn hold(&self) -> Option<Box<dyn Send>> {
         None
     }
@@ -168,14 +170,14 @@ fn parted(make: &impl Fn() -> Box<dyn Store>, wanted: impl Fn(&str) -> bool) -> 
     cases.into_iter().filter(|case| wanted(case.name)).partition(|case| (case.concerns)(&*asked))
 }
 
-/// Runs all cases that apply to the backend, as the `main` of a test with `harness = false`. Lists the others on the
-/// error output.
+/// Runs all cases that apply to the backend, as the `main` of a test with `harness = false`. Lists the others
+/// on the error output.
 pub fn run(make: impl Fn() -> Box<dyn Store> + Clone + Send + 'static) -> ExitCode {
     run_at_once(make, None)
 }
 
-/// As [`run`], but with `at_once` cases at a time, unless the command line says another number. Use it for a store
-/// whose clock cannot be moved: its cases spend most of their time waiting.
+/// As [`run`], but with `at_once` cases at a time, unless the command line says another number. Use it for a
+/// store whose clock cannot be moved: its cases spend most of their time waiting.
 pub fn run_at_once(
     make: impl Fn() -> Box<dyn Store> + Clone + Send + 'static,
     at_once: Option<usize>,

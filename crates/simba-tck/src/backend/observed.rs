@@ -22,7 +22,8 @@ pub(crate) fn adapt(mut cases: Vec<Case>, expiry: Expiry) -> Vec<Case> {
 }
 
 impl Node {
-    /// Tries once, as a client does: with observed expiry it waits for an owner that looks dead, and tries again.
+    /// Tries once, as a client does: with observed expiry it waits for an owner that looks dead, and tries
+    /// again.
     pub(crate) async fn try_once(&self, store: &Shared, text: &str) -> Result<Outcome, String> {
         let outcome: Outcome = self.acquire(text).await?;
         let Outcome::Held(held) = &outcome else { return Ok(outcome) };

@@ -208,7 +208,8 @@ async fn who_lets_a_turn_pass_delays_the_others_once(store: Shared) -> Verdict {
     Ok(())
 }
 
-/// Returns `false` if the test itself was too slow: after three turns a backend may notice a stall, and move the last one up.
+/// Returns `false` if the test itself was too slow: after three turns a backend may notice a stall, and move
+/// the last one up.
 async fn is_passed_once(store: &Shared) -> Result<bool, String> {
     let (owner, token, sleeps, next) = queued(store).await?;
     let last = Waiter::new(store, "last").await?;
@@ -233,7 +234,8 @@ async fn is_passed_once(store: &Shared) -> Result<bool, String> {
 /// How many neighbours in a queue are paused.
 const SILENT: usize = 5;
 
-/// Releases "job" to a queue whose first turn passes. Returns the former owner, the silent sessions, and one behind them.
+/// Releases "job" to a queue whose first turn passes. Returns the former owner, the silent sessions, and one
+/// behind them.
 async fn stalled(store: &Shared) -> Result<(Node, Vec<Waiter>, Waiter), String> {
     let owner: Node = Node::lasting(store, "owner").await?;
     let token: FencingToken = owner.win("job").await?;

@@ -68,13 +68,15 @@ async fn batches_in_opposite_orders_do_not_block_each_other(store: Shared) -> Ve
     Ok(())
 }
 
-/// Long enough to acquire a lease on a busy machine, and short enough for a store whose clock cannot be moved.
+/// Long enough to acquire a lease on a busy machine, and short enough for a store whose clock cannot be
+/// moved.
 const SHORT: Duration = Duration::from_secs(1);
 
 /// A renewal that waits while the takeover is being decided must not bring the session back. A takeover that
 /// meets the renewal in the middle of its judgement may be told that the lease is held; the next one is not.
 async fn a_renewal_and_a_takeover_at_the_same_instant_have_one_outcome(store: Shared) -> Verdict {
-    // Where the case has to wait for the instant, it waits for several at once, on a machine that may be busy.
+    // Where the case has to wait for the instant, it waits for several at once, on a machine that may be
+    // busy.
     let (at_once, lease) = if store.exact() { (1, SHORT) } else { (12, SHORT * 3) };
     for wave in 0..60 / at_once {
         let pairs = (0..at_once).map(|n| format!("job-{wave}-{n}"));
@@ -100,7 +102,8 @@ async fn owner_and_rival(
 ) -> Result<(Node, Node, String), String> {
     let b = Node::lasting(&store, "b").await?;
     let mut fault = String::new();
-    // Under load the short session may expire before the race is set up. Then every third attempt doubles its lease duration.
+    // Under load the short session may expire before the race is set up. Then every third attempt doubles its
+    // lease duration.
     for attempt in 0..if store.exact() { 1 } else { 10 } {
         // With observed expiry, the name of an earlier attempt stays held for each new node.
         let job: String = format!("{job}-{attempt}");

@@ -23,7 +23,8 @@ async fn raise(store: &Shared, lease: &str, above: FencingToken) -> Result<Fenci
     store.handle().raise_token(&name(lease), above, LIMIT).await.map_err(|failure| failure.to_string())
 }
 
-// Guarantee: After a loss of data the store issues higher tokens again, and a fenced resource accepts the next owner.
+// Guarantee: After a loss of data the store issues higher tokens again, and a fenced resource accepts the
+// next owner.
 async fn the_token_of_a_free_lease_is_raised(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let first = a.win("job").await?;

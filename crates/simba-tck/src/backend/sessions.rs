@@ -46,7 +46,8 @@ async fn remaining_is_never_more_than_granted(store: Shared) -> Verdict {
     }
 }
 
-/// Renews a session after each pause. It may expire only if the machine stretches a pause to a whole lease duration.
+/// Renews a session after each pause. It may expire only if the machine stretches a pause to a whole lease
+/// duration.
 async fn survives(store: &Shared, pauses: u32, pause: Duration) -> Verdict {
     let (b, mut renewed) = (Node::lasting(store, "b").await?, now());
     let a = Node::open(store, "a").await?;
@@ -123,8 +124,10 @@ async fn a_clock_that_steps_back_revives_nothing(store: Shared) -> Verdict {
     b.renew().await
 }
 
-// Guarantee: After the server's clock steps back, a dead owner's leases are free within one lease duration. No expired session comes back.
-/// Its expiry lies far ahead then, and nobody renews it any more. Whoever asks for its lease gives it one lease time.
+// Guarantee: After the server's clock steps back, a dead owner's leases are free within one lease duration.
+// No expired session comes back.
+/// Its expiry lies far ahead then, and nobody renews it any more. Whoever asks for its lease gives it one
+/// lease time.
 async fn after_a_step_back_a_dead_owner_is_over_within_a_lease(store: Shared) -> Verdict {
     let a = Node::open(&store, "a").await?;
     let b = Node::lasting(&store, "b").await?;
@@ -254,7 +257,8 @@ async fn a_dropped_call_leaves_the_next_one_clean(store: Shared) -> Verdict {
 async fn leases_of_all_lengths(store: Shared) -> Verdict {
     for lease in [1, 10, 1_000, 60_000, 86_400_000, 31_536_000_000].map(Duration::from_millis) {
         let (node, owner) = (store.handle(), owner("a"));
-        // A store may limit its login by the lease duration, and a short one by less than a loaded server needs.
+        // A store may limit its login by the lease duration, and a short one by less than a loaded server
+        // needs.
         let mut opened = node.open(lease, &owner, LIMIT).await;
         for _ in 0..20 {
             let Err(_) = opened else { break };

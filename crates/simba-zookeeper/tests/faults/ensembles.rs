@@ -73,8 +73,8 @@ fn thorough_a_leader_that_is_killed_is_replaced_and_nothing_is_lost() {
     });
 }
 
-/// The server of a session stands still, while its kernel still accepts connections. The next keep-alive that succeeds
-/// promises something.
+/// The server of a session stands still, while its kernel still accepts connections. The next keep-alive that
+/// succeeds promises something.
 #[test]
 fn thorough_a_server_that_stands_still_costs_its_clients_no_term() {
     const LASTS: Duration = Duration::from_secs(12);

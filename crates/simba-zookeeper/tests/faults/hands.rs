@@ -76,8 +76,8 @@ fn a_lease_whose_own_node_was_deleted_is_held_and_given_back() {
     assert!(other.take("a", PLENTY).unwrap() > token);
 }
 
-/// A call for many leases takes several transactions, and a person frees `z` between them. The call must not count that
-/// as its own change.
+/// A call for many leases takes several transactions, and a person frees `z` between them. The call must not
+/// count that as its own change.
 #[test]
 fn a_forced_release_between_two_transactions_of_a_call_is_told() {
     let server = Shared::new();
@@ -150,7 +150,8 @@ fn a_lease_whose_session_has_no_node_is_taken_over() {
     assert_eq!(other.owned(PLENTY), Ok(Some(vec![grant("a", next)])));
 }
 
-/// The release expects one change from an acquire of its own session. That one fails, and an operator makes one instead.
+/// The release expects one change from an acquire of its own session. That one fails, and an operator makes
+/// one instead.
 #[test]
 fn the_release_of_a_key_does_not_take_a_forced_release_for_its_sessions_own_change() {
     let server = Shared::new();

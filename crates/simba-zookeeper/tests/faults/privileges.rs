@@ -95,7 +95,8 @@ fn refused(url: &str, advice: &str) {
     });
 }
 
-// Guarantee: With `zks://` all traffic is encrypted and the server's certificate checked. A failed handshake says what to do.
+// Guarantee: With `zks://` all traffic is encrypted and the server's certificate checked. A failed handshake
+// says what to do.
 #[test]
 fn tls_that_fails_says_what_to_do() {
     let (certificates, others) = (Certificates::new(), Certificates::new());
@@ -159,7 +160,8 @@ fn a_session_outlives_the_renewal_of_its_certificates() {
     fs::write(&identity, both).unwrap();
     server.start_again_with(&format!("ssl.keyStore.location={}", identity.display()));
     assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", token)]));
-    // The next ones are being written: until they can be read, the last ones count. The server reads another file.
+    // The next ones are being written: until they can be read, the last ones count. The server reads another
+    // file.
     fs::write(certificates.ca(), "-----BEGIN CERTIFICATE-----\nMIIB").unwrap();
     server.start_again_with(&format!("ssl.trustStore.location={}", renewed.ca().display()));
     assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", token)]));

@@ -16,9 +16,9 @@ use crate::rig::{
 
 /// Checks that a promise ends before the leader frees the lease.
 ///
-/// A client speaks with a follower. Right after the answer to a keep-alive, the follower is cut off from the others and
-/// dies, so that it reports nothing more to the leader. The keep-alive before was `quiet` ago, which is too short for
-/// the library's own ping.
+/// A client speaks with a follower. Right after the answer to a keep-alive, the follower is cut off from the
+/// others and dies, so that it reports nothing more to the leader. The keep-alive before was `quiet` ago,
+/// which is too short for the library's own ping.
 pub(crate) fn a_promise_ends_in_time(tick: u64, quiet: Duration) {
     const PROMISE: Duration = Duration::from_secs(10);
     let ways: Arc<Mutex<Vec<Proxy>>> = Arc::default();
@@ -78,16 +78,19 @@ pub(crate) fn a_promise_ends_in_time(tick: u64, quiet: Duration) {
     );
 }
 
-// Guarantee: A renewal promises no more than the leader of the ensemble knows, even if its server was partitioned.
-/// The leader asks its followers twice a tick. With a long tick it seldom does so just between the answer and the cut.
+// Guarantee: A renewal promises no more than the leader of the ensemble knows, even if its server was
+// partitioned.
+/// The leader asks its followers twice a tick. With a long tick it seldom does so just between the answer and
+/// the cut.
 #[test]
 fn f1_a_promise_has_run_out_before_the_leader_ends_the_session() {
     a_promise_ends_in_time(800, Duration::from_millis(2_600));
 }
 
-// Guarantee: A session that a server would grant less than before ends, and its leases stay reserved until the last promise has run out.
-/// A restarted server grants less. If the owner still believed its promise of an hour, somebody else would have the
-/// lease before that.
+// Guarantee: A session that a server would grant less than before ends, and its leases stay reserved until
+// the last promise has run out.
+/// A restarted server grants less. If the owner still believed its promise of an hour, somebody else would
+/// have the lease before that.
 #[test]
 fn a_session_that_would_be_granted_less_is_over() {
     let mut server = ZooKeeper::start();
@@ -103,7 +106,8 @@ fn a_session_that_would_be_granted_less_is_over() {
     assert_eq!(kept, Some(KeepAlive::Expired));
 }
 
-/// A restarted server grants less, but does not answer on new connections at first. So the session ends when it does.
+/// A restarted server grants less, but does not answer on new connections at first. So the session ends when
+/// it does.
 #[test]
 fn a_server_that_does_not_say_what_it_grants_is_asked_again() {
     let mut server = ZooKeeper::start();

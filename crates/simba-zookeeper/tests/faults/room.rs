@@ -1,5 +1,5 @@
-//! When a session ends, the servers write the names of all its leases in one transaction. More than two megabytes would
-//! stop every server.
+//! When a session ends, the servers write the names of all its leases in one transaction. More than two
+//! megabytes would stop every server.
 
 use std::time::Duration;
 
@@ -24,7 +24,8 @@ fn long(n: usize) -> LeaseName {
 
 fn take(node: &Node, numbers: std::ops::Range<usize>) -> Result<Vec<Outcome>, Failure> {
     let names: Vec<_> = numbers.map(long).collect();
-    // The client gives up a connection that is silent for four seconds, and a busy server takes longer for so many names.
+    // The client gives up a connection that is silent for four seconds, and a busy server takes longer for so
+    // many names.
     let acquire = |_| match wait(node.store.acquire(node.session, &names, LIMIT)) {
         Err(failure) if failure.kind == FailureKind::Unreachable => Err(failure),
         answer => Ok(answer),
@@ -39,7 +40,8 @@ fn won(outcomes: &[Outcome]) -> usize {
     outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Won { .. })).count()
 }
 
-// Guarantee: A node never owns more names than the servers can delete when its session ends. It takes what fits.
+// Guarantee: A node never owns more names than the servers can delete when its session ends. It takes what
+// fits.
 #[test]
 fn nobody_owns_more_than_the_servers_can_end() {
     let mut server = ZooKeeper::start();

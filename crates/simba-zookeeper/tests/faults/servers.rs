@@ -110,7 +110,8 @@ fn a_server_that_was_emptied_ends_the_sessions_and_serves_new_ones() {
     assert!(next.take("a", PLENTY).unwrap() > 0);
 }
 
-/// A frozen process answers nothing, and its kernel takes every connection and every byte: the hardest kind of silence.
+/// A frozen process answers nothing, and its kernel takes every connection and every byte: the hardest kind
+/// of silence.
 #[test]
 fn no_call_to_a_frozen_server_outlives_its_limit() {
     let server = ZooKeeper::start();
@@ -251,7 +252,8 @@ fn people_may_ask_from_one_runtime_after_another() {
     }
 }
 
-/// What is between the keep-alives is done by the leader, though it changes nothing: on that the promise rests.
+/// What is between the keep-alives is done by the leader, though it changes nothing: on that the promise
+/// rests.
 #[test]
 fn a_beat_is_a_transaction() {
     let server = ZooKeeper::start();
@@ -332,7 +334,8 @@ fn nobody_is_told_a_shorter_time_than_a_lease_is_held() {
     assert!(held.remaining >= Some(least), "{held:?}, and at least {least:?} are left");
 }
 
-/// Makes a call while the proxy passes one direction at a time, and counts the rounds in which the client gets a reply.
+/// Makes a call while the proxy passes one direction at a time, and counts the rounds in which the client
+/// gets a reply.
 fn round_trips(proxy: &Proxy, call: &(dyn Fn() + Sync)) -> usize {
     proxy.hold(Direction::ToServer);
     proxy.hold(Direction::ToClient);

@@ -1,7 +1,7 @@
 //! The addresses that leaders advertise: a record beside the lease, written under the token of the term.
 //!
-//! A reader takes an address only if the record has the token of the lease. So it never gets that of an earlier or a later term, and
-//! nobody has to clear one.
+//! A reader takes an address only if the record has the token of the lease. So it never gets that of an
+//! earlier or a later term, and nobody has to clear one.
 
 use simba_backend::{FencingToken, LeaseName, LeaseRecord, Record, RecordKind};
 use std::{collections::BTreeMap, sync::Arc};
@@ -14,7 +14,8 @@ const KIND: RecordKind = RecordKind::new("address");
 /// The longest address, in bytes.
 const LONGEST: usize = 512;
 
-/// Checks an address, which ends up in HTTP headers, shells and terminals. The error does not quote it: it may contain a password.
+/// Checks an address, which ends up in HTTP headers, shells and terminals. The error does not quote it: it
+/// may contain a password.
 pub(super) fn parse(text: &str) -> Result<Arc<str>, Error> {
     let why = match text.char_indices().find(|(_, c)| !c.is_ascii_graphic()) {
         Some((at, found)) => format!("it has {found:?} at position {at}"),
@@ -37,8 +38,9 @@ pub(crate) fn or_none<T: Default>(read: Result<T, Error>) -> Result<T, Error> {
 }
 
 impl Inspector {
-    /// Returns the address that the owner of a lease [advertises](crate::Builder::advertise) for the term with the token in `lease`.
-    /// `None` if the lease is free, or that term has published none, or a later term has replaced it.
+    /// Returns the address that the owner of a lease [advertises](crate::Builder::advertise) for the term
+    /// with the token in `lease`. `None` if the lease is free, or that term has published none, or a later
+    /// term has replaced it.
     ///
     /// # Errors
     /// As for [`page`](Self::page).

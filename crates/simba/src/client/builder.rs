@@ -86,8 +86,8 @@ impl Simba {
     /// Like [`builder`](Self::builder), for the store at a URL; see [`connect`](Self::connect).
     ///
     /// # Errors
-    /// [`Error::Url`]. [`Error::Store`] if the store is known to be unusable without connecting, such as a SQLite file in a directory that
-    /// does not exist.
+    /// [`Error::Url`]. [`Error::Store`] if the store is known to be unusable without connecting, such as a
+    /// SQLite file in a directory that does not exist.
     pub fn builder_from_url(url: &str) -> Result<Builder, Error> {
         Self::builder_with(url, &StoreOptions::default())
     }
@@ -110,7 +110,8 @@ impl Simba {
         Ok(Builder { location: Some(Location::new(url, options.namespace.as_ref())), ..builder })
     }
 
-    /// Starts a client with default settings on the store at a URL. Each kind of store is a feature of this crate:
+    /// Starts a client with default settings on the store at a URL. Each kind of store is a feature of this
+    /// crate:
     ///
     /// | URL | feature | store |
     /// |---|---|---|
@@ -152,19 +153,20 @@ impl Simba {
 impl Builder {
     /// Sets this node's label, which operators see. The default is the hostname.
     ///
-    /// A [group](crate::group) recognises a returning member by this label. If several processes of a host are members, give
-    /// each its own label.
+    /// A [group](crate::group) recognises a returning member by this label. If several processes of a host
+    /// are members, give each its own label.
     pub fn node(mut self, label: impl Into<String>) -> Self {
         self.node = Some(label.into());
         self
     }
 
-    /// Sets the address at which other nodes reach this one, such as `http://10.0.0.7:8080`. They read it from
-    /// [`Election::leader`](crate::Election::leader) or [`Inspector::address`](crate::Inspector::address). Anyone who can read the store
-    /// sees it, so do not put a password in it.
+    /// Sets the address at which other nodes reach this one, such as `http://10.0.0.7:8080`. They read it
+    /// from [`Election::leader`](crate::Election::leader) or
+    /// [`Inspector::address`](crate::Inspector::address). Anyone who can read the store sees it, so do not
+    /// put a password in it.
     ///
-    /// The client publishes it at the start of each term of an election, schedule or partition, but not of a lock. The work does not wait
-    /// for that. [`Event::NotAdvertised`] reports a failure.
+    /// The client publishes it at the start of each term of an election, schedule or partition, but not of a
+    /// lock. The work does not wait for that. [`Event::NotAdvertised`] reports a failure.
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.address = Some(address.into());
         self
@@ -176,15 +178,16 @@ impl Builder {
         self
     }
 
-    /// Calls a callback for each event, on a dedicated thread. A slow callback delays only itself. If it falls far behind, events are
-    /// dropped and it gets an [`Event::Lagged`].
+    /// Calls a callback for each event, on a dedicated thread. A slow callback delays only itself. If it
+    /// falls far behind, events are dropped and it gets an [`Event::Lagged`].
     pub fn on_event(mut self, function: impl FnMut(&Event) + Send + 'static) -> Self {
         self.hooks.push(Box::new(function));
         self
     }
 
-    /// Runs the callbacks and the async work of this client on this executor: those of [listeners](crate::Listener), elections,
-    /// schedules and groups. By default they run on the tokio runtime from which you start them.
+    /// Runs the callbacks and the async work of this client on this executor: those of
+    /// [listeners](crate::Listener), elections, schedules and groups. By default they run on the tokio
+    /// runtime from which you start them.
     ///
     /// | executor | a callback that blocks its thread |
     /// |---|---|
@@ -220,31 +223,35 @@ impl Builder {
         self
     }
 
-    /// Pins the client to the store with this identity, which [`Simba::store`] returns and `simba status` prints. On any other store, the
-    /// client opens no session, creates no store, and reports why with [`Event::OpenFailed`].
+    /// Pins the client to the store with this identity, which [`Simba::store`] returns and `simba status`
+    /// prints. On any other store, the client opens no session, creates no store, and reports why with
+    /// [`Event::OpenFailed`].
     ///
-    /// By default the client uses any store, and reports a new one with [`Event::StoreCreated`] and a changed identity with
-    /// [`Event::StoreChanged`].
+    /// By default the client uses any store, and reports a new one with [`Event::StoreCreated`] and a changed
+    /// identity with [`Event::StoreChanged`].
     pub const fn store_id(mut self, id: StoreId) -> Self {
         self.store_id = Some(id);
         self
     }
 
-    /// Whether `simba drain` and `simba step-down` reach this client, if root or the user of this process calls them on this host. The
-    /// default is `false`, unless the environment variable `SIMBA_DRAINABLE` is `true`.
+    /// Whether `simba drain` and `simba step-down` reach this client, if root or the user of this process
+    /// calls them on this host. The default is `false`, unless the environment variable `SIMBA_DRAINABLE` is
+    /// `true`.
     ///
-    /// During a drain, the client hands over all its elections, schedules and groups, and acquires no lease until the drain is over. Runs
-    /// of schedules and held locks may finish first, as long as the caller of `simba drain` waits. A lock that you acquire meanwhile waits
-    /// too, unless this client still holds another one. [`Event::Drained`] reports a drain.
+    /// During a drain, the client hands over all its elections, schedules and groups, and acquires no lease
+    /// until the drain is over. Runs of schedules and held locks may finish first, as long as the caller of
+    /// `simba drain` waits. A lock that you acquire meanwhile waits too, unless this client still holds
+    /// another one. [`Event::Drained`] reports a drain.
     ///
-    /// The client gets one more thread, and a socket in a directory that only this user can access; see [`control`](crate::control). It has
-    /// no effect outside Unix.
+    /// The client gets one more thread, and a socket in a directory that only this user can access; see
+    /// [`control`](crate::control). It has no effect outside Unix.
     pub const fn drainable(mut self, drainable: bool) -> Self {
         self.drainable = Some(drainable);
         self
     }
 
-    /// Seeds the random jitter of waits, so that test runs are reproducible. By default the operating system provides the seed.
+    /// Seeds the random jitter of waits, so that test runs are reproducible. By default the operating system
+    /// provides the seed.
     pub const fn seed(mut self, seed: u64) -> Self {
         self.seed = Some(seed);
         self
@@ -256,10 +263,11 @@ impl Builder {
         self
     }
 
-    /// Runs the client on the caller's runtime instead of a dedicated thread. For tests with paused time, together with
-    /// [`RuntimeClock`](crate::clock::RuntimeClock).
+    /// Runs the client on the caller's runtime instead of a dedicated thread. For tests with paused time,
+    /// together with [`RuntimeClock`](crate::clock::RuntimeClock).
     ///
-    /// Do not use it in production: code that blocks the runtime would delay keep-alives. The runtime's timers must be enabled.
+    /// Do not use it in production: code that blocks the runtime would delay keep-alives. The runtime's
+    /// timers must be enabled.
     pub const fn ambient_runtime(mut self) -> Self {
         self.ambient = true;
         self
@@ -270,7 +278,8 @@ impl Builder {
     /// # Errors
     /// [`Error::Name`] if the node's label is invalid, [`Error::Address`] if its address is.
     /// [`Error::System`] if the system refuses a thread or a random seed.
-    /// [`Error::NoRuntime`] if [`ambient_runtime`](Self::ambient_runtime) is set and the caller has no runtime.
+    /// [`Error::NoRuntime`] if [`ambient_runtime`](Self::ambient_runtime) is set and the caller has no
+    /// runtime.
     pub fn build(self) -> Result<Simba, Error> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
         let node = match self.node {
@@ -318,7 +327,8 @@ impl Builder {
     }
 }
 
-/// Build metadata in a node's version, by which operators tell it from an older build of the same number that ignores pauses.
+/// Build metadata in a node's version, by which operators tell it from an older build of the same number that
+/// ignores pauses.
 pub(crate) const READS_PAUSES: &str = "+records";
 
 /// This process, as the store and other nodes see it.

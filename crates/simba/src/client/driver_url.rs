@@ -1,6 +1,7 @@
 //! URLs that name a Python driver, as SQLAlchemy writes them: `postgresql+asyncpg://app@db/app?ssl=require`.
 //!
-//! A connection is never less protected than that of the driver. A parameter that is not known here stays, so that the store refuses it.
+//! A connection is never less protected than that of the driver. A parameter that is not known here stays, so
+//! that the store refuses it.
 
 use crate::error::Error;
 

@@ -14,15 +14,16 @@ use crate::{
 
 /// A client: one session on the store, and all elections, locks, schedules and groups of this node.
 ///
-/// Clones are handles to the same client. Elections, locks and running work hold a handle too. So a function may start work,
-/// drop everything and return.
+/// Clones are handles to the same client. Elections, locks and running work hold a handle too. So a function
+/// may start work, drop everything and return.
 ///
-/// When the last handle is dropped, the client closes in the background, without blocking. [`close`](Self::close) closes it even if other
-/// handles exist, and reports when it is done.
+/// When the last handle is dropped, the client closes in the background, without blocking.
+/// [`close`](Self::close) closes it even if other handles exist, and reports when it is done.
 ///
 /// # After a fork
-/// A child process must not use the client of its parent. Its calls return [`Error::Forked`] and do not affect the parent's session. Its
-/// copies of terms are not updated after the fork and stay valid until the deadline they had then, so only the parent may rely on them.
+/// A child process must not use the client of its parent. Its calls return [`Error::Forked`] and do not
+/// affect the parent's session. Its copies of terms are not updated after the fork and stay valid until the
+/// deadline they had then, so only the parent may rely on them.
 #[derive(Clone)]
 pub struct Simba(Arc<OpenClient>);
 
@@ -41,8 +42,8 @@ impl Drop for OpenClient {
 
 /// The state of a client at one point in time.
 ///
-/// With the feature `serde` it can be serialized as JSON and deserialized. Its instants become offsets from `at`, and `at` is zero in a
-/// deserialized snapshot: the clock of another process has no meaning here.
+/// With the feature `serde` it can be serialized as JSON and deserialized. Its instants become offsets from
+/// `at`, and `at` is zero in a deserialized snapshot: the clock of another process has no meaning here.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Snapshot {
@@ -93,8 +94,8 @@ impl Simba {
     /// Waits at most `limit` for a session with the store.
     ///
     /// # Errors
-    /// [`Error::NotReady`] with the last failure, [`Error::Closed`], [`Error::Forked`]. After an error the client still tries
-    /// to connect.
+    /// [`Error::NotReady`] with the last failure, [`Error::Closed`], [`Error::Forked`]. After an error the
+    /// client still tries to connect.
     ///
     /// # Cancel safety
     /// You may drop the future at any time.
@@ -115,11 +116,11 @@ impl Simba {
         Err(Error::NotReady { waited: limit, last })
     }
 
-    /// Returns once the engine has responded. The engine is the thread that renews the leases and starts all work. This does not contact
-    /// the store.
+    /// Returns once the engine has responded. The engine is the thread that renews the leases and starts all
+    /// work. This does not contact the store.
     ///
-    /// Use it in a liveness probe or a watchdog. While the engine hangs this never returns, so call it with a timeout, such as
-    /// `tokio::time::timeout`.
+    /// Use it in a liveness probe or a watchdog. While the engine hangs this never returns, so call it with a
+    /// timeout, such as `tokio::time::timeout`.
     ///
     /// # Errors
     /// [`Error::Closed`], [`Error::Forked`].
@@ -133,23 +134,25 @@ impl Simba {
         shared.check()
     }
 
-    /// Hands over all elections, schedules and groups, but keeps the session. A service calls this first, then lets its requests finish,
-    /// and then calls [`close`](Self::close).
+    /// Hands over all elections, schedules and groups, but keeps the session. A service calls this first,
+    /// then lets its requests finish, and then calls [`close`](Self::close).
     ///
-    /// The elections stop as in a close. Held locks stay valid, and you can acquire more. So do the terms of elections whose work
-    /// [ends by itself](crate::ElectionBuilder::ends_by_itself). Starting any other election, a schedule or a group fails with
-    /// [`Error::ShuttingDown`] from now on.
+    /// The elections stop as in a close. Held locks stay valid, and you can acquire more. So do the terms of
+    /// elections whose work [ends by itself](crate::ElectionBuilder::ends_by_itself). Starting any other
+    /// election, a schedule or a group fails with [`Error::ShuttingDown`] from now on.
     ///
-    /// The handover starts with the call, whether or not you await the result. The result resolves when its leases are released.
+    /// The handover starts with the call, whether or not you await the result. The result resolves when its
+    /// leases are released.
     pub fn begin_shutdown(&self) -> Completion {
         Completion::new(self.shared().begin_shutdown(), self.shared().id)
     }
 
-    /// Closes the client: stops every election in the handover order and closes the session, which frees all its leases at
-    /// once.
+    /// Closes the client: stops every election in the handover order and closes the session, which frees all
+    /// its leases at once.
     ///
-    /// The close starts with the call, whether or not you await the result. The result resolves after the last callback, when the store has
-    /// replied or its timeout has passed. You may call it again, even after it has completed.
+    /// The close starts with the call, whether or not you await the result. The result resolves after the
+    /// last callback, when the store has replied or its timeout has passed. You may call it again, even after
+    /// it has completed.
     pub fn close(&self) -> Completion {
         self.shared().close();
         self.closed()
@@ -166,7 +169,8 @@ impl Simba {
         self.shared().session.borrow().status
     }
 
-    /// Returns the state of this client at one point in time, without contacting the store. Its cost grows with the number of elections.
+    /// Returns the state of this client at one point in time, without contacting the store. Its cost grows
+    /// with the number of elections.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         let shared = self.shared();
@@ -177,27 +181,29 @@ impl Simba {
         Snapshot { node: shared.node.clone(), at, session: view.session, elections: view.elections }
     }
 
-    /// Returns the state of the session. Unlike a [`snapshot`](Self::snapshot), its cost does not grow with the number of elections.
+    /// Returns the state of the session. Unlike a [`snapshot`](Self::snapshot), its cost does not grow with
+    /// the number of elections.
     #[must_use]
     pub fn session(&self) -> SessionView {
         lock(&self.shared().engine).session()
     }
 
-    /// Returns the identity of this client's store, as reported before the last session was opened. `None` before the first one, and if the
-    /// store did not answer.
+    /// Returns the identity of this client's store, as reported before the last session was opened. `None`
+    /// before the first one, and if the store did not answer.
     #[must_use]
     pub fn store(&self) -> Option<Identity> {
         self.shared().store.found()
     }
 
-    /// Returns the metrics of this client in the Prometheus text format: serve it as `text/plain; version=0.0.4`. `docs/guides/monitoring.md`
-    /// lists them.
+    /// Returns the metrics of this client in the Prometheus text format: serve it as
+    /// `text/plain; version=0.0.4`. `docs/guides/monitoring.md` lists them.
     ///
-    /// The text is computed with this call, from the same deadline as [`Term::is_valid`](crate::Term::is_valid). So the gauge of a leader
-    /// is never 1 after the deadline, even right after a process pause.
+    /// The text is computed with this call, from the same deadline as
+    /// [`Term::is_valid`](crate::Term::is_valid). So the gauge of a leader is never 1 after the deadline,
+    /// even right after a process pause.
     ///
-    /// An election, schedule or group has its own time series for as long as it is started. Locks are counted together, so that single-use
-    /// names do not increase cardinality.
+    /// An election, schedule or group has its own time series for as long as it is started. Locks are counted
+    /// together, so that single-use names do not increase cardinality.
     ///
     /// ```
     /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
@@ -214,16 +220,16 @@ impl Simba {
     /// ```
     ///
     /// # The `metrics` crate
-    /// With the feature `metrics`, each client also reports these metrics to the global recorder, once a second. Such gauges can be stale:
-    /// after a process pause, a leader's is still 1 until the next second. Several clients of a process overwrite each other's gauges. This
-    /// method has neither problem.
+    /// With the feature `metrics`, each client also reports these metrics to the global recorder, once a
+    /// second. Such gauges can be stale: after a process pause, a leader's is still 1 until the next second.
+    /// Several clients of a process overwrite each other's gauges. This method has neither problem.
     #[must_use]
     pub fn metrics(&self) -> String {
         metrics::text(self.shared())
     }
 
-    /// Returns the last 100 terms of this client that have ended, most recent first: why each ended, and what happened before if it was
-    /// lost. Locks are among them only if they were lost.
+    /// Returns the last 100 terms of this client that have ended, most recent first: why each ended, and what
+    /// happened before if it was lost. Locks are among them only if they were lost.
     #[must_use]
     pub fn ended_terms(&self) -> Vec<EndedTerm> {
         self.shared().ended.all()
@@ -253,8 +259,8 @@ impl Simba {
         &self.shared().timing
     }
 
-    /// Returns the current instant of this client's clock, to compare with [`Term::deadline`](crate::Term::deadline) and the
-    /// instants of a [`Snapshot`].
+    /// Returns the current instant of this client's clock, to compare with
+    /// [`Term::deadline`](crate::Term::deadline) and the instants of a [`Snapshot`].
     #[must_use]
     pub fn now(&self) -> Instant {
         self.shared().clock.now()

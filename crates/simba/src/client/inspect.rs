@@ -28,7 +28,8 @@ use crate::{
 const PAGE: u32 = 1_000;
 /// Redis and ZooKeeper read all held keyed locks for each page.
 const KEYED_PAGE: u32 = 10_000;
-/// The number of names that a store forgets at once. Redis serves nobody else for these one or two milliseconds.
+/// The number of names that a store forgets at once. Redis serves nobody else for these one or two
+/// milliseconds.
 const FORGET_PAGE: u32 = 100;
 
 /// The highest token above which a family can be raised: half of the range.
@@ -37,7 +38,8 @@ const HIGHEST_RAISE: u64 = 1 << 62;
 /// A comparison of the hosts needs a login on each.
 const COMPARISON_LASTS: Duration = Duration::from_secs(5);
 
-/// Lists the leases of a store: who holds them, with which token, and for how long. During an incident it can also force-release them.
+/// Lists the leases of a store: who holds them, with which token, and for how long. During an incident it can
+/// also force-release them.
 #[derive(Clone)]
 pub struct Inspector {
     access: Access,
@@ -56,8 +58,8 @@ enum Access {
     Store(Arc<dyn DynBackend>, Arc<Mutex<Option<OwnRuntime>>>),
 }
 
-/// A runtime on a thread of its own, for callers that have none: the driver of a server needs timers and sockets. It is made
-/// once, because a connection belongs to the runtime that opened it.
+/// A runtime on a thread of its own, for callers that have none: the driver of a server needs timers and
+/// sockets. It is made once, because a connection belongs to the runtime that opened it.
 struct OwnRuntime {
     runtime: Handle,
     pid: u32,
@@ -83,14 +85,15 @@ impl OwnRuntime {
 }
 
 impl Simba {
-    /// Returns an inspector of the store's leases, whoever holds them. It uses this client's connections, and its
-    /// [`store_id`](crate::Builder::store_id).
+    /// Returns an inspector of the store's leases, whoever holds them. It uses this client's connections, and
+    /// its [`store_id`](crate::Builder::store_id).
     #[must_use]
     pub fn inspect(&self) -> Inspector {
         Inspector { wanted: self.shared().store.wanted, ..self.inspect_unchecked() }
     }
 
-    /// For frequent reads on which the client acts only through its session, which it opens on no other store.
+    /// For frequent reads on which the client acts only through its session, which it opens on no other
+    /// store.
     pub(crate) fn inspect_unchecked(&self) -> Inspector {
         Inspector {
             access: Access::Client(self.clone()),
@@ -104,8 +107,8 @@ impl Simba {
 impl Inspector {
     /// Returns an inspector without a client. It opens no session.
     ///
-    /// Its calls run on the caller's tokio runtime, which must have its time and I/O drivers enabled. Without a runtime they run on a
-    /// thread of the inspector.
+    /// Its calls run on the caller's tokio runtime, which must have its time and I/O drivers enabled. Without
+    /// a runtime they run on a thread of the inspector.
     #[must_use]
     pub fn new(store: Arc<dyn DynBackend>) -> Self {
         Self {
@@ -124,23 +127,26 @@ impl Inspector {
         Ok(Self::new(store::open(url)?).compare_hosts(url.contains(',')))
     }
 
-    /// Sets the timeout of each call to the store. The default is 5 seconds, or the renew interval of the client.
+    /// Sets the timeout of each call to the store. The default is 5 seconds, or the renew interval of the
+    /// client.
     #[must_use]
     pub const fn limit(mut self, limit: Duration) -> Self {
         self.limit = limit;
         self
     }
 
-    /// Pins the inspector to the store with this identity; see [`Builder::store_id`](crate::Builder::store_id). The store may be replaced
-    /// at any time, so each listing and each change then costs one more call.
+    /// Pins the inspector to the store with this identity; see
+    /// [`Builder::store_id`](crate::Builder::store_id). The store may be replaced at any time, so each
+    /// listing and each change then costs one more call.
     #[must_use]
     pub const fn store_id(mut self, id: StoreId) -> Self {
         self.wanted = Some(id);
         self
     }
 
-    /// Whether calls fail while two hosts of the store's URL accept writes. The inspector then connects to all of them, at most every
-    /// five seconds. The default is `false`, except for [`from_url`](Self::from_url) with several hosts.
+    /// Whether calls fail while two hosts of the store's URL accept writes. The inspector then connects to
+    /// all of them, at most every five seconds. The default is `false`, except for
+    /// [`from_url`](Self::from_url) with several hosts.
     #[must_use]
     pub fn compare_hosts(mut self, compares: bool) -> Self {
         self.compared = compares.then(Arc::default);
@@ -158,8 +164,9 @@ impl Inspector {
         self.identify(None).await
     }
 
-    /// Creates the store if its file or tables are missing, and gives it an identity if it has none. Clients do both automatically if they
-    /// have the privileges. With a [`store_id`](Self::store_id) it creates nothing, and refuses every other store.
+    /// Creates the store if its file or tables are missing, and gives it an identity if it has none. Clients
+    /// do both automatically if they have the privileges. With a [`store_id`](Self::store_id) it creates
+    /// nothing, and refuses every other store.
     ///
     /// # Errors
     /// As for [`identity`](Self::identity).
@@ -187,8 +194,8 @@ impl Inspector {
         self.check_listing(page).await
     }
 
-    /// Returns every lease whose name begins with `prefix`, or all leases if it is empty. The store is read page by page, so
-    /// changes in between may be missed.
+    /// Returns every lease whose name begins with `prefix`, or all leases if it is empty. The store is read
+    /// page by page, so changes in between may be missed.
     ///
     /// # Errors
     /// As for [`page`](Self::page).
@@ -199,7 +206,8 @@ impl Inspector {
         Ok(self.listing(prefix).await?.leases)
     }
 
-    /// Like [`leases`](Self::leases), with the last owners of [expiring](Listing::expiring) leases. Only Kubernetes and buckets have any.
+    /// Like [`leases`](Self::leases), with the last owners of [expiring](Listing::expiring) leases. Only
+    /// Kubernetes and buckets have any.
     ///
     /// # Errors
     /// As for [`page`](Self::page).
@@ -210,7 +218,8 @@ impl Inspector {
         self.list(prefix, false).await
     }
 
-    /// A caller that waits for expiring leases must [confirm](LeaseQuery::confirms) their expiry, because nobody else may.
+    /// A caller that waits for expiring leases must [confirm](LeaseQuery::confirms) their expiry, because
+    /// nobody else may.
     pub(crate) async fn list(&self, prefix: &str, confirms: bool) -> Result<Listing, Error> {
         let mut all = Listing::default();
         loop {
@@ -262,7 +271,8 @@ impl Inspector {
             .find(|record| record.name == name))
     }
 
-    /// Returns one lease, or `None` if nobody has ever held it. A free [keyed lock](crate::keyed::name) is `None` too.
+    /// Returns one lease, or `None` if nobody has ever held it. A free [keyed lock](crate::keyed::name) is
+    /// `None` too.
     ///
     /// # Errors
     /// [`Error::Name`], and those of [`page`](Self::page).
@@ -276,8 +286,9 @@ impl Inspector {
         Ok(page.leases.into_iter().next().filter(|record| record.name == name && exists(record)))
     }
 
-    /// Describes the open transactions of former owners that prevent anyone from acquiring `lease`, and what to do about them. Without a
-    /// lease, describes those that keep a later owner from writing a fenced row. Only PostgreSQL, MariaDB and MySQL have any.
+    /// Describes the open transactions of former owners that prevent anyone from acquiring `lease`, and what
+    /// to do about them. Without a lease, describes those that keep a later owner from writing a fenced row.
+    /// Only PostgreSQL, MariaDB and MySQL have any.
     ///
     /// # Errors
     /// As for [`who`](Self::who).
@@ -295,8 +306,8 @@ impl Inspector {
     /// Force-releases the lease `name`, whoever owns it, if its token is still `token`; see
     /// [`Backend::force_release`](simba_backend::Backend::force_release).
     ///
-    /// The old owner detects the loss at its next keep-alive. Until then two nodes may act as the owner, and only the fencing token
-    /// protects the resource.
+    /// The old owner detects the loss at its next keep-alive. Until then two nodes may act as the owner, and
+    /// only the fencing token protects the resource.
     ///
     /// # Errors
     /// [`Error::Name`], and those of [`page`](Self::page).
@@ -308,16 +319,20 @@ impl Inspector {
         self.checked_call(async move |store, limit| store.force_release(&name, token, limit).await).await
     }
 
-    /// Raises the token of the lease `name`, so that each later term gets one above `above`. Returns the token after that.
+    /// Raises the token of the lease `name`, so that each later term gets one above `above`. Returns the
+    /// token after that.
     ///
-    /// Use it after the store has lost data, if a resource rejects the writes of new owners: `above` is the highest token that the resource
-    /// has accepted. Clients do the same automatically, based on the tokens that they have seen. The current owner learns of it at its next
-    /// keep-alive, ends its term, and reacquires the lease under the new token.
+    /// Use it after the store has lost data, if a resource rejects the writes of new owners: `above` is the
+    /// highest token that the resource has accepted. Clients do the same automatically, based on the tokens
+    /// that they have seen. The current owner learns of it at its next keep-alive, ends its term, and
+    /// reacquires the lease under the new token.
     ///
-    /// With the name of a [keyed lock](crate::keyed::name) it raises the counter of the whole family. Held keys keep their tokens.
+    /// With the name of a [keyed lock](crate::keyed::name) it raises the counter of the whole family. Held
+    /// keys keep their tokens.
     ///
     /// # Errors
-    /// [`Error::Name`], and those of [`page`](Self::page). [`Error::Store`] if there is no token above `above`.
+    /// [`Error::Name`], and those of [`page`](Self::page). [`Error::Store`] if there is no token above
+    /// `above`.
     ///
     /// # Cancel safety
     /// As for [`force_release`](Self::force_release).
@@ -326,14 +341,15 @@ impl Inspector {
         self.checked_call(async move |store, limit| store.raise_token(&name, above, limit).await).await
     }
 
-    /// Deletes the last tokens of names that are used once, such as `order.4711`. Otherwise they would stay in the store forever. It
-    /// selects the names that begin with `prefix`, that nobody has acquired for `unused_for`, and that are free.
+    /// Deletes the last tokens of names that are used once, such as `order.4711`. Otherwise they would stay
+    /// in the store forever. It selects the names that begin with `prefix`, that nobody has acquired for
+    /// `unused_for`, and that are free.
     ///
-    /// Only Redis can do it, if every client has `tokens=clock` in its URL. Then each later token of these names is still higher. A name
-    /// with a queue or with a run of a schedule stays.
+    /// Only Redis can do it, if every client has `tokens=clock` in its URL. Then each later token of these
+    /// names is still higher. A name with a queue or with a run of a schedule stays.
     ///
-    /// It checks all these names first, and changes nothing if it finds a client with `tokens=counter`. The store reads them page by page,
-    /// so other clients are barely affected.
+    /// It checks all these names first, and changes nothing if it finds a client with `tokens=counter`. The
+    /// store reads them page by page, so other clients are barely affected.
     ///
     /// ```
     /// use simba::{Inspector, blocking::wait};
@@ -351,8 +367,9 @@ impl Inspector {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Store`] with advice, if the store cannot forget names, or if `unused_for` is below a day. A step of the server's clock
-    /// could set back the tokens of more recently used names. The other errors of [`page`](Self::page).
+    /// [`Error::Store`] with advice, if the store cannot forget names, or if `unused_for` is below a day. A
+    /// step of the server's clock could set back the tokens of more recently used names. The other errors of
+    /// [`page`](Self::page).
     ///
     /// # Cancel safety
     /// If you drop the future, some names may be gone. You can safely repeat the call.
@@ -459,7 +476,8 @@ impl Inspector {
         Ok(())
     }
 
-    /// Calls a client's store on the client's own thread, because a connection belongs to the runtime that opened it.
+    /// Calls a client's store on the client's own thread, because a connection belongs to the runtime that
+    /// opened it.
     pub(super) async fn call<T: Send + 'static, F>(
         &self,
         call: impl FnOnce(Arc<dyn DynBackend>, Duration) -> F + Send + 'static,

@@ -1,7 +1,9 @@
-//! The log: writes the client's events to `tracing`, and calls the hooks of [`Builder::on_event`](crate::Builder::on_event).
+//! The log: writes the client's events to `tracing`, and calls the hooks of
+//! [`Builder::on_event`](crate::Builder::on_event).
 //!
-//! A subscriber or a hook may block, for example on a full pipe. So none runs on the engine's thread, and each reads its own
-//! stream of events, on a thread of its own where the engine has one. It delays and loses only its own events.
+//! A subscriber or a hook may block, for example on a full pipe. So none runs on the engine's thread, and
+//! each reads its own stream of events, on a thread of its own where the engine has one. It delays and loses
+//! only its own events.
 
 use simba_backend::FailureKind;
 use simba_core::{SessionEnd, Timing};
@@ -44,8 +46,9 @@ impl Observer {
         std::iter::once(None).chain(hooks.into_iter().map(Some)).map(observer).collect()
     }
 
-    /// Runs until the client has closed, on a thread of its own. With thousands of events a second, the engine would spend much of its time
-    /// waking this thread for each. So the thread rests before it waits, and then finds many.
+    /// Runs until the client has closed, on a thread of its own. With thousands of events a second, the
+    /// engine would spend much of its time waking this thread for each. So the thread rests before it waits,
+    /// and then finds many.
     pub(crate) fn run_alone(self) {
         block_on(self.run(|| thread::sleep(REST)));
     }

@@ -52,10 +52,11 @@ impl Inspector {
         Ok(self.check_listing(page).await??)
     }
 
-    /// Changes a record atomically, and returns it. `change` gets the current record and returns the new text, or `None` to leave it. It
-    /// is called again if another writer came first.
+    /// Changes a record atomically, and returns it. `change` gets the current record and returns the new
+    /// text, or `None` to leave it. It is called again if another writer came first.
     ///
-    /// `writer` is the token of your term, or `None` for an operator. After a write under a token, writes under lower tokens fail.
+    /// `writer` is the token of your term, or `None` for an operator. After a write under a token, writes
+    /// under lower tokens fail.
     ///
     /// ```
     /// use simba::{Inspector, LeaseName, backend::RecordKind, blocking::wait};
@@ -68,7 +69,8 @@ impl Inspector {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Record`], and those of [`record`](Self::record). After an [`Error::Store`] the record may have changed.
+    /// [`Error::Record`], and those of [`record`](Self::record). After an [`Error::Store`] the record may
+    /// have changed.
     ///
     /// # Cancel safety
     /// If you drop the future, the record may have changed.

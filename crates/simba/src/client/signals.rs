@@ -7,22 +7,26 @@ use tokio_util::sync::CancellationToken;
 use super::handle::Simba;
 use crate::{driver::Shared, error::Error, platform, runtime, wait::Completion};
 
-/// `timeout` signals a process once by itself, and once more with its group. So signals within this time are one.
+/// `timeout` signals a process once by itself, and once more with its group. So signals within this time are
+/// one.
 const TOGETHER: Duration = Duration::from_millis(500);
 
 impl Simba {
-    /// Closes the client on SIGTERM or Ctrl-C, from this call on. systemd and Kubernetes send SIGTERM to stop a service.
+    /// Closes the client on SIGTERM or Ctrl-C, from this call on. systemd and Kubernetes send SIGTERM to stop
+    /// a service.
     ///
-    /// The client then [closes](Self::close) in the usual order: it ends all terms, waits until your work has saved its state (see
-    /// [`Interrupt::Graceful`](crate::Interrupt::Graceful)), and frees the leases. The result resolves when the client is closed, for
-    /// whatever reason. A second signal, half a second later or more, resolves it at once: a program that exits then does not wait for its
-    /// work.
+    /// The client then [closes](Self::close) in the usual order: it ends all terms, waits until your work has
+    /// saved its state (see [`Interrupt::Graceful`](crate::Interrupt::Graceful)), and frees the leases. The
+    /// result resolves when the client is closed, for whatever reason. A second signal, half a second later
+    /// or more, resolves it at once: a program that exits then does not wait for its work.
     ///
-    /// The close revokes held locks too. If requests take locks, use [`begin_shutdown_on_signal`](Self::begin_shutdown_on_signal) instead.
+    /// The close revokes held locks too. If requests take locks, use
+    /// [`begin_shutdown_on_signal`](Self::begin_shutdown_on_signal) instead.
     ///
-    /// The signals no longer terminate the process, so exit yourself: return from `main` when the result resolves. Call this early, because
-    /// an earlier signal terminates the process immediately. Other code may listen for the same signals. It works outside of a tokio
-    /// runtime too. On Windows, the signals are Ctrl-C and Ctrl-Break.
+    /// The signals no longer terminate the process, so exit yourself: return from `main` when the result
+    /// resolves. Call this early, because an earlier signal terminates the process immediately. Other code
+    /// may listen for the same signals. It works outside of a tokio runtime too. On Windows, the signals are
+    /// Ctrl-C and Ctrl-Break.
     ///
     /// ```no_run
     /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
@@ -44,11 +48,12 @@ impl Simba {
         self.on_signals(|shared, _| shared.close(), |_| {})
     }
 
-    /// [Begins the shutdown](Self::begin_shutdown) on SIGTERM or Ctrl-C, from this call on: hands over all elections, schedules and groups,
-    /// while locks keep working.
+    /// [Begins the shutdown](Self::begin_shutdown) on SIGTERM or Ctrl-C, from this call on: hands over all
+    /// elections, schedules and groups, while locks keep working.
     ///
-    /// The result resolves with the signal, or when the client is closed. Stop accepting requests then, let the running ones finish, and
-    /// [close](Self::close) the client. A second signal, half a second later or more, closes it without waiting for that.
+    /// The result resolves with the signal, or when the client is closed. Stop accepting requests then, let
+    /// the running ones finish, and [close](Self::close) the client. A second signal, half a second later or
+    /// more, closes it without waiting for that.
     ///
     /// As with [`shutdown_on_signal`](Self::shutdown_on_signal), the signals no longer terminate the process.
     ///
@@ -82,7 +87,8 @@ impl Simba {
     ) -> Result<Completion, Error> {
         let shared = self.shared();
         shared.check()?;
-        // On a thread of its own, so that a signal counts while the program blocks every thread of its runtime.
+        // On a thread of its own, so that a signal counts while the program blocks every thread of its
+        // runtime.
         let (done, ended) = oneshot::channel::<()>();
         let runtime = runtime::spawn_with_own("simba-signals", ended)?;
         let mut signals = {

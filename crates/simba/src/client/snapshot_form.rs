@@ -1,6 +1,8 @@
-//! A snapshot in JSON and other formats, with the words of the route `/snapshot` of `simba-axum`. Only with the feature `serde`.
+//! A snapshot in JSON and other formats, with the words of the route `/snapshot` of `simba-axum`. Only with
+//! the feature `serde`.
 //!
-//! Instants are those of this process's clock, which means nothing to others. So they become times from the snapshot on.
+//! Instants are those of this process's clock, which means nothing to others. So they become times from the
+//! snapshot on.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use simba_backend::{FencingToken, LeaseName, NodeLabel, SessionId};

@@ -11,10 +11,12 @@ use super::{
 };
 use crate::error::Error;
 
-/// Returns the store at a URL, without connecting to it. See [`Simba::connect`](crate::Simba::connect) for the URLs.
+/// Returns the store at a URL, without connecting to it. See [`Simba::connect`](crate::Simba::connect) for
+/// the URLs.
 ///
 /// # Errors
-/// [`Error::Url`], whose text never shows a password. [`Error::Store`] if the store is known to be unusable without connecting.
+/// [`Error::Url`], whose text never shows a password. [`Error::Store`] if the store is known to be unusable
+/// without connecting.
 ///
 /// ```
 /// # #[cfg(feature = "memory")] {
@@ -65,8 +67,8 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
     }
 }
 
-/// Returns the tables that Simba uses in this kind of store, or `None` if it uses none. It opens nothing, and the store need
-/// not exist.
+/// Returns the tables that Simba uses in this kind of store, or `None` if it uses none. It opens nothing, and
+/// the store need not exist.
 ///
 /// # Errors
 /// [`Error::Url`], whose text never shows a password.

@@ -89,10 +89,12 @@ impl StoreOptions {
         &self.password_source
     }
 
-    /// Takes the store's password from a function instead of the URL, for passwords that expire, such as the tokens of a cloud's IAM.
+    /// Takes the store's password from a function instead of the URL, for passwords that expire, such as the
+    /// tokens of a cloud's IAM.
     ///
-    /// `fetch` may block. It is called before the first login, every five minutes, and after the store has refused a login, with backoff.
-    /// While it is slow or fails, logins use the last password. SQLite, Kubernetes and buckets have no password, and never call it.
+    /// `fetch` may block. It is called before the first login, every five minutes, and after the store has
+    /// refused a login, with backoff. While it is slow or fails, logins use the last password. SQLite,
+    /// Kubernetes and buckets have no password, and never call it.
     ///
     /// ```
     /// let options = simba::StoreOptions::default().password(|| std::fs::read_to_string("/run/secrets/db"));
@@ -103,7 +105,8 @@ impl StoreOptions {
         self
     }
 
-    /// Like [`password`](Self::password), with a shell command that prints the password. The shell is killed after a minute.
+    /// Like [`password`](Self::password), with a shell command that prints the password. The shell is killed
+    /// after a minute.
     pub fn password_command(self, command: impl Into<String>) -> Self {
         let command: String = command.into();
         self.password(move || {
@@ -112,11 +115,12 @@ impl StoreOptions {
         })
     }
 
-    /// Reloads the store's URL after the store has denied access, so that a rotated password takes effect without a restart, and open
-    /// sessions continue.
+    /// Reloads the store's URL after the store has denied access, so that a rotated password takes effect
+    /// without a restart, and open sessions continue.
     ///
-    /// `read` returns the current URL. It may block, and is called at most once a second. Only the credentials, the hosts and the TLS
-    /// parameters may change, and one host must stay. For another store, or other parameters, restart the program.
+    /// `read` returns the current URL. It may block, and is called at most once a second. Only the
+    /// credentials, the hosts and the TLS parameters may change, and one host must stay. For another store,
+    /// or other parameters, restart the program.
     ///
     /// ```
     /// # #[cfg(feature = "memory")] {

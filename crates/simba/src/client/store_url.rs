@@ -108,8 +108,8 @@ pub(super) const FREE: [&str; 12] = [
 
 /// Returns a URL of the same leases that you can show: it has no login, and no parameters for logins or TLS.
 ///
-/// All spellings of a Redis or MySQL URL give the same text, except for the order of hosts. If a malformed URL does not show where its
-/// login ends, only the scheme remains.
+/// All spellings of a Redis or MySQL URL give the same text, except for the order of hosts. If a malformed
+/// URL does not show where its login ends, only the scheme remains.
 ///
 /// ```
 /// assert_eq!(simba::plain_url("postgres://app:secret@db/app?sslmode=require"), "postgres://db/app");
@@ -147,7 +147,8 @@ pub fn plain_url(url: &str) -> String {
     format!("{scheme}:{slashes}{place}{}{query}", if query.is_empty() { "" } else { "?" })
 }
 
-/// Returns one spelling of a URL, which may keep the login. The control socket's name depends on it, so it must not change.
+/// Returns one spelling of a URL, which may keep the login. The control socket's name depends on it, so it
+/// must not change.
 pub(crate) fn canonical_url(url: &str) -> String {
     let usual: String = usual_url(url).unwrap_or_else(|_| simba_backend::trim_url(url).to_owned());
     #[cfg(feature = "mysql")]

@@ -16,9 +16,10 @@ use simba_backend::trim_url;
 use super::driver_url::without_driver;
 use crate::error::Error;
 
-/// Normalizes a store's URL, and removes stray characters from copy and paste. It also accepts the connection strings of other etcd and
-/// ZooKeeper clients, such as `https://one:2379,https://two:2379` and `zk1:2181,zk2:2181/app`, and the URLs of SQLAlchemy, such as
-/// `postgresql+asyncpg://app@db/app`. Other input is returned unchanged.
+/// Normalizes a store's URL, and removes stray characters from copy and paste. It also accepts the connection
+/// strings of other etcd and ZooKeeper clients, such as `https://one:2379,https://two:2379` and
+/// `zk1:2181,zk2:2181/app`, and the URLs of SQLAlchemy, such as `postgresql+asyncpg://app@db/app`. Other
+/// input is returned unchanged.
 ///
 /// # Errors
 /// [`Error::Url`] for hosts that do not show which kind of store they are. Its text never shows a password.
@@ -112,7 +113,8 @@ fn of_etcdctl(
     Ok(url)
 }
 
-/// The hosts of etcd's endpoints, with what stands before and behind them, and whether they speak TLS if they say so.
+/// The hosts of etcd's endpoints, with what stands before and behind them, and whether they speak TLS if they
+/// say so.
 fn endpoints(text: &str) -> Result<(String, Option<bool>), Error> {
     let scheme = |text: &str| {
         text.starts_with("https://").then_some(true).or(text.starts_with("http://").then_some(false))

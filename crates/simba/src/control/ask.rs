@@ -31,7 +31,8 @@ const ON_THE_WAY: Duration = Duration::from_secs(1);
 pub struct Answer<R = Reply> {
     /// Its id.
     pub process: u32,
-    /// The reply, or why there is none. A process that has exited meanwhile has the kind [`UnexpectedEof`](io::ErrorKind::UnexpectedEof).
+    /// The reply, or why there is none. A process that has exited meanwhile has the kind
+    /// [`UnexpectedEof`](io::ErrorKind::UnexpectedEof).
     pub reply: io::Result<R>,
 }
 
@@ -50,7 +51,8 @@ impl Wanted {
         Self { name: name.clone(), store: Location::new(url, namespace).hash(), session: None }
     }
 
-    /// Names the owner's session as the store has it. So its process recognises the lease however it writes the URL.
+    /// Names the owner's session as the store has it. So its process recognises the lease however it writes
+    /// the URL.
     #[must_use]
     pub const fn of_session(mut self, session: SessionId) -> Self {
         self.session = Some(session);
@@ -60,8 +62,9 @@ impl Wanted {
 
 /// Marks this host as drained for the given duration, and has its processes hand over all leases.
 ///
-/// Scheduled runs, held locks and work that runs once may finish within `patience`. All other work is stopped immediately, as in a
-/// [step-down](crate::Election::step_down). What takes longer is reported, and its handover continues.
+/// Scheduled runs, held locks and work that runs once may finish within `patience`. All other work is stopped
+/// immediately, as in a [step-down](crate::Election::step_down). What takes longer is reported, and its
+/// handover continues.
 ///
 /// # Errors
 /// If there is no directory for the sockets, or the mark cannot be written.
@@ -80,15 +83,16 @@ pub async fn drain(long: Duration, patience: Duration) -> io::Result<Vec<Answer>
 /// As for [`drain`].
 ///
 /// # Cancel safety
-/// If you drop the future, some processes may stay drained for the rest of the drain. You can safely repeat the call.
+/// If you drop the future, some processes may stay drained for the rest of the drain. You can safely repeat
+/// the call.
 pub async fn end_drain(patience: Duration) -> io::Result<Vec<Answer>> {
     // The mark goes first, so that no process that starts now waits.
     mark::end()?;
     ask(&Request::Resume, patience).await
 }
 
-/// Asks each client on this host whether it is healthy: whether its engine and its store respond. A client does not answer if its version
-/// predates this request.
+/// Asks each client on this host whether it is healthy: whether its engine and its store respond. A client
+/// does not answer if its version predates this request.
 ///
 /// # Errors
 /// If there is no directory for the sockets.
@@ -99,7 +103,8 @@ pub async fn health(patience: Duration) -> io::Result<Vec<Answer<Health>>> {
     health_of(None, patience).await
 }
 
-/// Like [`health`]. A client that has an election or a schedule of this name reports the state of that one alone.
+/// Like [`health`]. A client that has an election or a schedule of this name reports the state of that one
+/// alone.
 ///
 /// # Errors
 /// If there is no directory for the sockets.
@@ -112,8 +117,8 @@ pub async fn health_of(name: Option<&LeaseName>, patience: Duration) -> io::Resu
     ask(&Question::Health { for_ms: millis(patience * 4 / 5), name }, patience).await
 }
 
-/// Makes the leader of a lease step down, if it is a process of this host, and keeps it from competing during the cooldown. Scheduled runs
-/// may finish within `patience`.
+/// Makes the leader of a lease step down, if it is a process of this host, and keeps it from competing during
+/// the cooldown. Scheduled runs may finish within `patience`.
 ///
 /// # Errors
 /// If there is no directory for the sockets.
@@ -174,7 +179,8 @@ async fn ask<R: Harmless + DeserializeOwned + Send + 'static>(
     Ok(answers)
 }
 
-/// Sends a request over a socket. Returns the reply, and the process that gave it if the kernel knows its id here.
+/// Sends a request over a socket. Returns the reply, and the process that gave it if the kernel knows its id
+/// here.
 async fn exchange<R: Harmless + DeserializeOwned>(
     directory: &Directory,
     path: &Path,
@@ -208,7 +214,8 @@ fn or_exited(error: io::Error) -> io::Error {
     }
 }
 
-/// Connects to a socket, or removes it if its process is gone. Root removes nothing in the directories of others.
+/// Connects to a socket, or removes it if its process is gone. Root removes nothing in the directories of
+/// others.
 async fn connect(directory: &Directory, path: &Path) -> io::Result<UnixStream> {
     let (short, _directory) = short(path)?;
     UnixStream::connect(short).await.inspect_err(|error| {

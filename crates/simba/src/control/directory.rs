@@ -39,8 +39,8 @@ pub(super) fn is_for_all_users() -> bool {
     user() == 0 && named().is_none()
 }
 
-/// The possible directories of this user, the best one first. A service has fewer variables than the user's shell, and may have started
-/// before the user had a runtime directory.
+/// The possible directories of this user, the best one first. A service has fewer variables than the user's
+/// shell, and may have started before the user had a runtime directory.
 fn candidates() -> Vec<PathBuf> {
     if let Some(directory) = named() {
         return vec![directory];
@@ -80,7 +80,8 @@ fn check_own(path: PathBuf) -> io::Result<Directory> {
     )
 }
 
-/// Creates a directory if it is missing. One that the user has named may have lost the directories above it too.
+/// Creates a directory if it is missing. One that the user has named may have lost the directories above it
+/// too.
 fn make(path: &Path) -> io::Result<()> {
     match fs::DirBuilder::new().mode(0o700).recursive(named().is_some()).create(path) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
@@ -100,7 +101,8 @@ pub(super) fn to_serve_in() -> io::Result<Directory> {
     Err(last)
 }
 
-/// All directories in which a process of this user may look, at least one. Root may name the directory of another user.
+/// All directories in which a process of this user may look, at least one. Root may name the directory of
+/// another user.
 pub(super) fn own() -> io::Result<Vec<Directory>> {
     let (mut found, mut last) = (Vec::new(), None);
     for path in candidates() {
@@ -131,7 +133,8 @@ pub(super) fn to_ask_in() -> io::Result<Vec<Directory>> {
     Ok(found)
 }
 
-/// Where processes have their sockets by default, and services of systemd with `RuntimeDirectory=simba-NAME` or `PrivateTmp=yes`.
+/// Where processes have their sockets by default, and services of systemd with `RuntimeDirectory=simba-NAME`
+/// or `PrivateTmp=yes`.
 fn of_all_users() -> impl Iterator<Item = Directory> {
     let services = entries("/run", "simba-");
     let sessions = entries("/run/user", "").map(|path| path.join("simba"));

@@ -181,8 +181,8 @@ impl Asked {
         self.reply(name.to_owned(), Some(token), kept, concerns).await
     }
 
-    /// Waits until no lock is held and no other work that ends by itself is left, then takes no more of it. Until then it may take
-    /// another lock: who holds one may need a second one to finish.
+    /// Waits until no lock is held and no other work that ends by itself is left, then takes no more of it.
+    /// Until then it may take another lock: who holds one may need a second one to finish.
     async fn end_tasks(self, pause: Pause) {
         loop {
             let mut tasks = self.registrations();
@@ -305,8 +305,9 @@ async fn within(limit: Option<Duration>, future: impl Future<Output = ()>) {
 }
 
 impl Asked {
-    /// Whether this client works. The answer takes the same way as a renewal: through the engine's thread to the store. It waits for no
-    /// handover, which may take minutes: a probe that fails then would end the process in the middle of it.
+    /// Whether this client works. The answer takes the same way as a renewal: through the engine's thread to
+    /// the store. It waits for no handover, which may take minutes: a probe that fails then would end the
+    /// process in the middle of it.
     pub(super) async fn health(&self, limit: Duration, only: Option<&str>) -> Health {
         let mut registrations = self.registrations();
         if let Some(at) = registrations.iter().position(|(name, _)| Some(name.as_str()) == only) {

@@ -15,16 +15,16 @@ impl Location {
         Self { url: url.to_owned(), namespace: namespace.cloned() }
     }
 
-    /// The same for all processes that write the URL alike. Computed again each time: a link in the path of a file may lead elsewhere by
-    /// now.
+    /// The same for all processes that write the URL alike. Computed again each time: a link in the path of a
+    /// file may lead elsewhere by now.
     pub(super) fn hash(&self) -> String {
         let space = self.namespace.as_ref().map_or_else(String::new, ToString::to_string);
         format!("{:016x}", key_hash(format!("{}\n{space}", location(&self.url)).as_bytes()))
     }
 }
 
-/// Returns the location of a store: the same string for all URLs of one store. It holds the kind, the servers, and the database, path or
-/// socket on them, but no user or password.
+/// Returns the location of a store: the same string for all URLs of one store. It holds the kind, the
+/// servers, and the database, path or socket on them, but no user or password.
 #[must_use]
 pub fn location(url: &str) -> String {
     let url = crate::client::canonical_url(url);

@@ -1,7 +1,8 @@
-//! The mark of a drain, for processes that start during it: a file that holds the end of the drain, in milliseconds since 1970.
+//! The mark of a drain, for processes that start during it: a file that holds the end of the drain, in
+//! milliseconds since 1970.
 //!
-//! Root marks the whole host with a file that only root can write. So it need not write in the directories of other users, who could lead it
-//! astray with a link.
+//! Root marks the whole host with a file that only root can write. So it need not write in the directories of
+//! other users, who could lead it astray with a link.
 
 use rustix::fs::{AtFlags, Mode, OFlags, fchmod, openat, renameat, unlinkat};
 use std::{

@@ -29,10 +29,12 @@ use crate::{
 
 const VARIABLE: &str = "SIMBA_DRAINABLE";
 
-/// How often a client looks whether its socket is still there: a cleaner of temporary files or a logout may take it.
+/// How often a client looks whether its socket is still there: a cleaner of temporary files or a logout may
+/// take it.
 const LOOK: Duration = Duration::from_secs(2);
 
-/// A client that cannot accept a connection, for example for lack of descriptors, tries again after this time.
+/// A client that cannot accept a connection, for example for lack of descriptors, tries again after this
+/// time.
 const BREATH: Duration = Duration::from_millis(200);
 
 /// The file of a socket. Dropping it removes the file.
@@ -77,7 +79,8 @@ pub(crate) fn is_wanted(shared: &Shared) -> bool {
     }
 }
 
-/// Lets operators ask this client, on a thread of its own. A drain of this host holds for the client from now on.
+/// Lets operators ask this client, on a thread of its own. A drain of this host holds for the client from now
+/// on.
 pub(crate) fn start(shared: &Arc<Shared>, location: Option<Location>) {
     let asked = Asked { client: Arc::clone(shared), location };
     let mut control = ControlSocket { asked, path: None, is_reported: false };

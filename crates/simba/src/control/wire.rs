@@ -1,4 +1,5 @@
-//! What goes over a socket. Processes of other versions read it: fields may be added, and none changes or goes.
+//! What goes over a socket. Processes of other versions read it: fields may be added, and none changes or
+//! goes.
 
 use serde::{Deserialize, Serialize};
 use simba_backend::{LeaseName, Namespace};
@@ -136,7 +137,8 @@ impl Health {
         self.store.is_empty() || self.store == Location::new(url, namespace).hash()
     }
 
-    /// Whether the client has an election, lock, schedule, group, semaphore or family of keyed locks of this name.
+    /// Whether the client has an election, lock, schedule, group, semaphore or family of keyed locks of this
+    /// name.
     #[must_use]
     pub fn concerns(&self, name: &str) -> bool {
         let is_key = |lease| LeaseName::stored(lease).is_ok_and(|lease| lease.family() == Some(name));

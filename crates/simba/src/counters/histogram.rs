@@ -5,8 +5,8 @@ use std::{
     time::Duration,
 };
 
-/// The bounds for calls to the store, in seconds: a file of this host answers within a millisecond, and no call takes longer than a renew
-/// interval.
+/// The bounds for calls to the store, in seconds: a file of this host answers within a millisecond, and no
+/// call takes longer than a renew interval.
 pub(super) const CALLS: &[f64] =
     &[0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 /// The bounds for waits for a lock.

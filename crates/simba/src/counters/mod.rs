@@ -1,7 +1,7 @@
 //! The counters and histograms behind a client's metrics.
 //!
-//! Each counter is an atomic that exists from the start. So counting neither locks nor allocates, however many leases there are.
-//! A schedule has its own counters while it is started. Lease names have none.
+//! Each counter is an atomic that exists from the start. So counting neither locks nor allocates, however
+//! many leases there are. A schedule has its own counters while it is started. Lease names have none.
 
 mod histogram;
 mod timer;

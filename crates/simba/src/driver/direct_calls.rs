@@ -1,7 +1,9 @@
-//! Calls to the store in which the engine takes no part: those of operators, and those for the ledger and the records.
+//! Calls to the store in which the engine takes no part: those of operators, and those for the ledger and the
+//! records.
 //!
-//! They run on the engine's thread, because a connection belongs to the runtime that opened it. They work while the client closes too.
-//! Each waits in the driver's [`CallQueue`](simba_core::call_queue::CallQueue) first, and its time limit starts when it goes out.
+//! They run on the engine's thread, because a connection belongs to the runtime that opened it. They work
+//! while the client closes too. Each waits in the driver's [`CallQueue`](simba_core::call_queue::CallQueue)
+//! first, and its time limit starts when it goes out.
 
 use simba_backend::{
     Claim, Claimed, DynBackend, Effect, Failure, FailureKind, Grant, GuardedClaim, IfRecords, LeaseName,
@@ -19,7 +21,8 @@ use super::{
 use crate::{error::Error, wait::lock};
 
 impl Shared {
-    /// Makes one call within `limit`. It gets the store and the present session. Returns `None` if the driver is gone.
+    /// Makes one call within `limit`. It gets the store and the present session. Returns `None` if the driver
+    /// is gone.
     pub(crate) async fn call_store<T: Send + 'static, F>(
         &self,
         limit: Duration,
@@ -56,7 +59,8 @@ impl Shared {
         result.await.ok()
     }
 
-    /// Makes a read, or joins one with the same `key` that has not gone out yet. So the reply is never older than this call.
+    /// Makes a read, or joins one with the same `key` that has not gone out yet. So the reply is never older
+    /// than this call.
     pub(crate) async fn read_store<T: Clone + Send + Sync + 'static, F>(
         &self,
         (kind, key): (Kind, String),

@@ -3,8 +3,8 @@
 use super::events::Event;
 
 impl Event {
-    /// Returns the name of this kind of event in snake case, such as `"elected"`: to count events, to filter them, or as a code in JSON.
-    /// A name never changes.
+    /// Returns the name of this kind of event in snake case, such as `"elected"`: to count events, to filter
+    /// them, or as a code in JSON. A name never changes.
     ///
     /// ```
     /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {

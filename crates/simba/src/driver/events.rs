@@ -24,15 +24,17 @@ use crate::wait::lock;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event {
-    /// The client has created a store, or is the first one to use it. If other nodes have leases already, they use another store.
+    /// The client has created a store, or is the first one to use it. If other nodes have leases already,
+    /// they use another store.
     StoreCreated {
         /// Where the store is, without a password.
         place: Arc<str>,
         /// Its identity.
         id: StoreId,
     },
-    /// A new session is on another store than the one before: the store was emptied or replaced, or the URL leads elsewhere. Nodes
-    /// that still use the old store may own the same leases. [`Builder::store_id`](crate::Builder::store_id) refuses other stores.
+    /// A new session is on another store than the one before: the store was emptied or replaced, or the URL
+    /// leads elsewhere. Nodes that still use the old store may own the same leases.
+    /// [`Builder::store_id`](crate::Builder::store_id) refuses other stores.
     StoreChanged {
         /// Where the store is, without a password.
         place: Arc<str>,
@@ -41,8 +43,8 @@ pub enum Event {
         /// The identity of this store.
         id: StoreId,
     },
-    /// The host of this client is drained: the client hands over its leases, and takes none for this time. See
-    /// [`Builder::drainable`](crate::Builder::drainable).
+    /// The host of this client is drained: the client hands over its leases, and takes none for this time.
+    /// See [`Builder::drainable`](crate::Builder::drainable).
     Drained {
         /// The rest of the drain.
         left: Duration,
@@ -68,17 +70,18 @@ pub enum Event {
         /// The time until the next attempt.
         retry_in: Duration,
     },
-    /// The store has refused this client's credentials or privileges for two lease durations, and for 10 seconds at least. The client retries, but
-    /// only other credentials or privileges can help: restart the process if it reads its credentials only at startup. Reported once,
-    /// until the store accepts something again.
+    /// The store has refused this client's credentials or privileges for two lease durations, and for 10
+    /// seconds at least. The client retries, but only other credentials or privileges can help: restart the
+    /// process if it reads its credentials only at startup. Reported once, until the store accepts something
+    /// again.
     LockedOut {
         /// The last refusal.
         failure: Failure,
         /// The time since the first refusal.
         lasted: Duration,
     },
-    /// The store granted a shorter lease duration than requested, so the client renews the session more often. At most once per
-    /// session.
+    /// The store granted a shorter lease duration than requested, so the client renews the session more
+    /// often. At most once per session.
     SessionLeaseShortened {
         /// The session.
         session: SessionId,
@@ -141,8 +144,8 @@ pub enum Event {
         /// What happened, and what to change.
         loss: Arc<Loss>,
     },
-    /// The work reported no progress within its [timeout](crate::ElectionBuilder::progress_timeout), so this node steps down. Follows
-    /// the [`Revoked`](Self::Revoked) of the term.
+    /// The work reported no progress within its [timeout](crate::ElectionBuilder::progress_timeout), so this
+    /// node steps down. Follows the [`Revoked`](Self::Revoked) of the term.
     Stalled {
         /// The lease.
         name: LeaseName,
@@ -151,8 +154,8 @@ pub enum Event {
         /// The time since the last progress.
         idle: Duration,
     },
-    /// The client could not publish its [address](crate::Builder::advertise) for a term. It retries while the term lasts. Reported once
-    /// for each election, until it succeeds.
+    /// The client could not publish its [address](crate::Builder::advertise) for a term. It retries while the
+    /// term lasts. Reported once for each election, until it succeeds.
     NotAdvertised {
         /// The lease.
         name: LeaseName,
@@ -178,8 +181,8 @@ pub enum Event {
         /// The reason.
         failure: Failure,
     },
-    /// The store issued a token below one that this client has seen, so it has lost data. A resource may refuse that token. The
-    /// client takes no lease under it, and asks the store to raise it.
+    /// The store issued a token below one that this client has seen, so it has lost data. A resource may
+    /// refuse that token. The client takes no lease under it, and asks the store to raise it.
     TokenRegressed {
         /// The lease.
         name: LeaseName,
@@ -188,16 +191,16 @@ pub enum Event {
         /// The token that the store issued.
         given: FencingToken,
     },
-    /// After a [`TokenRegressed`](Self::TokenRegressed) the store has raised the token of the lease. Each later term gets a
-    /// higher one.
+    /// After a [`TokenRegressed`](Self::TokenRegressed) the store has raised the token of the lease. Each
+    /// later term gets a higher one.
     TokenRaised {
         /// The lease.
         name: LeaseName,
         /// The new token.
         token: FencingToken,
     },
-    /// After a [`TokenRegressed`](Self::TokenRegressed) the store could not raise the token of the lease. The client tries again
-    /// when it meets the low token again.
+    /// After a [`TokenRegressed`](Self::TokenRegressed) the store could not raise the token of the lease. The
+    /// client tries again when it meets the low token again.
     TokenNotRaised {
         /// The lease.
         name: LeaseName,
@@ -206,8 +209,8 @@ pub enum Event {
         /// The reason.
         failure: Failure,
     },
-    /// The store listed a lease for this session that no election here knows of, and the client released it. The reply to an
-    /// attempt was lost, for example.
+    /// The store listed a lease for this session that no election here knows of, and the client released it.
+    /// The reply to an attempt was lost, for example.
     OrphanReleased {
         /// The lease.
         name: LeaseName,
@@ -263,8 +266,8 @@ pub enum Event {
         /// The error or panic message, if it failed. The schedule continues.
         error: Option<Arc<str>>,
     },
-    /// An earlier term claimed this scheduled time, and the store has no record of the end of its run. The run was interrupted, never
-    /// started, or finished while the store was unreachable.
+    /// An earlier term claimed this scheduled time, and the store has no record of the end of its run. The
+    /// run was interrupted, never started, or finished while the store was unreachable.
     ///
     /// An at-most-once schedule does not run it again: check what the run has left behind.
     RunCutOff {
@@ -273,7 +276,8 @@ pub enum Event {
         /// The scheduled time.
         planned: PlannedInstant,
     },
-    /// An interrupted run has reached the [limit on restarts](crate::schedule::Schedule::max_restarts), and does not run again.
+    /// An interrupted run has reached the [limit on restarts](crate::schedule::Schedule::max_restarts), and
+    /// does not run again.
     RunAbandoned {
         /// The schedule.
         name: LeaseName,
@@ -282,14 +286,16 @@ pub enum Event {
         /// The limit.
         restarts: u32,
     },
-    /// A schedule's history could not be written. Its runs continue, and the node retries. Emitted once per outage.
+    /// A schedule's history could not be written. Its runs continue, and the node retries. Emitted once per
+    /// outage.
     HistoryNotSaved {
         /// The schedule.
         name: LeaseName,
         /// The reason.
         why: Arc<str>,
     },
-    /// A schedule continues, but not as planned: it retries a run, a pause or a changed expression skips one, or the store has lost writes.
+    /// A schedule continues, but not as planned: it retries a run, a pause or a changed expression skips one,
+    /// or the store has lost writes.
     ScheduleNotice {
         /// The schedule.
         name: LeaseName,
@@ -305,8 +311,8 @@ pub enum Event {
         /// The reason, and what happens next.
         why: Arc<str>,
     },
-    /// This node is a standby for a schedule, and the leader runs it by another pattern. The pattern of this node does nothing until it
-    /// leads. Reported once for each leader.
+    /// This node is a standby for a schedule, and the leader runs it by another pattern. The pattern of this
+    /// node does nothing until it leads. Reported once for each leader.
     PatternsDiffer {
         /// The schedule.
         name: LeaseName,
@@ -317,8 +323,8 @@ pub enum Event {
         /// The pattern of this node.
         ours: Arc<str>,
     },
-    /// The pattern of a schedule may mean something else than expected; see [`When::caution`](crate::schedule::When::caution). Reported
-    /// when the schedule starts.
+    /// The pattern of a schedule may mean something else than expected; see
+    /// [`When::caution`](crate::schedule::When::caution). Reported when the schedule starts.
     PatternCaution {
         /// The schedule.
         name: LeaseName,
@@ -346,14 +352,16 @@ pub enum Event {
         /// The token of the term.
         token: FencingToken,
     },
-    /// The store's notifications of released leases have stopped. The client restarts them, and polls meanwhile.
+    /// The store's notifications of released leases have stopped. The client restarts them, and polls
+    /// meanwhile.
     WatchEnded {
         /// The reason.
         failure: Failure,
         /// The time until the restart.
         retry_in: Duration,
     },
-    /// The engine has failed. Every term has ended and the client is closed. This is a bug in Simba; please report it.
+    /// The engine has failed. Every term has ended and the client is closed. This is a bug in Simba; please
+    /// report it.
     EngineFailed {
         /// The message.
         error: Arc<str>,
@@ -388,8 +396,8 @@ impl From<Notice> for Event {
 /// The most events that wait for one reader.
 const CAPACITY: usize = 4_096;
 
-/// The events of a client, from the call of [`Simba::events`](crate::Simba::events) on. The stream ends when the client has
-/// closed.
+/// The events of a client, from the call of [`Simba::events`](crate::Simba::events) on. The stream ends when
+/// the client has closed.
 ///
 /// A reader that falls 4,096 events behind loses the oldest ones. [`Event::Lagged`] reports how many.
 pub struct Events(ReusableBoxFuture<'static, (Result<Entry, RecvError>, Receiver<Entry>)>);
@@ -471,7 +479,8 @@ impl Publisher {
         }
     }
 
-    /// The sender for refusals and the routine of locks, if anybody reads them. The log does so only on the level `debug`.
+    /// The sender for refusals and the routine of locks, if anybody reads them. The log does so only on the
+    /// level `debug`.
     pub(super) fn routine(&self) -> Routine {
         let is_logged: bool = LevelFilter::current() >= LevelFilter::DEBUG;
         Routine(lock(&self.0).as_ref().filter(|sender| is_logged || sender.receiver_count() > 1).cloned())

@@ -1,8 +1,9 @@
 //! Decides how long the driver polls for the callers that it has just woken.
 //!
-//! A task with short locks returns within microseconds, with its release or its next acquire. If the driver slept meanwhile, the first
-//! caller would have to wake it, and would get a call to the store for itself. Polling saves the wake-up. The driver also holds its next calls
-//! back meanwhile, so that small batches merge. If callers do not return in time, the driver polls less and less often.
+//! A task with short locks returns within microseconds, with its release or its next acquire. If the driver
+//! slept meanwhile, the first caller would have to wake it, and would get a call to the store for itself.
+//! Polling saves the wake-up. The driver also holds its next calls back meanwhile, so that small batches
+//! merge. If callers do not return in time, the driver polls less and less often.
 
 use std::time::Duration;
 

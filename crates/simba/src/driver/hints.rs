@@ -15,10 +15,12 @@ use crate::user_code::{caught, of_store};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 
-/// The clients of an overloaded store spread their next watches over so many renew intervals. They poll meanwhile.
+/// The clients of an overloaded store spread their next watches over so many renew intervals. They poll
+/// meanwhile.
 const SPREAD: u32 = 10;
 
-/// Keeps the store's notifications running for as long as the client lives. Some may be missed before each start.
+/// Keeps the store's notifications running for as long as the client lives. Some may be missed before each
+/// start.
 pub(super) fn watch(shared: &Arc<Shared>, backend: &Arc<dyn DynBackend>, seed: u64) -> AbortHandle {
     let (shared, backend) = (Arc::clone(shared), Arc::clone(backend));
     let mut pauses: Pauses = Pauses::new(shared.timing.renew(), seed);
@@ -62,7 +64,8 @@ async fn one_watch(
         let ended = caught(backend.watch(sink.clone())).await;
         ended.unwrap_or_else(|panic| of_store(&panic))
     };
-    // What was freed before the watch began was not heard of. The stores say when that was. Others may not, and get a second.
+    // What was freed before the watch began was not heard of. The stores say when that was. Others may not,
+    // and get a second.
     let begins = async {
         tokio::time::sleep(Duration::from_secs(1)).await;
         if !begun.load(Ordering::Relaxed) {

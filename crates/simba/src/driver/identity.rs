@@ -1,10 +1,11 @@
 //! Which store the client uses.
 //!
-//! The client asks before each session, when it has no term that could wait for the answer. A store that fails to answer is used
-//! all the same, unless the user has named the only store to use.
+//! The client asks before each session, when it has no term that could wait for the answer. A store that
+//! fails to answer is used all the same, unless the user has named the only store to use.
 //!
-//! This is the first call on a new connection. With a store far away it may take longer than the engine waits for a session. Its answer then
-//! counts for the next attempt, so that each attempt gets further than the one before.
+//! This is the first call on a new connection. With a store far away it may take longer than the engine waits
+//! for a session. Its answer then counts for the next attempt, so that each attempt gets further than the one
+//! before.
 
 use simba_backend::{DynBackend, Effect, Expiry, Failure, Identity, IdentityState, Profile, StoreId};
 use std::{sync::Mutex, time::Duration};
@@ -28,7 +29,8 @@ struct Memory {
     found: Option<Identity>,
     /// The store has answered, and no session was asked for since.
     is_fresh: bool,
-    /// Offered to a store whose answer was lost. The next store needs another one, even if it is at the same place.
+    /// Offered to a store whose answer was lost. The next store needs another one, even if it is at the same
+    /// place.
     offered: Option<StoreId>,
 }
 
@@ -73,7 +75,8 @@ impl KnownStore {
     async fn ask(&self, backend: &dyn DynBackend, limit: Duration) -> Result<Identity, Failure> {
         if self.wanted.is_some() {
             let found = backend.identify(None, limit).await?;
-            // Only a store without an identity needs more. A missing one is not the wanted one, and nobody wants another one there.
+            // Only a store without an identity needs more. A missing one is not the wanted one, and nobody
+            // wants another one there.
             if found.state != IdentityState::Unnamed {
                 return Ok(found);
             }

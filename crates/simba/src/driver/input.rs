@@ -14,7 +14,8 @@ use tokio_util::sync::DropGuard;
 
 use super::lock_mailbox::{Demand, FailedAttempt, Mailbox, RequestId};
 
-/// The engine's id of an election. The driver sets it when it starts the election, before it looks at any later input.
+/// The engine's id of an election. The driver sets it when it starts the election, before it looks at any
+/// later input.
 pub(crate) type LateId = Arc<OnceLock<ElectionId>>;
 
 /// The store and the present session, or why a call fails without being made.
@@ -77,7 +78,8 @@ pub(crate) enum Input {
     Spawn(BoxFuture<'static, ()>),
 }
 
-/// Receives the state changes of one election from the driver. It runs on the engine's thread, so it neither blocks nor runs user code.
+/// Receives the state changes of one election from the driver. It runs on the engine's thread, so it neither
+/// blocks nor runs user code.
 pub(crate) trait ElectionObserver: Send {
     /// How the election waits for its lease.
     fn wait(&self) -> simba_core::Wait;

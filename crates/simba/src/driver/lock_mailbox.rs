@@ -1,4 +1,5 @@
-//! What the caller of a lock and the driver exchange. They share only the request's mailbox, so they rarely contend for a mutex.
+//! What the caller of a lock and the driver exchange. They share only the request's mailbox, so they rarely
+//! contend for a mutex.
 
 use simba_backend::{Failure, Held, LeaseName};
 use simba_core::{Instant, Term, Wait};

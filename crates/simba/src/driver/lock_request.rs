@@ -1,4 +1,5 @@
-//! The caller's side of a lock. It runs on any executor: it sends the driver two inputs, and parks its waker in a mailbox.
+//! The caller's side of a lock. It runs on any executor: it sends the driver two inputs, and parks its waker
+//! in a mailbox.
 
 use simba_core::Term;
 use std::{
@@ -15,7 +16,8 @@ use super::{
 };
 use crate::{error::Error, wait::lock};
 
-/// A request for a lock, and later the lock. Dropping it leaves the queue, or releases the lock in the background.
+/// A request for a lock, and later the lock. Dropping it leaves the queue, or releases the lock in the
+/// background.
 pub(crate) struct LockRequest {
     shared: Arc<Shared>,
     id: RequestId,

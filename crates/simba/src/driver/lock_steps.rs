@@ -1,4 +1,5 @@
-//! The driver's side of a lock: turns the callers' inputs into commands of the engine, and its outputs into their mail.
+//! The driver's side of a lock: turns the callers' inputs into commands of the engine, and its outputs into
+//! their mail.
 
 use simba_backend::LeaseName;
 use simba_core::{ElectionId, Engine, Instant, StartError, StartOptions, Term, TermId, Ticket, Wait};
@@ -26,7 +27,8 @@ impl Shared {
         LockSteps { table: self.locks.table(), shared: self }
     }
 
-    /// Gives the engine a command for the election of a lock, from any thread. The table keeps its ticket until that has finished.
+    /// Gives the engine a command for the election of a lock, from any thread. The table keeps its ticket
+    /// until that has finished.
     pub(super) fn command_lock(
         &self,
         id: RequestId,
@@ -53,7 +55,8 @@ impl LockSteps<'_> {
             }
             Entry::Occupied(queue) => {
                 let queue: &mut Queue = queue.into_mut();
-                // A request that has withdrawn says nothing about the lock, and its election ends in this turn.
+                // A request that has withdrawn says nothing about the lock, and its election ends in this
+                // turn.
                 let is_busy = !queue.waiting.is_empty()
                     || table.requests.get(&queue.first).is_some_and(|first| first.state != State::Withdrawn);
                 queue.waiting.insert(id);
@@ -97,7 +100,8 @@ impl LockSteps<'_> {
         if lock(&shared.names).contains_key(name) {
             return Err(Error::AlreadyStarted(name.clone()));
         }
-        // A drain begins before it reads the table. So either it finds this request, or this request finds the drain.
+        // A drain begins before it reads the table. So either it finds this request, or this request finds
+        // the drain.
         let pause = shared
             .drained()
             .filter(|_| *kind != LockKind::Note && !shared.has_task_at_work(table.tasks_at_work));
@@ -164,8 +168,8 @@ impl LockSteps<'_> {
         }
     }
 
-    /// Ends the waits whose time is over, and then starts the new limits. So a limit of zero allows for a reply that comes at once.
-    /// Returns whether a wait has ended.
+    /// Ends the waits whose time is over, and then starts the new limits. So a limit of zero allows for a
+    /// reply that comes at once. Returns whether a wait has ended.
     pub(super) fn follow_limits(&mut self) -> bool {
         let (now, mut has_ended) = (timer_now(), false);
         while let Some(&(_, id)) = self.table.limits.first().filter(|(at, _)| *at <= now) {

@@ -1,4 +1,5 @@
-//! Notices when the store refuses the client for longer than a moment, so that only another login or other privileges can help.
+//! Notices when the store refuses the client for longer than a moment, so that only another login or other
+//! privileges can help.
 
 use simba_backend::{Failure, FailureKind};
 use simba_core::{Instant, Notice, Timing};
@@ -6,7 +7,8 @@ use std::time::Duration;
 
 use super::events::Event;
 
-/// The shortest time of refusals that counts. People change a password on the server and in their files one after the other.
+/// The shortest time of refusals that counts. People change a password on the server and in their files one
+/// after the other.
 const LEAST: Duration = Duration::from_secs(10);
 
 pub(super) struct Lockout {

@@ -1,13 +1,16 @@
-//! The table of a client's locks: one request for each acquire, from its first poll until its lease is released.
+//! The table of a client's locks: one request for each acquire, from its first poll until its lease is
+//! released.
 //!
-//! A lock has no task or timer of its own. The driver keeps this table ([`super::lock_steps`]), and wakes the callers at the end of its
-//! turn. Other threads lock the table only to choose a semaphore's slot, and for rare operations such as a drain.
+//! A lock has no task or timer of its own. The driver keeps this table ([`super::lock_steps`]), and wakes the
+//! callers at the end of its turn. Other threads lock the table only to choose a semaphore's slot, and for
+//! rare operations such as a drain.
 //!
-//! The engine has one election for a name. So the requests for a name form a queue, and only the first one competes. It stays first
-//! until the name can be used again: not when its caller drops it, but when its election is over.
+//! The engine has one election for a name. So the requests for a name form a queue, and only the first one
+//! competes. It stays first until the name can be used again: not when its caller drops it, but when its
+//! election is over.
 //!
-//! Code that holds this table may lock the engine, the registry of names, the table of terms and a mailbox, but not the other way round.
-//! It must not wake or drop a waker, which is foreign code.
+//! Code that holds this table may lock the engine, the registry of names, the table of terms and a mailbox,
+//! but not the other way round. It must not wake or drop a waker, which is foreign code.
 
 use foldhash::HashMap;
 use simba_backend::LeaseName;
@@ -96,7 +99,8 @@ impl Request {
 }
 
 impl Table {
-    /// Removes a request whose election is over or has not started. Returns the request that is first in its place.
+    /// Removes a request whose election is over or has not started. Returns the request that is first in its
+    /// place.
     pub(super) fn remove(&mut self, id: RequestId) -> Option<RequestId> {
         let request = self.requests.remove(&id)?;
         if let Some(at) = request.until {
@@ -119,8 +123,8 @@ impl Table {
         None
     }
 
-    /// Under overload each request becomes first just before its limit. So a queue that was contended in the second half of the wait is to
-    /// blame, rather than the store.
+    /// Under overload each request becomes first just before its limit. So a queue that was contended in the
+    /// second half of the wait is to blame, rather than the store.
     pub(super) fn obstacle(&self, id: RequestId, now: Instant) -> Option<Obstacle> {
         let Demand { name, begun, .. } = &self.requests.get(&id)?.demand;
         let queue = self.queues.get(name)?;
@@ -141,8 +145,8 @@ impl Locks {
         lock(&self.table)
     }
 
-    /// The owner looks dead, and only an observation can confirm that. A request that tries once waits for it, with a new time limit.
-    /// Returns whether there is such a request.
+    /// The owner looks dead, and only an observation can confirm that. A request that tries once waits for
+    /// it, with a new time limit. Returns whether there is such a request.
     pub(super) fn observes(&self, name: &LeaseName, limit: Duration) -> bool {
         let table = &mut *self.table();
         let Some(id) = table.queues.get(name).map(|queue| queue.first) else { return false };
@@ -174,7 +178,8 @@ impl Locks {
         self.table().queues.contains_key(name)
     }
 
-    /// Lets the callers that wait for a lock see that the client is closing. The close may be waiting for their work.
+    /// Lets the callers that wait for a lock see that the client is closing. The close may be waiting for
+    /// their work.
     pub(super) fn wake_waiting(&self) {
         let table = &mut *self.table();
         table.woken.extend(table.requests.values().filter_map(|request| request.post(|_| ())));

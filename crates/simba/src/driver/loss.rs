@@ -11,9 +11,11 @@ use std::{
 
 use crate::wait::lock;
 
-/// Why a term was lost: what happened since the last successful renewal. As text, it also says what to change.
+/// Why a term was lost: what happened since the last successful renewal. As text, it also says what to
+/// change.
 ///
-/// [`Event::TermLost`](crate::Event::TermLost) has it, and so has each lost term of [`Simba::ended_terms`](crate::Simba::ended_terms).
+/// [`Event::TermLost`](crate::Event::TermLost) has it, and so has each lost term of
+/// [`Simba::ended_terms`](crate::Simba::ended_terms).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Loss {
@@ -90,7 +92,8 @@ impl fmt::Display for Loss {
     }
 }
 
-/// The lease duration that outlasts a pause. A pause may begin just before a renewal, when a third of the lease has passed.
+/// The lease duration that outlasts a pause. A pause may begin just before a renewal, when a third of the
+/// lease has passed.
 fn lease_for(pause: Duration) -> Duration {
     Duration::from_secs((pause * 8 / 5).as_secs() + 1)
 }

@@ -1,7 +1,7 @@
 //! Names whose tokens have gone back, because the store has lost data.
 //!
-//! A candidate gets the low token on every attempt. Each time the driver asks the store to raise it, with at most one call
-//! per name in flight. It reports the first occurrence, and then every 20th.
+//! A candidate gets the low token on every attempt. Each time the driver asks the store to raise it, with at
+//! most one call per name in flight. It reports the first occurrence, and then every 20th.
 
 use simba_backend::{FencingToken, LeaseName};
 use std::{collections::BTreeMap, sync::Arc};
@@ -25,7 +25,8 @@ struct LowToken {
 }
 
 impl LowTokens {
-    /// Asks the store to raise the token of a name above the one that was `seen`. Returns whether to report this occurrence.
+    /// Asks the store to raise the token of a name above the one that was `seen`. Returns whether to report
+    /// this occurrence.
     pub(super) fn met(&mut self, name: &LeaseName, seen: FencingToken, shared: &Arc<Shared>) -> bool {
         // All keys of a family share one counter.
         let name = &name.family_record().unwrap_or_else(|| name.clone());

@@ -1,11 +1,13 @@
-//! The driver runs the engine: it owns the clock and the runtime, makes the calls to the store, and executes the engine's outputs.
+//! The driver runs the engine: it owns the clock and the runtime, makes the calls to the store, and executes
+//! the engine's outputs.
 //!
-//! It decides nothing about safety: where such a rule seems to need code here, the engine lacks an output. It does hold the rules for
-//! this client's own callers: the order of those who wait for one lock, their time limits, and when they are woken (`locks.rs`). It also
-//! sets the timeouts of calls, and restarts the watch (`hints.rs`).
+//! It decides nothing about safety: where such a rule seems to need code here, the engine lacks an output. It
+//! does hold the rules for this client's own callers: the order of those who wait for one lock, their time
+//! limits, and when they are woken (`locks.rs`). It also sets the timeouts of calls, and restarts the watch
+//! (`hints.rs`).
 //!
-//! The engine and the store's connections run on a thread of their own with a current-thread runtime. So user code that
-//! blocks every other thread cannot make a keep-alive late. No user code runs on that thread.
+//! The engine and the store's connections run on a thread of their own with a current-thread runtime. So user
+//! code that blocks every other thread cannot make a keep-alive late. No user code runs on that thread.
 
 mod account;
 mod direct_calls;

@@ -5,7 +5,8 @@ use forkguard::Guard;
 /// The process of a client.
 pub(super) struct Process {
     pub(super) id: u32,
-    /// The C library counts forks for it. Asking the kernel instead would cost a short lock a tenth of its time.
+    /// The C library counts forks for it. Asking the kernel instead would cost a short lock a tenth of its
+    /// time.
     forks: Option<Guard>,
 }
 

@@ -87,7 +87,8 @@ pub(crate) trait Registration: Send + Sync {
     /// The work that a handover would wait for.
     fn at_work(&self) -> Option<AtWork>;
 
-    /// Gives up what it holds, and takes nothing during the pause. If it `waits`, work that ends by itself comes to its end first.
+    /// Gives up what it holds, and takes nothing during the pause. If it `waits`, work that ends by itself
+    /// comes to its end first.
     fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> BoxFuture<'static, ()>;
 
     /// Competes again, also if it has not handed over yet.

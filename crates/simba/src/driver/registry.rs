@@ -1,4 +1,5 @@
-//! The names that a client uses: those of its elections, schedules and groups, and those in its table of locks.
+//! The names that a client uses: those of its elections, schedules and groups, and those in its table of
+//! locks.
 
 use simba_backend::{BoxFuture, FencingToken, LeaseName};
 use simba_core::semaphore::slot_of;

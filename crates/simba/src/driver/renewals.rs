@@ -1,6 +1,7 @@
 //! What has become of the renewals since the last one that counted, to say later why a term was lost.
 //!
-//! The engine knows which renewal counted. It does not remember those that failed, and cannot see that the whole process stood still.
+//! The engine knows which renewal counted. It does not remember those that failed, and cannot see that the
+//! whole process stood still.
 
 use simba_backend::{Effect, Failure, FailureKind, KeepAlive};
 use simba_core::{Instant, Reply, RevokeReason};

@@ -46,13 +46,14 @@ pub(crate) struct Shared {
     pub(crate) events: Publisher,
     /// Cancelled when the client has closed.
     pub(crate) closed: CancellationToken,
-    /// Cancels `closed` when the last clone is dropped: by the driver when it has closed, and by each election after its last
-    /// callback.
+    /// Cancels `closed` when the last clone is dropped: by the driver when it has closed, and by each
+    /// election after its last callback.
     pub(crate) open: Mutex<Option<Arc<DropGuard>>>,
     pub(crate) session: watch::Sender<Session>,
     /// Locked by the driver for each input, by a snapshot and by a drain; never while user code runs.
     pub(crate) engine: Mutex<Engine>,
-    /// The names in use, except those of locks, from the start of an election until its last callback has run.
+    /// The names in use, except those of locks, from the start of an election until its last callback has
+    /// run.
     pub(crate) names: Mutex<Names>,
     /// Until when this client takes no lease, because its host is drained.
     pub(crate) drain: watch::Sender<Option<Instant>>,
@@ -92,8 +93,8 @@ impl Shared {
     /// The id behind the terms of `testing::term`, whose driver never runs. No real client gets this far.
     pub(crate) const NO_CLIENT: u64 = u64::MAX;
 
-    /// Hands an input to the driver. Without a driver it is dropped, which ends every wait for it. So it is in a child that was
-    /// forked from the client's process: a child does nothing to its parent's session.
+    /// Hands an input to the driver. Without a driver it is dropped, which ends every wait for it. So it is
+    /// in a child that was forked from the client's process: a child does nothing to its parent's session.
     pub(crate) fn send(&self, input: Input) {
         if !self.process.is_forked() {
             drop(self.inputs.send(input));
@@ -146,7 +147,8 @@ impl Shared {
         Some(until.saturating_since(self.clock.now())).filter(|left| !left.is_zero())
     }
 
-    /// How long an election that starts now waits for the end of a drain. A task that holds a lock may need another one to finish.
+    /// How long an election that starts now waits for the end of a drain. A task that holds a lock may need
+    /// another one to finish.
     pub(super) fn pause_of(&self, name: &LeaseName) -> Option<Duration> {
         let left = self.drained()?;
         let registration = lock(&self.names).get(name)?.upgrade()?;
@@ -178,7 +180,8 @@ impl Shared {
         registration.is_group().then_some(group)
     }
 
-    /// Takes no lease for so long. The longer one of two drains counts. What is held already is for the caller to hand over.
+    /// Takes no lease for so long. The longer one of two drains counts. What is held already is for the
+    /// caller to hand over.
     pub(crate) fn begin_drain(&self, long: Duration) {
         let until = self.clock.now().saturating_add(long);
         self.drain

@@ -1,4 +1,5 @@
-//! The engine's calls to the store. Each is a task that reports exactly once, whatever becomes of the backend's code.
+//! The engine's calls to the store. Each is a task that reports exactly once, whatever becomes of the
+//! backend's code.
 
 use simba_backend::{DynBackend, Effect, Failure, FailureKind, LeaseName, Owner, Roughly};
 use simba_core::{CallId, Reply, Request, batch::Call};
@@ -50,8 +51,8 @@ pub(super) fn make(
     });
 }
 
-/// How much longer than a call the first connection may take, which needs several round trips. A store far away would otherwise never open a
-/// session.
+/// How much longer than a call the first connection may take, which needs several round trips. A store far
+/// away would otherwise never open a session.
 const CONNECTING: u32 = 5;
 
 async fn call_store(

@@ -58,8 +58,8 @@ pub(crate) struct Parts {
     pub(crate) store_id: Option<StoreId>,
 }
 
-/// Runs one engine: takes every input that waits, then the wake-up if it is due, and carries out every output in
-/// order, then waits.
+/// Runs one engine: takes every input that waits, then the wake-up if it is due, and carries out every output
+/// in order, then waits.
 pub(crate) struct Driver {
     shared: Arc<Shared>,
     queue: mpsc::UnboundedReceiver<Input>,
@@ -216,7 +216,8 @@ impl Driver {
         self.tickets.is_empty() && self.backlog.is_empty() && lock(&self.shared.engine).is_closed()
     }
 
-    /// One turn of the loop, without its calls to the store. Returns the number of callers of locks that it has woken.
+    /// One turn of the loop, without its calls to the store. Returns the number of callers of locks that it
+    /// has woken.
     fn turn(&mut self) -> usize {
         let mut backlog: Vec<Input> = std::mem::take(&mut self.backlog);
         backlog.drain(..).for_each(|input| self.take(input));
@@ -264,7 +265,8 @@ impl Driver {
         }
     }
 
-    /// Takes inputs until the callers that were woken have returned, for less than a millisecond. Returns `false` if it has not tried.
+    /// Takes inputs until the callers that were woken have returned, for less than a millisecond. Returns
+    /// `false` if it has not tried.
     async fn gather(&mut self, woken: usize) -> bool {
         // Another clock may stand still.
         let plan = self.gather.begin(woken).filter(|_| self.shared.clock.is_real());
@@ -289,7 +291,8 @@ impl Driver {
 
     async fn wait(&mut self) {
         if !self.queue.is_empty() {
-            // The calls of this turn start only when the driver pauses. The store would be idle while inputs keep coming.
+            // The calls of this turn start only when the driver pauses. The store would be idle while inputs
+            // keep coming.
             tokio::task::yield_now().await;
         }
         let engine = lock(&self.shared.engine).next_wakeup();
@@ -309,8 +312,8 @@ impl Driver {
         }
     }
 
-    /// After the close, replies may still come to calls that were given up: a session that was opened late is closed
-    /// again. Nobody waits for this.
+    /// After the close, replies may still come to calls that were given up: a session that was opened late is
+    /// closed again. Nobody waits for this.
     async fn settle_late_calls(&mut self) {
         self.mark_closed();
         let until = self.shared.clock.now().saturating_add(self.shared.timing.renew());
@@ -389,8 +392,8 @@ impl Driver {
     }
 
     fn start(&mut self, name: LeaseName, late: &LateId, observer: Box<dyn ElectionObserver>) {
-        // Every election counts as one with work: only what really runs under a term is waited for, and a term
-        // without any is reported as free of work in the same turn in which it ends.
+        // Every election counts as one with work: only what really runs under a term is waited for, and a
+        // term without any is reported as free of work in the same turn in which it ends.
         let pause = self.shared.pause_of(&name);
         match self.engine(|engine, now| engine.start(now, name, StartOptions { work: true })) {
             Ok(id) => {
@@ -560,8 +563,8 @@ impl Driver {
     }
 }
 
-/// However the driver ends (after a close, by a panic, or with the runtime it ran on), nobody waits for it in vain
-/// and no term reads valid.
+/// However the driver ends (after a close, by a panic, or with the runtime it ran on), nobody waits for it in
+/// vain and no term reads valid.
 impl Drop for Driver {
     fn drop(&mut self) {
         if std::thread::panicking() {

@@ -7,7 +7,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::wait::lock;
 
-/// It has an entry only for a term that somebody waits for or works under: a lease that is merely held costs nothing here.
+/// It has an entry only for a term that somebody waits for or works under: a lease that is merely held costs
+/// nothing here.
 #[derive(Debug, Default)]
 pub(crate) struct TermTable(Mutex<Table>);
 
@@ -73,8 +74,8 @@ impl TermTable {
         self.leave(term, |entry| entry.working -= 1)
     }
 
-    /// Counts one more who waits for the end of a term, and returns the token that is cancelled then; `None` if the term has
-    /// ended.
+    /// Counts one more who waits for the end of a term, and returns the token that is cancelled then; `None`
+    /// if the term has ended.
     pub(crate) fn wait(&self, term: &Term) -> Option<CancellationToken> {
         self.with(term, |entry| {
             entry.waiting += 1;

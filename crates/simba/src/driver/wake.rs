@@ -1,10 +1,10 @@
 //! Waking in time.
 //!
-//! A timer of the runtime counts whole milliseconds and comes up to 1.1 ms late. For keep-alives and deadlines that
-//! is nothing; for candidates that were just told of a release it is most of the handover. So the last two
-//! milliseconds of a *short* wait are passed in yielding, which leaves replies and commands their turn. And since
-//! those timers stand still while the machine is suspended, no sleep is longer than a second: after a suspend the
-//! engine looks at the clock soon. Validity does not depend on any of this.
+//! A timer of the runtime counts whole milliseconds and comes up to 1.1 ms late. For keep-alives and
+//! deadlines that is nothing; for candidates that were just told of a release it is most of the handover. So
+//! the last two milliseconds of a *short* wait are passed in yielding, which leaves replies and commands
+//! their turn. And since those timers stand still while the machine is suspended, no sleep is longer than a
+//! second: after a suspend the engine looks at the clock soon. Validity does not depend on any of this.
 
 use simba_core::Instant;
 use std::{future::pending, time::Duration};
@@ -61,7 +61,8 @@ mod tests {
             late.push(now.saturating_since(at));
         }
         late.sort_unstable();
-        // A busy machine delays some of them. The runtime's timers alone would delay a quarter by less than 0.3 ms.
+        // A busy machine delays some of them. The runtime's timers alone would delay a quarter by less than
+        // 0.3 ms.
         assert!(late[late.len() / 4] < Duration::from_micros(100), "{late:?}");
     }
 }

@@ -38,7 +38,8 @@ pub struct ElectionBuilder {
 }
 
 impl Simba {
-    /// Returns a builder for an election of this name. All nodes that use the same name compete for one lease.
+    /// Returns a builder for an election of this name. All nodes that use the same name compete for one
+    /// lease.
     ///
     /// # Errors
     /// [`Error::Name`], [`Error::Closed`], [`Error::Forked`].
@@ -70,19 +71,21 @@ impl ElectionBuilder {
         self
     }
 
-    /// Makes this node step down if the work does not call [`Term::progress`] at least this often, counted from the start of the term. By
-    /// default a leader keeps its lease as long as its process is alive, even if its work hangs.
+    /// Makes this node step down if the work does not call [`Term::progress`] at least this often, counted
+    /// from the start of the term. By default a leader keeps its lease as long as its process is alive, even
+    /// if its work hangs.
     ///
-    /// The handover is the usual one: the term ends, and the lease is released when the work has returned, but not later than the deadline.
-    /// [`Event::Stalled`](crate::Event::Stalled) reports it. The node competes again two renew intervals after that deadline, and not
-    /// before the work has returned. Simba cannot kill a thread: if blocking work may hang forever, exit the process on that event.
+    /// The handover is the usual one: the term ends, and the lease is released when the work has returned,
+    /// but not later than the deadline. [`Event::Stalled`](crate::Event::Stalled) reports it. The node
+    /// competes again two renew intervals after that deadline, and not before the work has returned. Simba
+    /// cannot kill a thread: if blocking work may hang forever, exit the process on that event.
     pub const fn progress_timeout(mut self, timeout: Duration) -> Self {
         self.progress_timeout = Some(timeout);
         self
     }
 
-    /// Declares that the work runs to completion, as a one-off task does. A [drain](crate::Builder::drainable) then waits for that instead
-    /// of revoking the term.
+    /// Declares that the work runs to completion, as a one-off task does. A
+    /// [drain](crate::Builder::drainable) then waits for that instead of revoking the term.
     pub fn ends_by_itself(mut self) -> Self {
         self.finishes = Finishes::Work;
         self
@@ -94,7 +97,8 @@ impl ElectionBuilder {
         self
     }
 
-    /// Starts the election without running any work. It stops when you drop the last handle, stream and watch of it.
+    /// Starts the election without running any work. It stops when you drop the last handle, stream and watch
+    /// of it.
     ///
     /// # Errors
     /// [`Error::AlreadyStarted`], [`Error::Closed`], [`Error::Forked`].
@@ -102,9 +106,10 @@ impl ElectionBuilder {
         self.start_with(Wait::Standby)
     }
 
-    /// Like [`start`](Self::start), for a caller that stops the election at its first [`Event::Refused`](crate::Event::Refused). It joins no
-    /// queue, and a dead waiter does not cause that refusal. On a store without a clock, ask [`Expiry::awaits`](crate::backend::Expiry::awaits)
-    /// whether a refusal is final.
+    /// Like [`start`](Self::start), for a caller that stops the election at its first
+    /// [`Event::Refused`](crate::Event::Refused). It joins no queue, and a dead waiter does not cause that
+    /// refusal. On a store without a clock, ask [`Expiry::awaits`](crate::backend::Expiry::awaits) whether a
+    /// refusal is final.
     ///
     /// # Errors
     /// As for [`start`](Self::start).
@@ -118,7 +123,8 @@ impl ElectionBuilder {
         Ok(Election::new(contender, self.client, true))
     }
 
-    /// Starts the election as [`start`](Self::start) does, and returns its terms as a stream. No term is skipped.
+    /// Starts the election as [`start`](Self::start) does, and returns its terms as a stream. No term is
+    /// skipped.
     ///
     /// # Errors
     /// As for [`start`](Self::start).
@@ -134,10 +140,11 @@ impl ElectionBuilder {
         Ok(self.start()?.watch())
     }
 
-    /// Starts the election and calls a listener for each term, on the caller's runtime or the client's [executor](crate::Builder::executor).
+    /// Starts the election and calls a listener for each term, on the caller's runtime or the client's
+    /// [executor](crate::Builder::executor).
     ///
-    /// The election continues when you drop the handle, and keeps the client open. To stop it, call [`Election::stop`] or
-    /// [close](Simba::close) the client.
+    /// The election continues when you drop the handle, and keeps the client open. To stop it, call
+    /// [`Election::stop`] or [close](Simba::close) the client.
     ///
     /// # Errors
     /// As for [`start`](Self::start), and [`Error::NoRuntime`].
@@ -149,11 +156,13 @@ impl ElectionBuilder {
         })
     }
 
-    /// Leads within the caller's future: runs `work` while this node leads. So the work may borrow, and need not be `Send`.
+    /// Leads within the caller's future: runs `work` while this node leads. So the work may borrow, and need
+    /// not be `Send`.
     ///
-    /// Simba calls the work again for each term until it returns [`Flow::Stop`]. Then `lead` releases the lease and returns the value. If
-    /// the term ends first, Simba ignores what the work returns and calls it again in the next term. After an error the
-    /// [policy](Self::on_error) decides. A panic unwinds to the caller, after the lease has been released.
+    /// Simba calls the work again for each term until it returns [`Flow::Stop`]. Then `lead` releases the
+    /// lease and returns the value. If the term ends first, Simba ignores what the work returns and calls it
+    /// again in the next term. After an error the [policy](Self::on_error) decides. A panic unwinds to the
+    /// caller, after the lease has been released.
     ///
     /// ```
     /// use simba::{Flow, LeadError, Simba, memory::MemoryBackend};
@@ -175,11 +184,12 @@ impl ElectionBuilder {
     /// ```
     ///
     /// # Errors
-    /// [`LeadError::Simba`] if the election could not start or the client closed. [`LeadError::Work`] if the work failed and the
-    /// policy is [`OnError::Stop`].
+    /// [`LeadError::Simba`] if the election could not start or the client closed. [`LeadError::Work`] if the
+    /// work failed and the policy is [`OnError::Stop`].
     ///
     /// # Cancel safety
-    /// Dropping the future drops the work and stops the election. The client releases the lease in the background.
+    /// Dropping the future drops the work and stops the election. The client releases the lease in the
+    /// background.
     pub async fn lead<T, E, F, Fut>(self, mut work: F) -> Result<T, LeadError<E>>
     where
         F: FnMut(Term) -> Fut,
@@ -193,13 +203,15 @@ impl ElectionBuilder {
         Runner::new(mailbox, work, Policy { rethrows: true, ..self.policy }).run().await.into_result()
     }
 
-    /// Runs `work` while this node leads, with a clone of `state` for each term: on the caller's runtime, or on the client's
-    /// [executor](crate::Builder::executor).
+    /// Runs `work` while this node leads, with a clone of `state` for each term: on the caller's runtime, or
+    /// on the client's [executor](crate::Builder::executor).
     ///
-    /// The election stops when the work returns; see [`WorkOutput`] for other return values. If the term ends first, Simba ignores
-    /// what the work returns and runs it again in the next term. After an error or a panic the [policy](Self::on_error) decides.
+    /// The election stops when the work returns; see [`WorkOutput`] for other return values. If the term ends
+    /// first, Simba ignores what the work returns and runs it again in the next term. After an error or a
+    /// panic the [policy](Self::on_error) decides.
     ///
-    /// The election continues when you drop the handle, and keeps the client open; see [`Election::abort_on_drop`].
+    /// The election continues when you drop the handle, and keeps the client open; see
+    /// [`Election::abort_on_drop`].
     ///
     /// # Errors
     /// As for [`start`](Self::start), and [`Error::NoRuntime`].
@@ -219,12 +231,13 @@ impl ElectionBuilder {
         })
     }
 
-    /// Like [`run_while_leader`](Self::run_while_leader), for work that blocks. Each run has a dedicated thread, and the caller needs no
-    /// runtime.
+    /// Like [`run_while_leader`](Self::run_while_leader), for work that blocks. Each run has a dedicated
+    /// thread, and the caller needs no runtime.
     ///
-    /// Simba cannot interrupt the work: check [`Term::is_valid`] or [`Term::ensure_valid`] before each step, and sleep with
-    /// [`Term::sleep_blocking`]. The client releases the lease only after the work has returned, but not later than the deadline. An
-    /// election never runs the work twice at a time. But work that ignores the end of its term may still run after a stop has completed.
+    /// Simba cannot interrupt the work: check [`Term::is_valid`] or [`Term::ensure_valid`] before each step,
+    /// and sleep with [`Term::sleep_blocking`]. The client releases the lease only after the work has
+    /// returned, but not later than the deadline. An election never runs the work twice at a time. But work
+    /// that ignores the end of its term may still run after a stop has completed.
     ///
     /// # Errors
     /// As for [`start`](Self::start), and [`Error::System`] if the system refuses a thread.

@@ -1,4 +1,5 @@
-//! A started election on this side of the engine: what its handles, its streams and the driver's reports share.
+//! A started election on this side of the engine: what its handles, its streams and the driver's reports
+//! share.
 
 use simba_backend::{BoxFuture, FencingToken, Held, LeaseName};
 use simba_core::{Instant, RevokeReason};
@@ -55,7 +56,8 @@ impl Leadership {
 pub enum TermEvent {
     /// A term has begun.
     Elected(Term),
-    /// The term of the last [`Elected`](Self::Elected) has ended. Each `Elected` is followed by exactly one `Revoked`.
+    /// The term of the last [`Elected`](Self::Elected) has ended. Each `Elected` is followed by exactly one
+    /// `Revoked`.
     Revoked {
         /// The term.
         term: Term,
@@ -83,7 +85,8 @@ pub(super) struct State {
     /// Rises with every change.
     pub(super) version: u64,
     streams: Vec<TermStream>,
-    /// The deadline of the last term as it was when the engine ended it. The lease is kept no longer for work in a handover.
+    /// The deadline of the last term as it was when the engine ended it. The lease is kept no longer for work
+    /// in a handover.
     kept_until: Option<Instant>,
 }
 
@@ -94,8 +97,8 @@ struct TermStream {
 }
 
 impl TermStream {
-    /// Reports a term, unless the stream knows it already: one that begins while a term is shown hears of it at once.
-    /// Returns whether anybody listens.
+    /// Reports a term, unless the stream knows it already: one that begins while a term is shown hears of it
+    /// at once. Returns whether anybody listens.
     fn elected(&mut self, term: &Term) -> bool {
         if self.open.replace(term.token()) == Some(term.token()) {
             return true;
@@ -195,8 +198,8 @@ impl Contender {
         }
     }
 
-    /// Changes the leadership, then tells the streams and the watches: without the lock, because a waker is somebody
-    /// else's code.
+    /// Changes the leadership, then tells the streams and the watches: without the lock, because a waker is
+    /// somebody else's code.
     fn change(&self, leadership: Leadership, tell: impl FnOnce(&mut Vec<TermStream>)) {
         let mut streams = {
             let mut state = lock(&self.state);
@@ -216,8 +219,9 @@ impl Contender {
         state.streams = streams;
     }
 
-    /// Shows the term, then hands it to the work by `deliver`: the work, and code that the work talks to, finds this
-    /// election a leader. If nobody takes the term, it is shown no more. Returns whether somebody has taken it.
+    /// Shows the term, then hands it to the work by `deliver`: the work, and code that the work talks to,
+    /// finds this election a leader. If nobody takes the term, it is shown no more. Returns whether somebody
+    /// has taken it.
     pub(super) fn elected(&self, term: &Term, deliver: impl FnOnce() -> bool) -> bool {
         lock(&self.state).leadership = Leadership::Leader(term.clone());
         let delivered = deliver();
@@ -342,8 +346,8 @@ impl fmt::Debug for Contender {
     }
 }
 
-/// Dropped when the last callback of an election has run, or nobody is left to run one: frees the name and ends the
-/// election for everybody who waits for that.
+/// Dropped when the last callback of an election has run, or nobody is left to run one: frees the name and
+/// ends the election for everybody who waits for that.
 #[derive(Debug)]
 pub(crate) struct EndGuard {
     contender: Arc<Contender>,

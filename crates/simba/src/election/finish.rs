@@ -1,7 +1,7 @@
 //! Work that a handover lets finish.
 //!
-//! Most leader work is endless, so a handover ends it at once. A run of a schedule that is interrupted may never run again, and a lock is
-//! held for one task. Both end by themselves, and the handover waits for that.
+//! Most leader work is endless, so a handover ends it at once. A run of a schedule that is interrupted may
+//! never run again, and a lock is held for one task. Both end by themselves, and the handover waits for that.
 
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;

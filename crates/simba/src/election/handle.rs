@@ -71,8 +71,9 @@ impl Election {
 
     /// Returns the current leader: this client or another one. `None` if nobody leads at the moment.
     ///
-    /// While this client leads, the reply needs no call to the store. On a standby it is cached for up to a second, so that many callers
-    /// share one lookup a second. Use it for redirects or status pages. Only [`Term::is_valid`] says whether *this* node may act.
+    /// While this client leads, the reply needs no call to the store. On a standby it is cached for up to a
+    /// second, so that many callers share one lookup a second. Use it for redirects or status pages. Only
+    /// [`Term::is_valid`] says whether *this* node may act.
     ///
     /// ```
     /// use simba::testing::Cluster;
@@ -96,7 +97,8 @@ impl Election {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Store`] if the store does not reply, or if it failed up to a second ago. [`Error::Closed`], [`Error::Forked`].
+    /// [`Error::Store`] if the store does not reply, or if it failed up to a second ago. [`Error::Closed`],
+    /// [`Error::Forked`].
     ///
     /// # Cancel safety
     /// You may drop the future at any time.
@@ -104,7 +106,8 @@ impl Election {
         self.0.last_reply.leader(&self.0.client, &self.0.contender).await
     }
 
-    /// Waits until this node leads, and returns its term: at once if it leads already, and `None` when the election is over.
+    /// Waits until this node leads, and returns its term: at once if it leads already, and `None` when the
+    /// election is over.
     ///
     /// ```
     /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
@@ -148,18 +151,18 @@ impl Election {
         Terms { events: self.0.contender.subscribe(), election: self.clone() }
     }
 
-    /// Stops the election: revokes its term, waits for its work (until the current deadline at most), releases the lease, and calls the
-    /// listener.
+    /// Stops the election: revokes its term, waits for its work (until the current deadline at most),
+    /// releases the lease, and calls the listener.
     ///
-    /// The stop starts with the call, whether or not you await the result. The result resolves after the last callback. Then you can use
-    /// the name again. You may call `stop` again, even after the end.
+    /// The stop starts with the call, whether or not you await the result. The result resolves after the last
+    /// callback. Then you can use the name again. You may call `stop` again, even after the end.
     pub fn stop(&self) -> Completion {
         self.0.contender.stop();
         self.ended()
     }
 
-    /// Like [`stop`](Self::stop), but a schedule first finishes the run in progress, with its retries, and starts no other. The lease is
-    /// renewed meanwhile. Nothing happens until you await the result.
+    /// Like [`stop`](Self::stop), but a schedule first finishes the run in progress, with its retries, and
+    /// starts no other. The lease is renewed meanwhile. Nothing happens until you await the result.
     ///
     /// # Cancel safety
     /// If you drop the future before the run has finished, the schedule continues.
@@ -168,32 +171,34 @@ impl Election {
         self.stop().await;
     }
 
-    /// Gives up the term in the same order as [`stop`](Self::stop), and competes again only when `cooldown` has passed, counted from now.
-    /// Without a term it only suspends competing.
+    /// Gives up the term in the same order as [`stop`](Self::stop), and competes again only when `cooldown`
+    /// has passed, counted from now. Without a term it only suspends competing.
     pub fn step_down(&self, cooldown: Duration) -> Completion {
         self.0.contender.step_down(cooldown)
     }
 
-    /// Cancels the cooldown of a [`step_down`](Self::step_down). The election competes again at once, or as soon as the lease that it
-    /// gives up is released. Without a cooldown nothing changes.
+    /// Cancels the cooldown of a [`step_down`](Self::step_down). The election competes again at once, or as
+    /// soon as the lease that it gives up is released. Without a cooldown nothing changes.
     pub fn resume(&self) {
         self.0.contender.resume();
     }
 
-    /// Resolves when the election has finished: after a stop, when its work is done, or when the client closes. Its last callback has run
-    /// by then.
+    /// Resolves when the election has finished: after a stop, when its work is done, or when the client
+    /// closes. Its last callback has run by then.
     pub fn ended(&self) -> Completion {
         Completion::new(self.0.contender.over.clone(), self.0.contender.shared.id)
     }
 
     /// Drops this handle, and lets the election run until it is stopped or the client closes.
     ///
-    /// An election with work or a listener keeps the client open. Any other stops when the client's last handle is dropped.
+    /// An election with work or a listener keeps the client open. Any other stops when the client's last
+    /// handle is dropped.
     pub fn detach(self) {
         self.0.stop_on_drop.store(false, Ordering::Relaxed);
     }
 
-    /// Stops the election when its last handle is dropped. Without this, an election with work or a listener continues.
+    /// Stops the election when its last handle is dropped. Without this, an election with work or a listener
+    /// continues.
     pub fn abort_on_drop(self) -> Self {
         self.0.stop_on_drop.store(true, Ordering::Relaxed);
         self
@@ -206,7 +211,8 @@ impl fmt::Debug for Election {
     }
 }
 
-/// Waits for changes of an election's [`Leadership`]. It is also a handle: the election does not stop while the watch lives.
+/// Waits for changes of an election's [`Leadership`]. It is also a handle: the election does not stop while
+/// the watch lives.
 #[derive(Debug)]
 pub struct LeadershipWatch {
     election: Election,
@@ -226,8 +232,8 @@ impl LeadershipWatch {
         &self.election
     }
 
-    /// Waits until the leadership differs from the last call, and returns it. After [`Leadership::Over`] it returns `None`. Rapid changes
-    /// may be coalesced.
+    /// Waits until the leadership differs from the last call, and returns it. After [`Leadership::Over`] it
+    /// returns `None`. Rapid changes may be coalesced.
     ///
     /// # Cancel safety
     /// You may drop the future at any time without losing a change.
@@ -251,8 +257,9 @@ impl LeadershipWatch {
     }
 }
 
-/// The terms of an election as a stream: [`TermEvent::Elected`] and [`TermEvent::Revoked`] in strict alternation. The stream ends with the
-/// election. It is also a handle: dropping the last one stops an election that has no work.
+/// The terms of an election as a stream: [`TermEvent::Elected`] and [`TermEvent::Revoked`] in strict
+/// alternation. The stream ends with the election. It is also a handle: dropping the last one stops an
+/// election that has no work.
 #[derive(Debug)]
 pub struct Terms {
     // Closed before the handle goes, which may stop the election.

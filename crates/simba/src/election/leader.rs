@@ -26,8 +26,8 @@ pub struct Leader {
     pub token: FencingToken,
     /// Whether this client leads.
     pub is_this_client: bool,
-    /// The address that it [advertises](crate::Builder::advertise), always of the term with this token. `None` if it has none, or has not
-    /// published it yet.
+    /// The address that it [advertises](crate::Builder::advertise), always of the term with this token.
+    /// `None` if it has none, or has not published it yet.
     pub address: Option<Arc<str>>,
 }
 

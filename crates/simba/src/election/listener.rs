@@ -11,12 +11,13 @@ use crate::{
 
 /// Callbacks for the terms of one election; see [`ElectionBuilder::listen`](crate::ElectionBuilder::listen).
 ///
-/// * The callbacks of an election run one after the other, on the runtime where you started it or on the client's
-///   [executor](crate::Builder::executor).
-/// * Each `elected` is followed by exactly one `revoked` for the same term, even if a callback panics. Simba reports the panic
-///   as an event.
-/// * A slow callback delays only the later callbacks of this election. So does one that blocks its thread, except on a single-threaded
-///   runtime. The client does not wait for a callback: the term may end and another node may lead while it still runs.
+/// * The callbacks of an election run one after the other, on the runtime where you started it or on the
+///   client's [executor](crate::Builder::executor).
+/// * Each `elected` is followed by exactly one `revoked` for the same term, even if a callback panics. Simba
+///   reports the panic as an event.
+/// * A slow callback delays only the later callbacks of this election. So does one that blocks its thread,
+///   except on a single-threaded runtime. The client does not wait for a callback: the term may end and
+///   another node may lead while it still runs.
 /// * When the stop of the election is complete, no further callback runs.
 ///
 /// ```

@@ -1,4 +1,5 @@
-//! The messages of an election for the one task that runs its user code: a queue, so that callbacks are ordered and never overlap.
+//! The messages of an election for the one task that runs its user code: a queue, so that callbacks are
+//! ordered and never overlap.
 //!
 //! Each partition has a mailbox. A channel of Tokio would allocate room for 32 messages in each.
 
@@ -13,8 +14,8 @@ use super::{
 };
 use crate::{client::Simba, driver::Input, error::Error};
 
-/// The reading end. If it is dropped before the end of the election, nobody is left to tell: terms that were not heard of are
-/// refused, and the election stops.
+/// The reading end. If it is dropped before the end of the election, nobody is left to tell: terms that were
+/// not heard of are refused, and the election stops.
 #[derive(Debug)]
 pub(crate) struct Mailbox {
     queue: mpsc::UnboundedReceiver<Message>,

@@ -1,7 +1,8 @@
 //! Elections: their terms, the work that runs under them, and the callbacks that hear of them.
 //!
-//! The driver reports the state changes of an election to its `reporter`. That updates what the handles share (`contender`), and fills
-//! the `mailbox`, which one task reads: the `runner` of the work, or the dispatcher of a `listener`.
+//! The driver reports the state changes of an election to its `reporter`. That updates what the handles share
+//! (`contender`), and fills the `mailbox`, which one task reads: the `runner` of the work, or the dispatcher
+//! of a `listener`.
 
 mod builder;
 mod contender;

@@ -1,4 +1,5 @@
-//! The observer of one election. It forwards state changes to its handles, its streams, and the one task that runs its user code.
+//! The observer of one election. It forwards state changes to its handles, its streams, and the one task that
+//! runs its user code.
 
 use futures_channel::mpsc;
 use simba_backend::LeaseName;
@@ -35,8 +36,8 @@ pub(super) struct Reporter {
     wait: Wait,
     end: EndGuard,
     current: Option<Term>,
-    /// The term that could not be delivered. Only a stream that began in the instant in which it was shown has heard
-    /// of it, and hears of its end.
+    /// The term that could not be delivered. Only a stream that began in the instant in which it was shown
+    /// has heard of it, and hears of its end.
     refused: Option<Term>,
 }
 

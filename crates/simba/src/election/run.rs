@@ -32,7 +32,8 @@ impl<T, E> From<Result<Result<Flow<T>, E>, Panic>> for Outcome<T, E> {
     }
 }
 
-/// Begins a run under a term, and hands it the guard. Its type is erased, so that all such elections share the code of one runner.
+/// Begins a run under a term, and hands it the guard. Its type is erased, so that all such elections share
+/// the code of one runner.
 pub(super) type BackgroundWork =
     Box<dyn FnMut(Term, WorkGuard) -> BoxFuture<'static, Outcome<(), String>> + Send>;
 
@@ -78,8 +79,8 @@ where
     })
 }
 
-/// Calls async work now, and returns its run, which does not borrow the function. Its type keeps whether the work is `Send`, and with it
-/// whether the whole of `lead` is.
+/// Calls async work now, and returns its run, which does not borrow the function. Its type keeps whether the
+/// work is `Send`, and with it whether the whole of `lead` is.
 pub(super) fn begin_async<T, E, F, Fut>(
     client: u64,
     term: Term,

@@ -237,8 +237,8 @@ where
     }
 }
 
-/// Whether the work may take a step. After a pause of the whole process it may be woken before the engine reports the end of its
-/// term, or of the handover.
+/// Whether the work may take a step. After a pause of the whole process it may be woken before the engine
+/// reports the end of its term, or of the handover.
 fn may_step(term: &Term, interrupt: Interrupt, contender: &Contender) -> bool {
     let is_handed_over =
         || matches!(term.end_reason(), Some(RevokeReason::Stopped | RevokeReason::SteppedDown));

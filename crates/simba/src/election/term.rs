@@ -22,11 +22,13 @@ use crate::{
 
 /// One period in which this node owns a lease.
 ///
-/// [`is_valid`](Self::is_valid) compares the clock with the term's deadline. So it is accurate on the first call after any process pause,
-/// even if no other code has run since. Once it has returned `false`, it never returns `true` again.
+/// [`is_valid`](Self::is_valid) compares the clock with the term's deadline. So it is accurate on the first
+/// call after any process pause, even if no other code has run since. Once it has returned `false`, it never
+/// returns `true` again.
 ///
-/// A valid term tells you when to *start* a step. It does not prove that nobody else owns the lease, because your process may pause after
-/// the check. So pass the [`token`](Self::token) with every write, and let the resource reject a lower one.
+/// A valid term tells you when to *start* a step. It does not prove that nobody else owns the lease, because
+/// your process may pause after the check. So pass the [`token`](Self::token) with every write, and let the
+/// resource reject a lower one.
 ///
 /// Clones are handles to the same term. You can send them anywhere. They do not keep the client open.
 #[derive(Clone)]
@@ -66,14 +68,16 @@ impl Term {
         tracing::info_span!(target: "simba::election::run", "simba.term", lease = %self.name(), token = %self.token())
     }
 
-    /// Whether the term has not ended and its deadline lies ahead. It costs one clock read and a few atomic loads.
+    /// Whether the term has not ended and its deadline lies ahead. It costs one clock read and a few atomic
+    /// loads.
     #[must_use]
     #[inline]
     pub fn is_valid(&self) -> bool {
         self.core.is_valid(|| self.shared.clock.now())
     }
 
-    /// Returns the time left until the local deadline, or zero if the term has ended. Each keep-alive extends it.
+    /// Returns the time left until the local deadline, or zero if the term has ended. Each keep-alive extends
+    /// it.
     #[must_use]
     #[inline]
     pub fn remaining(&self) -> Duration {
@@ -82,14 +86,15 @@ impl Term {
 
     /// Returns the current deadline on the client's clock, or `None` if the term has ended.
     ///
-    /// It is meant for a helper process that must enforce the deadline independently. On Linux it is in nanoseconds of `CLOCK_BOOTTIME`,
-    /// which every process of the host can read.
+    /// It is meant for a helper process that must enforce the deadline independently. On Linux it is in
+    /// nanoseconds of `CLOCK_BOOTTIME`, which every process of the host can read.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         self.core.deadline(|| self.shared.clock.now())
     }
 
-    /// Fails unless the term is valid for *more* than `min`. Call it before each step, with the time that the step may take.
+    /// Fails unless the term is valid for *more* than `min`. Call it before each step, with the time that the
+    /// step may take.
     ///
     /// # Errors
     /// [`TermExpired`].
@@ -109,8 +114,9 @@ impl Term {
 
     /// Waits for this time, but not beyond the end of the term. It needs no tokio runtime.
     ///
-    /// Use it in work that Simba does not drop at the end of its term: [graceful](crate::Interrupt::Graceful) or cooperative work, and
-    /// work under a [`LockTerm`](crate::LockTerm). With `tokio::time::sleep` a stop would wait for the whole sleep.
+    /// Use it in work that Simba does not drop at the end of its term: [graceful](crate::Interrupt::Graceful)
+    /// or cooperative work, and work under a [`LockTerm`](crate::LockTerm). With `tokio::time::sleep` a stop
+    /// would wait for the whole sleep.
     ///
     /// ```
     /// use simba::{Term, TermExpired};
@@ -138,7 +144,8 @@ impl Term {
             } else if shared.clock.is_real() {
                 shared.sleep(time).await;
             } else {
-                // Only this follows a clock that a test moves. It keeps its timer until the end, even if nobody waits for it.
+                // Only this follows a clock that a test moves. It keeps its timer until the end, even if
+                // nobody waits for it.
                 shared.rest(time).await;
             }
         };
@@ -150,14 +157,16 @@ impl Term {
         self.ensure_valid(Duration::ZERO)
     }
 
-    /// Reports that the work is not hung; see [`ElectionBuilder::progress_timeout`](crate::ElectionBuilder::progress_timeout). It costs
-    /// one clock read and one atomic write. Without a timeout, or after the end of the term, it has no effect.
+    /// Reports that the work is not hung; see
+    /// [`ElectionBuilder::progress_timeout`](crate::ElectionBuilder::progress_timeout). It costs one clock
+    /// read and one atomic write. Without a timeout, or after the end of the term, it has no effect.
     #[inline]
     pub fn progress(&self) {
         self.core.progress(self.shared.clock.now());
     }
 
-    /// Whether the progress timeout has revoked this term. Its [reason](Self::end_reason) is [`RevokeReason::SteppedDown`].
+    /// Whether the progress timeout has revoked this term. Its [reason](Self::end_reason) is
+    /// [`RevokeReason::SteppedDown`].
     #[must_use]
     pub fn is_stalled(&self) -> bool {
         self.core.stalled_since().is_some()
@@ -170,8 +179,9 @@ impl Term {
 
     /// Blocks the thread for this time, but not beyond the end of the term.
     ///
-    /// It is for [blocking work](crate::ElectionBuilder::run_while_leader_blocking), which Simba cannot interrupt. With
-    /// `std::thread::sleep` a stop would wait for the whole sleep. Async work is dropped at the end of its term, and must not block.
+    /// It is for [blocking work](crate::ElectionBuilder::run_while_leader_blocking), which Simba cannot
+    /// interrupt. With `std::thread::sleep` a stop would wait for the whole sleep. Async work is dropped at
+    /// the end of its term, and must not block.
     ///
     /// ```
     /// use simba::{Simba, Term, TermExpired, blocking::wait};
@@ -196,11 +206,13 @@ impl Term {
     /// ```
     ///
     /// # Errors
-    /// [`TermExpired`] as soon as the term has ended. If the process was paused meanwhile, the first clock read afterwards decides.
+    /// [`TermExpired`] as soon as the term has ended. If the process was paused meanwhile, the first clock
+    /// read afterwards decides.
     pub fn sleep_blocking(&self, time: Duration) -> Result<(), TermExpired> {
         let clock = &self.shared.clock;
         let until = clock.now().saturating_add(time);
-        // The thread's timer stands still while the machine is suspended, and does not know a clock that a test moves.
+        // The thread's timer stands still while the machine is suspended, and does not know a clock that a
+        // test moves.
         let longest = if clock.is_real() { Duration::from_secs(1) } else { Duration::from_millis(1) };
         let rest = || {
             let left = until.saturating_since(clock.now()).min(self.remaining());
@@ -210,8 +222,8 @@ impl Term {
         self.ensure_valid(Duration::ZERO)
     }
 
-    /// Returns why the term ended, once the client has recorded it. A term that has passed its deadline may read invalid
-    /// before that.
+    /// Returns why the term ended, once the client has recorded it. A term that has passed its deadline may
+    /// read invalid before that.
     #[must_use]
     pub fn end_reason(&self) -> Option<RevokeReason> {
         self.core.end_reason()
@@ -219,8 +231,8 @@ impl Term {
 
     /// Waits for the end of the term and returns its reason.
     ///
-    /// Any number of tasks can wait, on any executor, even after the end. If the client's own runtime was shut down, the term ends with
-    /// [`RevokeReason::Stopped`].
+    /// Any number of tasks can wait, on any executor, even after the end. If the client's own runtime was
+    /// shut down, the term ends with [`RevokeReason::Stopped`].
     ///
     /// # Cancel safety
     /// You may drop the future at any time.
@@ -228,8 +240,8 @@ impl Term {
         Revoked { term: self.clone(), end: None }
     }
 
-    /// Returns a cancellation token that is cancelled when the term ends. Pass it to code that accepts one. Cancelling it yourself does not
-    /// end the term.
+    /// Returns a cancellation token that is cancelled when the term ends. Pass it to code that accepts one.
+    /// Cancelling it yourself does not end the term.
     #[must_use]
     pub fn cancelled(&self) -> CancellationToken {
         self.shared.terms.wait(&self.core).map_or_else(
@@ -244,11 +256,12 @@ impl Term {
 
     /// Starts a task that belongs to the term.
     ///
-    /// When the term ends, the task is dropped at its next await point. The client releases the lease only after that, but not
-    /// later than the deadline. The handle returns `None` if the task was dropped, or if the term had ended before the task
-    /// could start.
+    /// When the term ends, the task is dropped at its next await point. The client releases the lease only
+    /// after that, but not later than the deadline. The handle returns `None` if the task was dropped, or if
+    /// the term had ended before the task could start.
     ///
-    /// Tasks from plain `tokio::spawn` continue after the end of the term. That is the most common mistake in leader work.
+    /// Tasks from plain `tokio::spawn` continue after the end of the term. That is the most common mistake in
+    /// leader work.
     ///
     /// # Errors
     /// [`Error::NoRuntime`] outside of a tokio runtime.
@@ -271,8 +284,9 @@ impl Term {
 
     /// Runs a blocking function as part of the term, on tokio's blocking thread pool.
     ///
-    /// The function should check [`is_valid`](Self::is_valid) periodically. The client releases the lease only after the function has
-    /// returned, but not later than the deadline. The handle returns `None` if the term had ended before the function could start.
+    /// The function should check [`is_valid`](Self::is_valid) periodically. The client releases the lease
+    /// only after the function has returned, but not later than the deadline. The handle returns `None` if
+    /// the term had ended before the function could start.
     ///
     /// # Errors
     /// [`Error::NoRuntime`] outside of a tokio runtime.

@@ -1,5 +1,5 @@
-//! What cannot be reached from outside: a task that is gone at the very moment of an election, a forked child, and what is left
-//! behind.
+//! What cannot be reached from outside: a task that is gone at the very moment of an election, a forked
+//! child, and what is left behind.
 
 use simba_backend::{NodeLabel, Owner};
 use simba_core::{RevokeReason, Role, Timing};
@@ -90,8 +90,8 @@ async fn m33_a_term_that_cannot_be_delivered_is_given_up_for_one_lease_and_its_e
 }
 
 // Guarantee: When your code gets a term, the election already reports this node as the leader.
-/// Work may begin in the instant in which its term is handed over, and then finds its election a leader; a stream that
-/// begins in that instant hears of the term once.
+/// Work may begin in the instant in which its term is handed over, and then finds its election a leader; a
+/// stream that begins in that instant hears of the term once.
 #[tokio::test]
 async fn whoever_is_handed_a_term_finds_its_election_a_leader() {
     struct Asks(Arc<Contender>, Mutex<Vec<(bool, mpsc::UnboundedReceiver<TermEvent>)>>);

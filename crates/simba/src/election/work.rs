@@ -20,12 +20,12 @@ pub enum Flow<T> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnError {
-    /// The election steps down, then competes again. It backs off for one renew interval, doubling with each consecutive failure, up to
-    /// sixteen renew intervals.
+    /// The election steps down, then competes again. It backs off for one renew interval, doubling with each
+    /// consecutive failure, up to sixteen renew intervals.
     #[default]
     StepDown,
-    /// The work restarts in the same term. It backs off for a tenth of a renew interval, doubling with each consecutive failure, up to one
-    /// renew interval.
+    /// The work restarts in the same term. It backs off for a tenth of a renew interval, doubling with each
+    /// consecutive failure, up to one renew interval.
     Restart,
     /// The election stops.
     Stop,
@@ -35,25 +35,26 @@ pub enum OnError {
 ///
 /// In every case the term first reads invalid and [`Term::cancelled`](crate::Term::cancelled) fires.
 ///
-/// A term can end because you gave it up (a stop, a step-down or a close), or because it was *lost* (its deadline passed or the store
-/// revoked it). Simba does not wait for the work of a lost term, because another node may lead already. The work runs again on this node
-/// only after the old run has ended.
+/// A term can end because you gave it up (a stop, a step-down or a close), or because it was *lost* (its
+/// deadline passed or the store revoked it). Simba does not wait for the work of a lost term, because another
+/// node may lead already. The work runs again on this node only after the old run has ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Interrupt {
     /// Simba drops the work's future as soon as the term ends.
     #[default]
     Drop,
-    /// If you gave the term up, the work may finish its current step. Simba keeps the lease meanwhile, but only until the local
-    /// deadline as it was at that moment, and then drops the work. If the term was lost, Simba drops the work at once.
+    /// If you gave the term up, the work may finish its current step. Simba keeps the lease meanwhile, but
+    /// only until the local deadline as it was at that moment, and then drops the work. If the term was lost,
+    /// Simba drops the work at once.
     Graceful,
-    /// Simba never drops the work, not even after a long process pause. The work must check its term before each step and return when the
-    /// term has ended. Simba keeps the lease for it until the deadline at most.
+    /// Simba never drops the work, not even after a long process pause. The work must check its term before
+    /// each step and return when the term has ended. Simba keeps the lease for it until the deadline at most.
     Cooperative,
 }
 
-/// What the work of [`run_while_leader`](crate::ElectionBuilder::run_while_leader) may return: `()`, a [`Flow<()>`](Flow), or
-/// a `Result` of either with a printable error. Work that never returns is fine too.
+/// What the work of [`run_while_leader`](crate::ElectionBuilder::run_while_leader) may return: `()`, a
+/// [`Flow<()>`](Flow), or a `Result` of either with a printable error. Work that never returns is fine too.
 pub trait WorkOutput: sealed::Sealed + Send + 'static {
     #[doc(hidden)]
     fn into_flow(self) -> Result<Flow<()>, String>;

@@ -60,8 +60,8 @@ pub struct Assignment {
     pub target: Vec<u32>,
     /// The label of the node that owns each partition.
     pub owners: BTreeMap<u32, String>,
-    /// Set while this member waits because its number of partitions is not the group's: the number of the group, or of members
-    /// that have not left yet.
+    /// Set while this member waits because its number of partitions is not the group's: the number of the
+    /// group, or of members that have not left yet.
     pub waits_for: Option<u32>,
 }
 
@@ -93,8 +93,8 @@ impl GroupTask {
 
     /// Leaves the group: stops the work of each partition in the handover order, then releases the slot.
     ///
-    /// The stop starts with the call, whether or not you await the result. The result resolves when the member has left. Inside the
-    /// group's own work it resolves at once.
+    /// The stop starts with the call, whether or not you await the result. The result resolves when the
+    /// member has left. Inside the group's own work it resolves at once.
     pub fn stop(&self) -> Completion {
         self.stop.cancel();
         Completion::new(self.left.clone(), self.client)

@@ -39,12 +39,12 @@ pub struct Group {
 }
 
 impl Simba {
-    /// Returns a group with this number of partitions, from 1 to [`MOST_PARTITIONS`]. Its name must differ from those of elections,
-    /// locks and schedules.
+    /// Returns a group with this number of partitions, from 1 to [`MOST_PARTITIONS`]. Its name must differ
+    /// from those of elections, locks and schedules.
     ///
     /// # Errors
-    /// [`Error::Name`]. [`Error::GroupName`] if the names of the group's leases would be too long. [`Error::Partitions`].
-    /// [`Error::Closed`], [`Error::Forked`].
+    /// [`Error::Name`]. [`Error::GroupName`] if the names of the group's leases would be too long.
+    /// [`Error::Partitions`]. [`Error::Closed`], [`Error::Forked`].
     pub fn group(&self, name: &str, partitions: u32) -> Result<Group, Error> {
         self.shared().check()?;
         if partitions == 0 || partitions > MOST_PARTITIONS {
@@ -68,14 +68,16 @@ impl Simba {
 impl Group {
     /// Sets how long the partitions of an absent member wait for its return. The default is zero.
     ///
-    /// A returning member is recognised by its node's label, so give each node a label that survives a restart. If several processes share
-    /// a label, the grace period does not apply to one of them while another is present.
+    /// A returning member is recognised by its node's label, so give each node a label that survives a
+    /// restart. If several processes share a label, the grace period does not apply to one of them while
+    /// another is present.
     pub const fn grace(mut self, grace: Duration) -> Self {
         self.grace = grace;
         self
     }
 
-    /// Sets how many partitions this member hands over at a time, at least one. The default is a sixteenth of all, and at least 4.
+    /// Sets how many partitions this member hands over at a time, at least one. The default is a sixteenth of
+    /// all, and at least 4.
     pub const fn moves_at_once(mut self, moves: usize) -> Self {
         self.moves = if moves == 0 { 1 } else { moves };
         self
@@ -94,30 +96,35 @@ impl Group {
 
     /// Sets what happens when the work of a partition fails or panics. The default is [`OnError::StepDown`].
     ///
-    /// [`OnError::Stop`] does the same here: the other members leave the partition to this one, so it must run it again.
+    /// [`OnError::Stop`] does the same here: the other members leave the partition to this one, so it must
+    /// run it again.
     pub const fn on_error(mut self, on_error: OnError) -> Self {
         self.on_error = on_error;
         self
     }
 
-    /// Revokes the term of a partition whose work does not call [`Term::progress`] at least this often, and restarts it after a cooldown;
-    /// see [`ElectionBuilder::progress_timeout`](crate::ElectionBuilder::progress_timeout).
+    /// Revokes the term of a partition whose work does not call [`Term::progress`] at least this often, and
+    /// restarts it after a cooldown; see
+    /// [`ElectionBuilder::progress_timeout`](crate::ElectionBuilder::progress_timeout).
     ///
-    /// The member leaves the group for four lease durations if a partition stalls twice in a row, if all its partitions have stalled, or
-    /// if stalled work does not return. It stays out until that work has returned. The last member never leaves.
+    /// The member leaves the group for four lease durations if a partition stalls twice in a row, if all its
+    /// partitions have stalled, or if stalled work does not return. It stays out until that work has
+    /// returned. The last member never leaves.
     pub const fn progress_timeout(mut self, timeout: Duration) -> Self {
         self.progress_timeout = Some(timeout);
         self
     }
 
-    /// Joins the group. It runs `work` on the caller's runtime or the client's [executor](crate::Builder::executor), for each
-    /// partition that this member owns, with a clone of `state`. Work that returns runs again after a renew interval.
+    /// Joins the group. It runs `work` on the caller's runtime or the client's
+    /// [executor](crate::Builder::executor), for each partition that this member owns, with a clone of
+    /// `state`. Work that returns runs again after a renew interval.
     ///
-    /// The member stays in the group when you drop the handle, and keeps the client open. To leave, call [`GroupTask::stop`] or
-    /// [close](Simba::close) the client.
+    /// The member stays in the group when you drop the handle, and keeps the client open. To leave, call
+    /// [`GroupTask::stop`] or [close](Simba::close) the client.
     ///
     /// # Errors
-    /// [`Error::AlreadyStarted`] if this client is a member already. [`Error::Closed`], [`Error::Forked`], [`Error::NoRuntime`].
+    /// [`Error::AlreadyStarted`] if this client is a member already. [`Error::Closed`], [`Error::Forked`],
+    /// [`Error::NoRuntime`].
     pub fn run<S, F, Fut>(self, state: S, work: F) -> Result<GroupTask, Error>
     where
         S: Clone + Send + Sync + 'static,
@@ -175,18 +182,20 @@ impl Group {
         Ok(GroupTask { assignment: told, stop, left, client: id })
     }
 
-    /// Changes the group's number of partitions to that of this `Group`, even while members are running. Returns the old number, or `None`
-    /// if the group is new. It does not join the group.
+    /// Changes the group's number of partitions to that of this `Group`, even while members are running.
+    /// Returns the old number, or `None` if the group is new. It does not join the group.
     ///
-    /// Members with a different number stop the work of their partitions within a renew interval, and leave. Then they wait
-    /// ([`Assignment::waits_for`]) until you stop them or resize back. Members with the new number start when the last of the others has
-    /// left.
+    /// Members with a different number stop the work of their partitions within a renew interval, and leave.
+    /// Then they wait ([`Assignment::waits_for`]) until you stop them or resize back. Members with the new
+    /// number start when the last of the others has left.
     ///
-    /// A key is processed under only one partition count at a time. Afterwards it may belong to another partition.
+    /// A key is processed under only one partition count at a time. Afterwards it may belong to another
+    /// partition.
     ///
     /// # Errors
-    /// [`LockError::TimedOut`] if the lease of the record, `GROUP.m:`, is held for longer than a lease duration. [`LockError::Lost`], after
-    /// which the number may or may not have changed. [`LockError::Simba`].
+    /// [`LockError::TimedOut`] if the lease of the record, `GROUP.m:`, is held for longer than a lease
+    /// duration. [`LockError::Lost`], after which the number may or may not have changed.
+    /// [`LockError::Simba`].
     ///
     /// # Cancel safety
     /// If you drop the future, the number may or may not have changed. You can safely repeat the call.
@@ -208,7 +217,8 @@ impl Group {
     }
 }
 
-/// Dropped when the member has left, or the runtime that it ran on is gone: frees the name, then ends every wait for that.
+/// Dropped when the member has left, or the runtime that it ran on is gone: frees the name, then ends every
+/// wait for that.
 struct Joined {
     shared: Arc<Shared>,
     name: LeaseName,

@@ -1,22 +1,25 @@
 //! When a member may begin to work.
 //!
 //! # The problem
-//! No key may be worked on under two numbers of partitions. A member may have been cut off while the group was resized: it comes
-//! back with a new session, and its elections win what is free before it has heard of anything.
+//! No key may be worked on under two numbers of partitions. A member may have been cut off while the group
+//! was resized: it comes back with a new session, and its elections win what is free before it has heard of
+//! anything.
 //!
 //! # What does not help
-//! * To look for members with another number, and then to take a slot: two that begin at the same time see nobody, and both work.
+//! * To look for members with another number, and then to take a slot: two that begin at the same time see
+//!   nobody, and both work.
 //! * To let the first member continue: only clocks tell who was first, on some stores the members' own.
 //! * To end the elections when the session ends: the task that does so may run late.
 //!
 //! # The idea
-//! A member takes a slot, *then* reads the group's record, *then* looks at the slots of the others. It is admitted if the record
-//! has its number, and nobody is there with another one. Suppose two with different numbers are admitted. Then the record was changed
-//! between their readings, and the one who read later looked after that: it has seen the slot of the other, who keeps it until its
-//! last work is out, and loses it only with its session and all partitions. So it was not admitted.
+//! A member takes a slot, *then* reads the group's record, *then* looks at the slots of the others. It is
+//! admitted if the record has its number, and nobody is there with another one. Suppose two with different
+//! numbers are admitted. Then the record was changed between their readings, and the one who read later
+//! looked after that: it has seen the slot of the other, who keeps it until its last work is out, and loses
+//! it only with its session and all partitions. So it was not admitted.
 //!
-//! The gate holds the term of the admitted slot. The work of a partition begins only if its own term belongs to the same session; until
-//! then it holds the lease and waits.
+//! The gate holds the term of the admitted slot. The work of a partition begins only if its own term belongs
+//! to the same session; until then it holds the lease and waits.
 //!
 //! # Its limits
 //! A slot that a person frees manually is not seen while its member takes another one.

@@ -11,7 +11,8 @@ use crate::{
     error::Error,
 };
 
-/// Marks a retired group. It holds the group's [`generation`] at that time, so the next member ends the retirement without a write.
+/// Marks a retired group. It holds the group's [`generation`] at that time, so the next member ends the
+/// retirement without a write.
 const RETIRED: RecordKind = RecordKind::new("retired");
 
 /// A number for each group that rises whenever a member joins: the sum of the tokens of its member slots.
@@ -26,8 +27,9 @@ fn generation(leases: &[LeaseRecord]) -> BTreeMap<&str, u128> {
 }
 
 impl Inspector {
-    /// Returns the groups in a result of [`leases`](Self::leases). Unlike [`groups`], it includes those that have lost all members, unless
-    /// they are [retired](Self::retire_group). Each of these costs up to two calls.
+    /// Returns the groups in a result of [`leases`](Self::leases). Unlike [`groups`], it includes those that
+    /// have lost all members, unless they are [retired](Self::retire_group). Each of these costs up to two
+    /// calls.
     ///
     /// # Errors
     /// As for [`page`](Self::page).
@@ -52,11 +54,12 @@ impl Inspector {
         Ok(all)
     }
 
-    /// Removes a group without members from [`groups`](Self::groups), until a member joins again. Its tokens and its number of partitions
-    /// stay. Returns whether there is such a group.
+    /// Removes a group without members from [`groups`](Self::groups), until a member joins again. Its tokens
+    /// and its number of partitions stay. Returns whether there is such a group.
     ///
     /// # Errors
-    /// [`Error::StillLed`] if it has a member, [`Error::NoRecords`], [`Error::Name`], and those of [`page`](Self::page).
+    /// [`Error::StillLed`] if it has a member, [`Error::NoRecords`], [`Error::Name`], and those of
+    /// [`page`](Self::page).
     ///
     /// # Cancel safety
     /// If you drop the future, the group may be retired. You can safely repeat the call.

@@ -1,9 +1,10 @@
 //! A member: looks at its group again and again, and moves towards its target.
 //!
-//! What it holds: the lease of a slot, by which the others see it, and an election for each partition that it wants. What
-//! a crash leaves behind is what any session leaves behind. Each look is at the members; the partitions are listed too unless
-//! everything was in its place and the members are the same. A look that fails changes nothing; a look that is stale makes it
-//! contend for a held lease, or give one up too early. A later look corrects both.
+//! What it holds: the lease of a slot, by which the others see it, and an election for each partition that it
+//! wants. What a crash leaves behind is what any session leaves behind. Each look is at the members; the
+//! partitions are listed too unless everything was in its place and the members are the same. A look that
+//! fails changes nothing; a look that is stale makes it contend for a held lease, or give one up too early. A
+//! later look corrects both.
 
 use simba_backend::{LeaseName, SessionId};
 use simba_core::{
@@ -166,7 +167,8 @@ impl Member {
         }
     }
 
-    /// Leaves the group for a while if its partitions stall here and there is another member. Returns whether it has left.
+    /// Leaves the group for a while if its partitions stall here and there is another member. Returns whether
+    /// it has left.
     async fn make_way(&mut self) -> bool {
         let Some(stalls) = self.stalls.clone() else { return false };
         let (client, lease) = (self.client.clone(), self.client.timing().lease());
@@ -175,7 +177,8 @@ impl Member {
         let Some(why) = verdict.filter(|_| self.assignment.borrow().members > 1) else { return false };
         self.report(format!("{why}; this member leaves the group temporarily, so that the others take over"));
         self.end_all();
-        // Work that blocks its task completes no stop. Its lease is released after one lease duration all the same.
+        // Work that blocks its task completes no stop. Its lease is released after one lease duration all the
+        // same.
         let begun = client.now();
         let passed = || client.now().saturating_since(begun);
         while passed() < lease && !self.ending.values().all(Completion::is_complete) {
@@ -193,7 +196,8 @@ impl Member {
         true
     }
 
-    /// Others may route by the assignment. So it loses a partition as soon as this member does, even while the store is unreachable.
+    /// Others may route by the assignment. So it loses a partition as soon as this member does, even while
+    /// the store is unreachable.
     fn forget_lost(&self) {
         let owned = self.owned();
         self.assignment.send_if_modified(|last| {
@@ -250,7 +254,8 @@ impl Member {
         moves
     }
 
-    /// Why nobody works on a partition that is this member's part, if that has lasted for longer than a change of members takes.
+    /// Why nobody works on a partition that is this member's part, if that has lasted for longer than a
+    /// change of members takes.
     fn why_idle(&mut self, view: &View) -> Option<String> {
         let (now, lease) = (self.client.now(), self.client.timing().lease());
         let hung = self.hung();
@@ -269,7 +274,8 @@ impl Member {
         ))
     }
 
-    /// A partition that nobody owns, since the others leave it to this member, which does not run it beside an earlier run.
+    /// A partition that nobody owns, since the others leave it to this member, which does not run it beside
+    /// an earlier run.
     fn hung(&self) -> Option<u32> {
         let last = self.assignment.borrow();
         let drains = |index: &u32| {
@@ -311,7 +317,8 @@ impl Member {
         lock(&self.client.shared().engine).session().id
     }
 
-    /// The number of partitions by the group's record, read once in a renew interval; `None` if somebody is about to write it.
+    /// The number of partitions by the group's record, read once in a renew interval; `None` if somebody is
+    /// about to write it.
     async fn recorded(&mut self) -> Result<Option<u32>, String> {
         let now = self.client.now();
         let renew = self.client.timing().renew();
@@ -325,8 +332,8 @@ impl Member {
         Ok(settled)
     }
 
-    /// The group has another number of partitions. Whoever waits for this member to leave goes by its slot, so it keeps it until
-    /// its work is out.
+    /// The group has another number of partitions. Whoever waits for this member to leave goes by its slot,
+    /// so it keeps it until its work is out.
     fn wait_for(&mut self, theirs: u32, why: String) -> bool {
         self.report(why);
         self.end_all();

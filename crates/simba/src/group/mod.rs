@@ -1,7 +1,8 @@
 //! Partition groups: a fixed number of partitions, distributed evenly across all live members.
 //!
-//! Each member runs the work of its own partitions. A partition is a lease (`GROUP.INDEX`), so it has one owner at a time and a fencing
-//! token for each run. All members compute the same target owners from the current owners; see [`simba_core::group`] for the rule.
+//! Each member runs the work of its own partitions. A partition is a lease (`GROUP.INDEX`), so it has one
+//! owner at a time and a fencing token for each run. All members compute the same target owners from the
+//! current owners; see [`simba_core::group`] for the rule.
 //!
 //! ```
 //! use simba::{Simba, group::Partition};
@@ -43,16 +44,17 @@
 //! | A member has a different number of partitions from the group. | It waits, and reports both numbers; see [`Assignment::waits_for`]. |
 //!
 //! # Names
-//! All names that begin with the group's name and a dot belong to the group. For example, an election, lock or schedule `billing.3` would
-//! compete with a partition of `billing`.
+//! All names that begin with the group's name and a dot belong to the group. For example, an election, lock
+//! or schedule `billing.3` would compete with a partition of `billing`.
 //!
 //! # How it works
-//! Membership is a lease too. Each member holds one of the slots `GROUP.m:COUNT.SLOT`, and loses it with its session. There are as many
-//! slots as partitions. Members poll the membership four times per renew interval. They also list the partitions during a rebalance, and
-//! once per lease duration.
+//! Membership is a lease too. Each member holds one of the slots `GROUP.m:COUNT.SLOT`, and loses it with its
+//! session. There are as many slots as partitions. Members poll the membership four times per renew interval.
+//! They also list the partitions during a rebalance, and once per lease duration.
 //!
-//! The first member writes its number of partitions to the group's record, as a claim under the lease `GROUP.m:`. To change the number,
-//! call [`Group::resize`]. Then members with the old number leave, and members with the new one start when the last of them has left.
+//! The first member writes its number of partitions to the group's record, as a claim under the lease
+//! `GROUP.m:`. To change the number, call [`Group::resize`]. Then members with the old number leave, and
+//! members with the new one start when the last of them has left.
 //!
 
 mod assignment;

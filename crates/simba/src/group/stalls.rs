@@ -1,7 +1,8 @@
 //! When a member whose partitions stall leaves them to the other members.
 //!
-//! A stalled partition steps down, but the others leave it to this member, which restarts it after the cooldown. One stall must not move
-//! the healthy partitions. So the member leaves the group for a while only if a restart is no remedy.
+//! A stalled partition steps down, but the others leave it to this member, which restarts it after the
+//! cooldown. One stall must not move the healthy partitions. So the member leaves the group for a while only
+//! if a restart is no remedy.
 
 use std::{
     collections::BTreeMap,
@@ -47,7 +48,8 @@ impl Stalls {
         work
     }
 
-    /// Why the member should leave, if it should. `mine` are its partitions, sorted, and stalled work has one `lease` to return.
+    /// Why the member should leave, if it should. `mine` are its partitions, sorted, and stalled work has one
+    /// `lease` to return.
     pub(super) fn verdict(&self, mine: &[u32], lease: Duration) -> Option<String> {
         let mut runs = lock(&self.runs);
         // A partition that has moved away comes back without a past.

@@ -61,8 +61,9 @@ impl View {
         Self { expiring: slots.map(|(_, partitions, _)| partitions).collect(), ..self }
     }
 
-    /// A slot that nobody has: the first from this node's own place on, so that many who join at once do not all ask for the
-    /// same one. The places lie among the first ones, since a name that was ever held stays in the store, and each look lists it.
+    /// A slot that nobody has: the first from this node's own place on, so that many who join at once do not
+    /// all ask for the same one. The places lie among the first ones, since a name that was ever held stays
+    /// in the store, and each look lists it.
     pub(super) fn free_slot(&self, partitions: u32, label: &str) -> Option<u32> {
         let taken = u32::try_from(self.taken.len()).unwrap_or(u32::MAX);
         let near = taken.saturating_mul(2).saturating_add(8).min(partitions);
@@ -132,7 +133,8 @@ pub struct GroupRecord {
     pub owners: BTreeMap<u32, HeldRecord>,
 }
 
-/// Whether this lease only records who is a member of a group, or how many partitions it has. No work runs under it.
+/// Whether this lease only records who is a member of a group, or how many partitions it has. No work runs
+/// under it.
 ///
 /// ```
 /// use simba::{LeaseName, group::is_note};
@@ -146,8 +148,8 @@ pub fn is_note(lease: &LeaseName) -> bool {
     lease.as_str().ends_with(&record_name("")) || slot_of(lease.as_str()).is_some()
 }
 
-/// Returns the groups among these leases that have a live member. Pass all leases whose names begin with the group's name, sorted by name,
-/// as [`Inspector::leases`](crate::Inspector::leases) returns them.
+/// Returns the groups among these leases that have a live member. Pass all leases whose names begin with the
+/// group's name, sorted by name, as [`Inspector::leases`](crate::Inspector::leases) returns them.
 ///
 /// ```
 /// # tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {

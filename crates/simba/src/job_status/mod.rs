@@ -1,7 +1,9 @@
-//! The status of a schedule: one pure function of its records and the time. Every view and every metric shows its result.
+//! The status of a schedule: one pure function of its records and the time. Every view and every metric shows
+//! its result.
 //!
-//! A schedule *owes* a success from the first scheduled time after its last one, whether that run failed, was missed, still runs or has no
-//! host. Only a success, a pause or a new pattern changes that. A restart, a failover and a failed manual run do not.
+//! A schedule *owes* a success from the first scheduled time after its last one, whether that run failed, was
+//! missed, still runs or has no host. Only a success, a pause or a new pattern changes that. A restart, a
+//! failover and a failed manual run do not.
 
 use std::{fmt, time::Duration};
 
@@ -11,7 +13,8 @@ use simba_schedule::When;
 
 use crate::clock::millis;
 
-/// A run may start this late before the state is [`State::Overdue`]. That covers a failover, and clocks that differ.
+/// A run may start this late before the state is [`State::Overdue`]. That covers a failover, and clocks that
+/// differ.
 const GRACE: Duration = Duration::from_secs(60);
 
 /// Without a timeout, a run may take this long, or twice as long as the longest recent success.
@@ -80,7 +83,8 @@ impl fmt::Display for State {
     }
 }
 
-/// What the records of a schedule mean at one time; see [`ScheduleRecord::status`](crate::schedule::ScheduleRecord::status).
+/// What the records of a schedule mean at one time; see
+/// [`ScheduleRecord::status`](crate::schedule::ScheduleRecord::status).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Status {
@@ -92,8 +96,8 @@ pub struct Status {
     pub failures: u32,
     /// How long a successful run is overdue, even if a run is in progress. Jitter and a pause do not count.
     pub overdue: Duration,
-    /// The scheduled time of the next run. It is in the past while that run waits for its random delay. `None` without a leader, and during
-    /// a pause that has no end.
+    /// The scheduled time of the next run. It is in the past while that run waits for its random delay.
+    /// `None` without a leader, and during a pause that has no end.
     pub next: Option<PlannedInstant>,
     /// The end of the last success.
     pub last_success: Option<PlannedInstant>,
@@ -169,7 +173,8 @@ impl Facts<'_> {
     fn due(self) -> Option<PlannedInstant> {
         let History { plan, runs, last_success, failing_since, .. } = self.history;
         let when = self.when?;
-        // An older leader records only its last run, and perhaps not the result. Unknown runs count as successes.
+        // An older leader records only its last run, and perhaps not the result. Unknown runs count as
+        // successes.
         let is_unrecorded = |run: &Run| plan.as_ref().is_none_or(|plan| run.token > plan.token);
         let assumed = runs.iter().find_map(|run| match run.outcome {
             RunOutcome::Ended => Some(end(run)),

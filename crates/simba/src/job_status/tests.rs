@@ -13,8 +13,8 @@ fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// A job that lives second by second. It writes the records as leaders do, and keeps its own account of what is owed, as a clock that
-/// starts and stops. That account never reads the records.
+/// A job that lives second by second. It writes the records as leaders do, and keeps its own account of what
+/// is owed, as a clock that starts and stops. That account never reads the records.
 struct Job {
     when: When,
     spread: u64,

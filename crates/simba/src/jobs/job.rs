@@ -12,8 +12,8 @@ use crate::{
 /// The settings of an attribute: keys and values.
 pub(super) type Attribute = &'static [(&'static str, &'static str)];
 
-/// A function with its settings. The attributes [`scheduled`](macro@crate::scheduled) and [`partitioned`](macro@crate::partitioned) make
-/// one, or you can make it yourself.
+/// A function with its settings. The attributes [`scheduled`](macro@crate::scheduled) and
+/// [`partitioned`](macro@crate::partitioned) make one, or you can make it yourself.
 pub struct Job<S> {
     pub(super) name: &'static str,
     pub(super) attribute: Attribute,
@@ -32,13 +32,14 @@ pub trait Source<S> {
 }
 
 impl<S: Clone + Send + Sync + 'static> Job<S> {
-    /// Returns a job with async work on a schedule. `attribute` has the keys of [the table](super#settings-of-a-scheduled-job),
-    /// without `lease`.
+    /// Returns a job with async work on a schedule. `attribute` has the keys of [the
+    /// table](super#settings-of-a-scheduled-job), without `lease`.
     ///
     /// ```
     /// use simba::jobs::Job;
     ///
-    /// let job: Job<()> = Job::scheduled("clean-up", &[("every", "5m")], |tick, ()| async move { drop(tick) });
+    /// let job: Job<()> =
+    ///     Job::scheduled("clean-up", &[("every", "5m")], |tick, ()| async move { drop(tick) });
     /// assert_eq!(job.name(), "clean-up");
     /// ```
     pub fn scheduled<F, Fut>(name: &'static str, attribute: Attribute, work: F) -> Self

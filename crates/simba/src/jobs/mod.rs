@@ -37,7 +37,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! The list is explicit, so you can see which jobs there are. The functions stay ordinary functions, and tests can call them.
+//! The list is explicit, so you can see which jobs there are. The functions stay ordinary functions, and
+//! tests can call them.
 //!
 //! # Settings of a scheduled job
 //!
@@ -63,8 +64,8 @@
 //! | `enabled` | `false`: this node is not a member |
 //!
 //! # Errors
-//! An invalid attribute does not compile. All errors in a file, in environment variables and in the list are reported in one [`JobsError`],
-//! each with its source. Then no job starts.
+//! An invalid attribute does not compile. All errors in a file, in environment variables and in the list are
+//! reported in one [`JobsError`], each with its source. Then no job starts.
 
 mod job;
 mod register;

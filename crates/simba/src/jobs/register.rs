@@ -15,12 +15,13 @@ type Ready<S> = Box<dyn FnOnce(S, &mut Jobs) -> Result<(), Error>>;
 impl Simba {
     /// Starts every enabled job with a clone of `state`. `settings` override the attributes.
     ///
-    /// The jobs continue when you drop the handle, until the client is closed. Jobs with another type of state need a list of their own.
-    /// If both lists share their settings, use [`JobSettings::known`].
+    /// The jobs continue when you drop the handle, until the client is closed. Jobs with another type of
+    /// state need a list of their own. If both lists share their settings, use [`JobSettings::known`].
     ///
     /// # Errors
-    /// [`JobsError`] with all errors: invalid settings, duplicate names, and settings for jobs that are not in the list. Then no job
-    /// starts. If a start itself fails (no runtime, a name in use, a closed client), the jobs that have started are stopped again.
+    /// [`JobsError`] with all errors: invalid settings, duplicate names, and settings for jobs that are not
+    /// in the list. Then no job starts. If a start itself fails (no runtime, a name in use, a closed client),
+    /// the jobs that have started are stopped again.
     pub fn register<S: Clone + Send + Sync + 'static>(
         &self,
         state: S,

@@ -17,8 +17,8 @@ const PREFIX: &str = "SIMBA_JOBS__";
 /// The start of a name that may be a misspelled variable.
 const ALMOST: &str = "SIMBA_JOB";
 
-/// Whether a variable without the right prefix is a misspelled setting: it has two underscores, or ends with a key of a job. Others, such
-/// as `SIMBA_JOB_ID`, belong to other programs.
+/// Whether a variable without the right prefix is a misspelled setting: it has two underscores, or ends with
+/// a key of a job. Others, such as `SIMBA_JOB_ID`, belong to other programs.
 fn is_misspelled(variable: &str) -> bool {
     let Some(rest) = variable.strip_prefix(ALMOST) else { return false };
     let words: Vec<&str> = rest.split('_').collect();
@@ -77,8 +77,8 @@ fn variable(name: &str) -> String {
     name.chars().map(letter).collect()
 }
 
-/// Whether Kubernetes sets a variable of this name for a service. A service called `simba-jobs` must not keep a program from
-/// starting.
+/// Whether Kubernetes sets a variable of this name for a service. A service called `simba-jobs` must not keep
+/// a program from starting.
 fn is_of_a_service(variable: &str) -> bool {
     let is_port =
         |(at, found): (usize, &str)| variable[at + found.len()..].starts_with(|c: char| c.is_ascii_digit());
@@ -131,7 +131,8 @@ impl JobSettings {
 
     /// Names all jobs of the program, so that several lists can share these settings.
     ///
-    /// Jobs with different types of state need separate lists. Without `known`, a setting for a job of another list is an error.
+    /// Jobs with different types of state need separate lists. Without `known`, a setting for a job of
+    /// another list is an error.
     ///
     /// ```
     /// use simba::{Simba, jobs::{Job, JobSettings}};
@@ -154,8 +155,8 @@ impl JobSettings {
         self
     }
 
-    /// Adds the environment variables `SIMBA_JOBS__NAME__KEY` of this process. For example, `SIMBA_JOBS__CLEAN_UP__EVERY` sets `every` of
-    /// the job `clean-up`. Empty variables have no effect.
+    /// Adds the environment variables `SIMBA_JOBS__NAME__KEY` of this process. For example,
+    /// `SIMBA_JOBS__CLEAN_UP__EVERY` sets `every` of the job `clean-up`. Empty variables have no effect.
     #[must_use]
     pub fn env(self) -> Self {
         self.variables(environment())
@@ -193,9 +194,11 @@ impl JobSettings {
         self
     }
 
-    /// Adds the tables `[jobs.NAME]` of a TOML document, and ignores the rest of it. `source` is its name in error messages.
+    /// Adds the tables `[jobs.NAME]` of a TOML document, and ignores the rest of it. `source` is its name in
+    /// error messages.
     ///
-    /// An invalid document is an [error](Self::faults). [`Simba::register`](crate::Simba::register) reports it with all others.
+    /// An invalid document is an [error](Self::faults). [`Simba::register`](crate::Simba::register) reports
+    /// it with all others.
     #[must_use]
     pub fn toml(mut self, text: &str, source: &str) -> Self {
         let all = TomlEntry::parse(text, source).map_err(|fault| self.unread.push(fault)).unwrap_or_default();
@@ -228,8 +231,8 @@ impl JobSettings {
         }
     }
 
-    /// Returns the errors that do not depend on the jobs: unparsable documents, unknown keys and invalid values.
-    /// [`Simba::register`](crate::Simba::register) checks whether the settings fit their jobs.
+    /// Returns the errors that do not depend on the jobs: unparsable documents, unknown keys and invalid
+    /// values. [`Simba::register`](crate::Simba::register) checks whether the settings fit their jobs.
     #[must_use]
     pub fn faults(&self) -> Vec<String> {
         let known = || SCHEDULED.iter().chain(PARTITIONED).copied();

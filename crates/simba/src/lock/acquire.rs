@@ -25,8 +25,8 @@ use crate::{
 
 /// A named distributed lock, which you can acquire any number of times.
 ///
-/// Locks share a namespace with elections and schedules: you cannot acquire a lock while an election of the same name is running on this
-/// client. A lock is not reentrant, neither in a task nor in a process.
+/// Locks share a namespace with elections and schedules: you cannot acquire a lock while an election of the
+/// same name is running on this client. A lock is not reentrant, neither in a task nor in a process.
 ///
 /// ```
 /// use simba::Simba;
@@ -56,7 +56,8 @@ pub struct Lock {
     client: Simba,
     name: LeaseName,
     kind: LockKind,
-    /// A semaphore waits for all its slots at once. It counts that as one wait, and a turnstile would need a connection for each.
+    /// A semaphore waits for all its slots at once. It counts that as one wait, and a turnstile would need a
+    /// connection for each.
     is_slot: bool,
     observes: bool,
 }
@@ -89,8 +90,8 @@ impl Lock {
         self
     }
 
-    /// Declares that no work runs under this lock, as with a presence marker. A [drained](crate::Builder::drainable) client keeps it, and
-    /// still acquires it.
+    /// Declares that no work runs under this lock, as with a presence marker. A
+    /// [drained](crate::Builder::drainable) client keeps it, and still acquires it.
     pub const fn note(mut self) -> Self {
         self.kind = LockKind::Note;
         self
@@ -102,19 +103,21 @@ impl Lock {
         &self.name
     }
 
-    /// Waits for the lock, forever or as long as [`Acquire::wait`] says. The tasks of one client get the lock in FIFO order.
+    /// Waits for the lock, forever or as long as [`Acquire::wait`] says. The tasks of one client get the lock
+    /// in FIFO order.
     pub fn acquire(&self) -> Acquire {
         Acquire { lock: self.clone(), limit: None }
     }
 
-    /// Tries once to acquire the lock. Returns `None` if somebody holds it, if this client has not finished an earlier release, or if
-    /// its host is [drained](crate::Builder::drainable).
+    /// Tries once to acquire the lock. Returns `None` if somebody holds it, if this client has not finished
+    /// an earlier release, or if its host is [drained](crate::Builder::drainable).
     ///
-    /// On a store [without a clock](crate::backend::Expiry), if the owner seems to have crashed, it waits up to the owner's lease duration to
-    /// confirm that.
+    /// On a store [without a clock](crate::backend::Expiry), if the owner seems to have crashed, it waits up
+    /// to the owner's lease duration to confirm that.
     ///
     /// # Errors
-    /// [`LockError::TimedOut`] if the store has failed, or has not replied within one lease duration. [`LockError::Simba`].
+    /// [`LockError::TimedOut`] if the store has failed, or has not replied within one lease duration.
+    /// [`LockError::Simba`].
     ///
     /// # Cancel safety
     /// As for [`acquire`](Self::acquire).
@@ -135,11 +138,12 @@ impl Lock {
 
     /// Waits at most `limit` for the lock, runs `work`, and releases the lock.
     ///
-    /// If the lock is lost, Simba drops the work at its next await point. The same happens if the work awaits a [close](Simba::close) of
-    /// the client, because the close revokes the lock.
+    /// If the lock is lost, Simba drops the work at its next await point. The same happens if the work awaits
+    /// a [close](Simba::close) of the client, because the close revokes the lock.
     ///
     /// # Errors
-    /// As for [`acquire`](Self::acquire). [`LockError::Lost`] if the lock was lost, even if the work had just finished.
+    /// As for [`acquire`](Self::acquire). [`LockError::Lost`] if the lock was lost, even if the work had just
+    /// finished.
     ///
     /// # Cancel safety
     /// Dropping the future drops the work and releases the lock in the background.
@@ -203,11 +207,12 @@ async fn while_valid<T>(term: &Term, work: impl Future<Output = T>) -> T {
 /// ```
 ///
 /// # Errors
-/// [`LockError::TimedOut`] says who holds the lock. [`LockError::Simba`]. An unreachable store is not an error: the wait continues, as for
-/// a lock that somebody holds.
+/// [`LockError::TimedOut`] says who holds the lock. [`LockError::Simba`]. An unreachable store is not an
+/// error: the wait continues, as for a lock that somebody holds.
 ///
 /// # Cancel safety
-/// Dropping the future leaves the queue. If it has just won the lock, the client releases it in the background.
+/// Dropping the future leaves the queue. If it has just won the lock, the client releases it in the
+/// background.
 #[derive(Clone, Debug)]
 #[must_use = "nothing is acquired until this is awaited"]
 pub struct Acquire {

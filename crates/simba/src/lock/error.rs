@@ -19,7 +19,8 @@ pub enum InTheWay {
         /// Its number of slots.
         slots: u32,
     },
-    /// The host of this client is [drained](crate::Builder::drainable) for this time, so the client acquires no lock.
+    /// The host of this client is [drained](crate::Builder::drainable) for this time, so the client acquires
+    /// no lock.
     Drain(Duration),
     /// The store has not reported an owner.
     Unknown,
@@ -91,8 +92,8 @@ pub enum LockError {
 }
 
 impl LockError {
-    /// Whether the wait timed out because somebody else held the lock: another node, or another task of this client. An HTTP service would
-    /// reply with 409 or 423.
+    /// Whether the wait timed out because somebody else held the lock: another node, or another task of this
+    /// client. An HTTP service would reply with 409 or 423.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -117,9 +118,11 @@ impl LockError {
         }
     }
 
-    /// Whether the lock was not acquired because the store failed or did not reply in time. An HTTP service would reply with 503.
+    /// Whether the lock was not acquired because the store failed or did not reply in time. An HTTP service
+    /// would reply with 503.
     ///
-    /// A drain, a lost lock and a closed client count neither as this nor as [contention](Self::is_contended).
+    /// A drain, a lost lock and a closed client count neither as this nor as
+    /// [contention](Self::is_contended).
     #[must_use]
     pub const fn is_store_unavailable(&self) -> bool {
         matches!(

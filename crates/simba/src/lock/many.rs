@@ -11,8 +11,8 @@ use std::{
 use super::{acquire::Lock, error::LockError, term::LockTerm};
 use crate::{client::Simba, error::Error};
 
-/// Several named locks. Simba always acquires them sorted by name. So two tasks that need the same locks never deadlock, whatever order
-/// they give.
+/// Several named locks. Simba always acquires them sorted by name. So two tasks that need the same locks
+/// never deadlock, whatever order they give.
 ///
 /// ```
 /// # use simba::Simba;
@@ -57,7 +57,8 @@ impl LockAll {
         Ok(Self { client: client.clone(), locks })
     }
 
-    /// Waits for all locks, forever or as long as [`AcquireAll::wait`] says. While it waits for one lock, it holds those before it.
+    /// Waits for all locks, forever or as long as [`AcquireAll::wait`] says. While it waits for one lock, it
+    /// holds those before it.
     pub fn acquire(&self) -> AcquireAll {
         AcquireAll { all: self.clone(), limit: None }
     }
@@ -84,8 +85,8 @@ impl LockAll {
 /// Acquires several locks when you await it; see [`LockAll::acquire`].
 ///
 /// # Errors
-/// As for [`Acquire`](super::Acquire), and [`LockError::Lost`] if one lock was lost while it waited for another. You hold none
-/// of them then.
+/// As for [`Acquire`](super::Acquire), and [`LockError::Lost`] if one lock was lost while it waited for
+/// another. You hold none of them then.
 ///
 /// # Cancel safety
 /// Dropping the future releases the acquired locks in the background.
@@ -127,8 +128,8 @@ impl IntoFuture for AcquireAll {
     }
 }
 
-/// Several locks that you hold, sorted by name. Each is a separate term with its own token, and can be lost independently. Dropping this
-/// releases all of them in the background.
+/// Several locks that you hold, sorted by name. Each is a separate term with its own token, and can be lost
+/// independently. Dropping this releases all of them in the background.
 #[derive(Debug)]
 #[must_use = "the locks are released when this is dropped"]
 pub struct LockTerms(Vec<LockTerm>);
@@ -148,7 +149,8 @@ impl LockTerms {
     /// Releases all locks, as [`LockTerm::release`] does.
     ///
     /// # Errors
-    /// [`LockError::Lost`] for the first lock whose term had ended before. All locks are released nevertheless.
+    /// [`LockError::Lost`] for the first lock whose term had ended before. All locks are released
+    /// nevertheless.
     ///
     /// # Cancel safety
     /// If you drop the future, the releases continue.

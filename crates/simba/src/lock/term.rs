@@ -6,13 +6,14 @@ use std::{fmt, future::Future, ops::Deref};
 use super::error::LockError;
 use crate::{client::Simba, driver::LockRequest, election::Term};
 
-/// A lock that you hold: a [`Term`], which can be lost like any other term. A lost lock does not come back, and Simba does not acquire it
-/// again for this `LockTerm`.
+/// A lock that you hold: a [`Term`], which can be lost like any other term. A lost lock does not come back,
+/// and Simba does not acquire it again for this `LockTerm`.
 ///
-/// Dropping it releases the lock in the background. If the program exits right after the drop, the lock may stay held until its lease
-/// expires; await a [close](Simba::close) of the client to avoid that.
+/// Dropping it releases the lock in the background. If the program exits right after the drop, the lock may
+/// stay held until its lease expires; await a [close](Simba::close) of the client to avoid that.
 ///
-/// A `LockTerm` keeps the client open. A [close](Simba::close) revokes its term, and waits for you to drop it, but not beyond the deadline.
+/// A `LockTerm` keeps the client open. A [close](Simba::close) revokes its term, and waits for you to drop
+/// it, but not beyond the deadline.
 #[must_use = "the lock is released when this is dropped"]
 pub struct LockTerm {
     // Dropped before the client, which may close with its last handle.
@@ -33,10 +34,11 @@ impl LockTerm {
         &self.term
     }
 
-    /// Releases the lock, and waits until the store has replied or the call has timed out. Then you can use the name again.
+    /// Releases the lock, and waits until the store has replied or the call has timed out. Then you can use
+    /// the name again.
     ///
-    /// If the store does not reply, the client releases the lock after a later keep-alive. At the latest it is free when the session closes
-    /// or expires.
+    /// If the store does not reply, the client releases the lock after a later keep-alive. At the latest it
+    /// is free when the session closes or expires.
     ///
     /// # Errors
     /// [`LockError::Lost`] if the term had ended before.
@@ -51,7 +53,8 @@ impl LockTerm {
 
     /// The result of a release, once the election is over.
     pub(super) fn end(&self) -> impl Future<Output = Result<(), LockError>> + Send + use<> {
-        // Not a `Completion`: that resolves at once inside leader work, which would find the name in use then.
+        // Not a `Completion`: that resolves at once inside leader work, which would find the name in use
+        // then.
         let ended = self.request.ended();
         let before = self.term.end_reason();
         let term = self.term.clone();

@@ -1,7 +1,8 @@
 //! Feeds the `metrics` crate.
 //!
-//! Its recorder is the user's code, so it is never called where something happens, such as on the engine's thread. Instead, a thread of its
-//! own hands over once a second what has changed. Nothing is kept of the recorder, which may be installed at any time.
+//! Its recorder is the user's code, so it is never called where something happens, such as on the engine's
+//! thread. Instead, a thread of its own hands over once a second what has changed. Nothing is kept of the
+//! recorder, which may be installed at any time.
 
 use metrics::{Key, Label, Level, Metadata, Recorder, with_recorder};
 use simba_core::SessionStatus;
@@ -111,7 +112,8 @@ impl Feed {
     }
 }
 
-/// What was counted since an earlier reading: for each bucket the mean of its new durations, and their number.
+/// What was counted since an earlier reading: for each bucket the mean of its new durations, and their
+/// number.
 fn since(before: Option<&Reading>, now: &Reading) -> Vec<(f64, usize)> {
     let earlier = |at: usize| before.and_then(|before| before.get(at)).map_or((0, 0.0), |b| (b.count, b.sum));
     let added = now.iter().enumerate().filter_map(|(at, bucket)| {

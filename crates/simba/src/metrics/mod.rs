@@ -1,6 +1,7 @@
 //! What a client reports to a monitoring system.
 //!
-//! The metrics are data first: `collect` reads them, `text` writes them for Prometheus, and `feed` hands them to the `metrics` crate.
+//! The metrics are data first: `collect` reads them, `text` writes them for Prometheus, and `feed` hands them
+//! to the `metrics` crate.
 
 mod collect;
 mod family;

@@ -6,7 +6,8 @@ use simba_backend::NodeLabel;
 pub(crate) use tokio::signal::unix::{Signal as Interrupt, Signal as Terminate};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Where a path can lead through an open directory of this process. The `/dev/fd` of macOS does not allow that.
+/// Where a path can lead through an open directory of this process. The `/dev/fd` of macOS does not allow
+/// that.
 pub(crate) const DESCRIPTORS: Option<&str> =
     if cfg!(all(any(target_os = "linux", target_os = "android"), not(simba_portable))) {
         Some("/proc/self/fd")

@@ -38,7 +38,8 @@ pub struct Schedule {
 }
 
 impl Simba {
-    /// Returns a schedule that runs at the scheduled times of `when`. Its name must differ from those of elections and locks.
+    /// Returns a schedule that runs at the scheduled times of `when`. Its name must differ from those of
+    /// elections and locks.
     ///
     /// Use the same `when` on every node. If they differ, the current leader's applies, and the others emit
     /// [`Event::PatternsDiffer`](crate::Event::PatternsDiffer).
@@ -54,8 +55,8 @@ impl Simba {
 }
 
 impl Schedule {
-    /// Sets what happens to scheduled times that passed without a run. The default is [`Missed::Once`]. It has no effect with
-    /// [`When::after`], which misses nothing.
+    /// Sets what happens to scheduled times that passed without a run. The default is [`Missed::Once`]. It
+    /// has no effect with [`When::after`], which misses nothing.
     pub const fn missed(mut self, missed: Missed) -> Self {
         self.options.policy.missed = missed;
         self
@@ -63,10 +64,10 @@ impl Schedule {
 
     /// Runs a scheduled time again if its term ended before its run returned.
     ///
-    /// So some work may be done twice, even all of it if the store was unreachable at the end of the run. A run that returned an error or
-    /// panicked in a valid term does not run again, except for its [`retries`](Self::retries).
-    /// Work that notices the end of its term and gives up half-way should return an error, so
-    /// that it runs again.
+    /// So some work may be done twice, even all of it if the store was unreachable at the end of the run. A
+    /// run that returned an error or panicked in a valid term does not run again, except for its
+    /// [`retries`](Self::retries). Work that notices the end of its term and gives up half-way should return
+    /// an error, so that it runs again.
     ///
     /// It has no effect with [`When::after`].
     pub const fn at_least_once(mut self) -> Self {
@@ -74,11 +75,12 @@ impl Schedule {
         self
     }
 
-    /// Limits how often an [`at_least_once`](Self::at_least_once) schedule restarts one interrupted run. By default there is no limit, so a
-    /// run that kills its host does so forever.
+    /// Limits how often an [`at_least_once`](Self::at_least_once) schedule restarts one interrupted run. By
+    /// default there is no limit, so a run that kills its host does so forever.
     ///
-    /// At the limit the leader emits [`Event::RunAbandoned`](crate::Event::RunAbandoned), and continues with the next scheduled time.
-    /// Restarts are counted in the [history](crate::Inspector::history). While that cannot be written, they are not limited.
+    /// At the limit the leader emits [`Event::RunAbandoned`](crate::Event::RunAbandoned), and continues with
+    /// the next scheduled time. Restarts are counted in the [history](crate::Inspector::history). While that
+    /// cannot be written, they are not limited.
     pub const fn max_restarts(mut self, restarts: u32) -> Self {
         self.options.max_restarts = Some(restarts);
         self
@@ -86,8 +88,9 @@ impl Schedule {
 
     /// Repeats a run that returns an error or panics, at most this often. The default is 0.
     ///
-    /// A retry has the same term and scheduled time, and its own entry in the history. None starts at or after the next scheduled time, and
-    /// a pause cancels those of a scheduled run. If the term ends between two attempts, the run counts as interrupted.
+    /// A retry has the same term and scheduled time, and its own entry in the history. None starts at or
+    /// after the next scheduled time, and a pause cancels those of a scheduled run. If the term ends between
+    /// two attempts, the run counts as interrupted.
     pub const fn retries(mut self, retries: u32) -> Self {
         self.options.retries.limit = retries;
         self
@@ -99,7 +102,8 @@ impl Schedule {
         self
     }
 
-    /// Calls `report` with the final outcome of each run. It is called between the runs, so it must not block.
+    /// Calls `report` with the final outcome of each run. It is called between the runs, so it must not
+    /// block.
     ///
     /// | outcome | reported by |
     /// |---|---|
@@ -108,42 +112,44 @@ impl Schedule {
     /// | abandoned, missed | the leader that finds it |
     /// | failed, without a start | each node whose [`check`](Self::check) fails, once per scheduled time; another node may still run it |
     ///
-    /// Times that a pause skips are not reported. A crash can lose a report. While the history cannot be written, several leaders may
-    /// report the same interrupted or missed run.
+    /// Times that a pause skips are not reported. A crash can lose a report. While the history cannot be
+    /// written, several leaders may report the same interrupted or missed run.
     pub fn on_outcome(mut self, report: impl Fn(&Run) + Send + Sync + 'static) -> Self {
         self.options.on_outcome = Some(OnOutcome(Box::new(report)));
         self
     }
 
-    /// Tells operators how long a run may take. The work must enforce that itself, and can report it with [`Tick::set_timed_out`].
+    /// Tells operators how long a run may take. The work must enforce that itself, and can report it with
+    /// [`Tick::set_timed_out`].
     pub const fn record_timeout(mut self, timeout: Duration) -> Self {
         self.options.timeout = Some(timeout);
         self
     }
 
-    /// Delays each run by a random time below `jitter`, so that many schedules do not start at the same moment. A run always starts before
-    /// the next scheduled time.
+    /// Delays each run by a random time below `jitter`, so that many schedules do not start at the same
+    /// moment. A run always starts before the next scheduled time.
     ///
-    /// The leader claims the scheduled time only after the delay. If it dies in between, the scheduled time is missed. So with
-    /// [`Missed::Skip`] keep the jitter short: such a scheduled time is lost, and so is the next one if the run is still in progress by
-    /// then.
+    /// The leader claims the scheduled time only after the delay. If it dies in between, the scheduled time
+    /// is missed. So with [`Missed::Skip`] keep the jitter short: such a scheduled time is lost, and so is
+    /// the next one if the run is still in progress by then.
     pub const fn jitter(mut self, jitter: Duration) -> Self {
         self.options.jitter = jitter;
         self
     }
 
-    /// Sets how long a new leader waits before its first run, in every term. The default is zero, or the delay between two runs with
-    /// [`When::after`].
+    /// Sets how long a new leader waits before its first run, in every term. The default is zero, or the
+    /// delay between two runs with [`When::after`].
     pub const fn initial_delay(mut self, delay: Duration) -> Self {
         self.options.initial_delay = Some(delay);
         self
     }
 
-    /// Sets a precondition for running on this node, such as that a program or a disk is present. Simba calls it before it claims a
-    /// scheduled time.
+    /// Sets a precondition for running on this node, such as that a program or a disk is present. Simba calls
+    /// it before it claims a scheduled time.
     ///
-    /// If it returns an error or panics, the node claims nothing and steps down at once, so that another node can run the scheduled time.
-    /// It competes again after two renew intervals, and later after 20 seconds if that is longer. Events report the error.
+    /// If it returns an error or panics, the node claims nothing and steps down at once, so that another node
+    /// can run the scheduled time. It competes again after two renew intervals, and later after 20 seconds if
+    /// that is longer. Events report the error.
     ///
     /// Keep the check short: it must not block.
     pub fn check<E: fmt::Display>(
@@ -154,8 +160,9 @@ impl Schedule {
         self
     }
 
-    /// Makes this node step down if a run does not call [`Term::progress`](crate::Term::progress) at least this often, counted from its
-    /// start. The run then counts as interrupted. See [`ElectionBuilder::progress_timeout`].
+    /// Makes this node step down if a run does not call [`Term::progress`](crate::Term::progress) at least
+    /// this often, counted from its start. The run then counts as interrupted. See
+    /// [`ElectionBuilder::progress_timeout`].
     pub const fn progress_timeout(mut self, timeout: Duration) -> Self {
         self.options.progress.timeout = Some(timeout);
         self
@@ -172,14 +179,15 @@ impl Schedule {
         self.interrupt(Interrupt::Graceful)
     }
 
-    /// Starts the schedule. It runs `work` on the caller's runtime or the client's [executor](crate::Builder::executor), with a
-    /// clone of `state` for each run.
+    /// Starts the schedule. It runs `work` on the caller's runtime or the client's
+    /// [executor](crate::Builder::executor), with a clone of `state` for each run.
     ///
     /// An error or a panic of the work does not stop the schedule. After several in a row the node
-    /// [lets another one lead](crate::schedule#what-happens-to-a-run). Simba ignores a [`Flow`](crate::Flow) that the work returns.
+    /// [lets another one lead](crate::schedule#what-happens-to-a-run). Simba ignores a [`Flow`](crate::Flow)
+    /// that the work returns.
     ///
-    /// The schedule continues when you drop the handle, and keeps the client open; see [`Election::abort_on_drop`]. It stops automatically
-    /// only when there are no more scheduled times.
+    /// The schedule continues when you drop the handle, and keeps the client open; see
+    /// [`Election::abort_on_drop`]. It stops automatically only when there are no more scheduled times.
     ///
     /// # Errors
     /// [`Error::AlreadyStarted`], [`Error::Closed`], [`Error::Forked`], [`Error::NoRuntime`].
@@ -194,10 +202,11 @@ impl Schedule {
         self.start(work, |election, plan| election.run_while_leader(plan, |term, plan| plan.lead(term)))
     }
 
-    /// Like [`run`](Self::run), for work that blocks. The schedule has a dedicated thread, and the caller needs no runtime.
+    /// Like [`run`](Self::run), for work that blocks. The schedule has a dedicated thread, and the caller
+    /// needs no runtime.
     ///
-    /// Simba cannot interrupt the work: check [`Tick::term`] before each step. The client releases the lease only after the work has
-    /// returned, but not later than the deadline.
+    /// Simba cannot interrupt the work: check [`Tick::term`] before each step. The client releases the lease
+    /// only after the work has returned, but not later than the deadline.
     ///
     /// # Errors
     /// As for [`run`](Self::run), and [`Error::System`] if the system refuses a thread.

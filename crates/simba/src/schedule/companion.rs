@@ -1,7 +1,8 @@
-//! What accompanies a schedule beside its runs: it announces the pattern, compares it with the leader's, looks for requests, and
-//! follows the ledger on a standby.
+//! What accompanies a schedule beside its runs: it announces the pattern, compares it with the leader's,
+//! looks for requests, and follows the ledger on a standby.
 //!
-//! It runs on the engine's runtime, because a schedule that blocks has none, and its thread may be busy for hours. No run depends on it.
+//! It runs on the engine's runtime, because a schedule that blocks has none, and its thread may be busy for
+//! hours. No run depends on it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -204,8 +205,8 @@ impl Companion {
     }
 }
 
-/// Reads the claim of each scheduled time while another node leads. If the store loses it, this node may be the next leader, and must not
-/// repeat the run.
+/// Reads the claim of each scheduled time while another node leads. If the store loses it, this node may be
+/// the next leader, and must not repeat the run.
 async fn follow_ledger(contender: &Contender, when: &When, journal: &Journal) {
     let (shared, memory) = (&contender.shared, &journal.memory);
     let is_behind = || when.last_until(shared.clock.wall()) > memory.claim().map(|claim| claim.planned);

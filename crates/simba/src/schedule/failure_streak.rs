@@ -1,15 +1,16 @@
 //! Decides when the leader of a schedule steps down after consecutive failures.
 //!
 //! # The problem
-//! A leader without the program, the permissions or the disk for a job would use up every scheduled time, while a healthy node waits.
+//! A leader without the program, the permissions or the disk for a job would use up every scheduled time,
+//! while a healthy node waits.
 //!
 //! # Wrong answers
 //! * *Step down after each failure.* A node that is alone would miss runs for nothing.
 //! * *Step down only if another node waits.* The store does not know who waits.
 //!
 //! # The idea
-//! The node steps down, and its next token shows whether another one has led since. If none has, the node keeps the lease through twice
-//! as many failures the next time.
+//! The node steps down, and its next token shows whether another one has led since. If none has, the node
+//! keeps the lease through twice as many failures the next time.
 
 use simba_backend::FencingToken;
 use std::time::Duration;

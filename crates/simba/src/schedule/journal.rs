@@ -1,7 +1,7 @@
 //! Writes a schedule's history in the background, so that a slow or failing write never holds up a run.
 //!
-//! The runner queues changes. A task on the engine's runtime applies them to the record with compare-and-set, and keeps them for the next
-//! attempt if that fails. A client that closes waits for one attempt.
+//! The runner queues changes. A task on the engine's runtime applies them to the record with compare-and-set,
+//! and keeps them for the next attempt if that fails. A client that closes waits for one attempt.
 
 use std::{
     collections::VecDeque,
@@ -43,7 +43,8 @@ pub(super) enum Change {
 impl Change {
     fn apply(&self, history: &mut History) {
         match self {
-            // The term is checked after the record was read. So if a later leader has written since, this write is refused.
+            // The term is checked after the record was read. So if a later leader has written since, this
+            // write is refused.
             Self::Leads(term, plan, claimed) if term.is_valid() => {
                 history.settle(claimed.clone(), |token| token == plan.token);
                 history.lead(plan.clone());

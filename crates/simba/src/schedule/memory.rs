@@ -1,7 +1,8 @@
 //! What a client has seen of a schedule in the store, so that it notices when the store loses writes.
 //!
-//! Claims and the versions of records only grow. So a read that returns less than was known *before it was sent* proves a loss. The memory
-//! lasts as long as the client, because a program may stop a schedule and start it again with other options.
+//! Claims and the versions of records only grow. So a read that returns less than was known *before it was
+//! sent* proves a loss. The memory lasts as long as the client, because a program may stop a schedule and
+//! start it again with other options.
 
 use std::{
     collections::BTreeMap,

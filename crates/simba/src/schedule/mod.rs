@@ -1,8 +1,9 @@
 //! Schedules: work that runs at scheduled times, each run on one node.
 //!
-//! A schedule is an election whose leader runs the work when it is due. Before each run the leader **claims** the scheduled time in the
-//! store, and only a granted claim starts the run. So a scheduled time runs at most once on all nodes, whatever nodes, clocks and networks
-//! do. The next leader continues after the last claim and handles missed scheduled times as [`Missed`] says.
+//! A schedule is an election whose leader runs the work when it is due. Before each run the leader **claims**
+//! the scheduled time in the store, and only a granted claim starts the run. So a scheduled time runs at most
+//! once on all nodes, whatever nodes, clocks and networks do. The next leader continues after the last claim
+//! and handles missed scheduled times as [`Missed`] says.
 //!
 //! ```
 //! use simba::{Simba, schedule::{Missed, When}};
@@ -14,7 +15,9 @@
 //! let task = simba
 //!     .schedule("clean-up", When::every(Duration::from_millis(50))?)?
 //!     .missed(Missed::Skip)
-//!     .run(ran, |tick, ran| async move { ran.send((tick.planned(), tick.token())).map_err(|e| e.to_string()) })?;
+//!     .run(ran, |tick, ran| async move {
+//!         ran.send((tick.planned(), tick.token())).map_err(|e| e.to_string())
+//!     })?;
 //! let (first, second) = (runs.recv().await, runs.recv().await);
 //! assert!(first < second);
 //! task.stop().await;
@@ -41,8 +44,8 @@
 //! | The store is unreachable. | Nothing runs without a claim. The leader retries while its term is valid. |
 //! | The wall clock jumps forward past a scheduled time. | The scheduled time still runs if it is at most a minute late. Otherwise it is missed. |
 //!
-//! At-most-once has a price: if the term is lost between the claim and the first step of the work, that run is lost. It cannot be
-//! distinguished from a run that has started.
+//! At-most-once has a price: if the term is lost between the claim and the first step of the work, that run
+//! is lost. It cannot be distinguished from a run that has started.
 //!
 //! [`Tick::token`] is a fencing token. Pass it with every write of the work.
 

@@ -1,15 +1,17 @@
 //! The pattern of a schedule in the store, for people and for the nodes that stand by.
 //!
 //! # The problem
-//! The leader's pattern counts. If a deploy changes it on one node and misses the other, nobody hears that the new one is not in force. The
-//! store has no place for a text, and old processes refuse other tables.
+//! The leader's pattern counts. If a deploy changes it on one node and misses the other, nobody hears that
+//! the new one is not in force. The store has no place for a text, and old processes refuse other tables.
 //!
 //! # The idea
-//! The name of a lease is a text. Each pattern of a schedule has a lease `SCHEDULE.p:PATTERN`. Its [register](crate::register) says which
-//! term has led with this pattern last, and when it began. So the pattern in force is the latest one, if it belongs to the present term.
-//! Nobody holds its lease for longer than it takes to write the number.
+//! The name of a lease is a text. Each pattern of a schedule has a lease `SCHEDULE.p:PATTERN`. Its
+//! [register](crate::register) says which term has led with this pattern last, and when it began. So the
+//! pattern in force is the latest one, if it belongs to the present term. Nobody holds its lease for longer
+//! than it takes to write the number.
 //!
-//! A node that stands by with another pattern holds the lease of its own pattern, so that everybody can see it.
+//! A node that stands by with another pattern holds the lease of its own pattern, so that everybody can see
+//! it.
 //!
 //! # Limits
 //! A leader of an older version announces no pattern. A long pattern is cut, and ends with its hash.
@@ -79,8 +81,8 @@ pub(super) fn read(lease: &LeaseName) -> Option<(&str, String)> {
     (is_one || !end.is_empty()).then_some((schedule, pattern))
 }
 
-/// Whether a lease of this name is metadata that schedules keep in the store: a cron expression or interval, or the requests for manual
-/// runs. No work runs under it.
+/// Whether a lease of this name is metadata that schedules keep in the store: a cron expression or interval,
+/// or the requests for manual runs. No work runs under it.
 ///
 /// ```
 /// use simba::{LeaseName, schedule::is_note};
@@ -99,7 +101,8 @@ pub fn is_note(lease: &LeaseName) -> bool {
 pub(super) struct LedBy(PlannedInstant);
 
 impl LedBy {
-    /// The bits for the term's token. A store can have tokens that are too high for a register, so these are bits of a hash.
+    /// The bits for the term's token. A store can have tokens that are too high for a register, so these are
+    /// bits of a hash.
     const BITS: u32 = 15;
 
     pub(super) const fn read(register: PlannedInstant) -> Self {
@@ -122,7 +125,8 @@ impl LedBy {
     }
 }
 
-/// Writes that the term with this token leads with the pattern of this lease. Returns whether that is written now.
+/// Writes that the term with this token leads with the pattern of this lease. Returns whether that is written
+/// now.
 pub(super) async fn announce(
     client: &Simba,
     lease: &LeaseName,
@@ -183,7 +187,8 @@ pub(super) async fn compare(
     Ok(in_force.filter(|(term, _)| term.is(leader)).map_or(Compared::Unknown, |(_, compared)| compared))
 }
 
-/// Holds the lease of this node's pattern, for everybody to see. `None` if another node with the same pattern does that.
+/// Holds the lease of this node's pattern, for everybody to see. `None` if another node with the same pattern
+/// does that.
 pub(super) async fn show(client: &Simba, lease: &LeaseName) -> Result<Option<LockTerm>, LockError> {
     client.lock(lease.as_str())?.note().try_acquire().await
 }

@@ -1,6 +1,7 @@
 //! The progress timeout of a schedule. The work reports progress during a run, and this module between runs.
 //!
-//! It does so from the schedule's own task. So a leader whose executor is blocked steps down too, instead of missing every run.
+//! It does so from the schedule's own task. So a leader whose executor is blocked steps down too, instead of
+//! missing every run.
 
 use std::{
     future::{Future, pending},

@@ -25,11 +25,13 @@ const UNANNOUNCED: usize = 100;
 pub struct ScheduleRecord {
     /// The schedule.
     pub name: LeaseName,
-    /// When it runs: the cron expression or interval of the leader, or of the last one. `None` if that leader runs an older version of Simba.
+    /// When it runs: the cron expression or interval of the leader, or of the last one. `None` if that leader
+    /// runs an older version of Simba.
     pub pattern: Option<Box<str>>,
     /// The same, parsed. `None` also if the expression is too long for the store.
     pub when: Option<When>,
-    /// The last run. `None` if there was none, and for schedules with a fixed delay, which claim nothing; see [`history`](Self::history).
+    /// The last run. `None` if there was none, and for schedules with a fixed delay, which claim nothing; see
+    /// [`history`](Self::history).
     pub last: Option<LastRun>,
     /// The process that leads it.
     pub leader: Option<HeldRecord>,
@@ -68,7 +70,8 @@ impl ScheduleRecord {
         self.history.runs.iter().any(|run| run.outcome == RunOutcome::Running)
     }
 
-    /// Whether the leader has written the history in its term. Otherwise it is older, lacks access to the records, or has only just begun.
+    /// Whether the leader has written the history in its term. Otherwise it is older, lacks access to the
+    /// records, or has only just begun.
     pub(super) fn is_recorded_by_leader(&self) -> bool {
         self.history.plan.as_ref().is_some_and(|plan| Some(plan.token) == self.token)
     }
@@ -92,7 +95,8 @@ struct Found<'a> {
 impl Inspector {
     /// Returns every schedule whose name begins with `prefix`, or all if it is empty.
     ///
-    /// A schedule of an older version is among them while a process leads it. A [retired](Self::retire_schedule) one is not.
+    /// A schedule of an older version is among them while a process leads it. A
+    /// [retired](Self::retire_schedule) one is not.
     ///
     /// # Errors
     /// As for [`page`](Self::page).

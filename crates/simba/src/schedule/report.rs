@@ -1,7 +1,7 @@
 //! The status of a schedule for this node's metrics, without a call to the store at scrape time.
 //!
-//! The leader has the history, and polls the pause. After its term it keeps reporting until another node leads, so that a lone node's
-//! alerts do not resolve while it steps down.
+//! The leader has the history, and polls the pause. After its term it keeps reporting until another node
+//! leads, so that a lone node's alerts do not resolve while it steps down.
 
 use std::{
     sync::{Arc, Mutex},
@@ -34,7 +34,8 @@ impl Report {
         Arc::new(Self { when: when.clone(), journal: Arc::clone(journal), pause, last_term })
     }
 
-    /// Reads what others may have changed. `term` is this node's current one. A leader reads only in a new term, or if it `polls`.
+    /// Reads what others may have changed. `term` is this node's current one. A leader reads only in a new
+    /// term, or if it `polls`.
     pub(super) async fn refresh(
         &self,
         store: &Inspector,

@@ -1,24 +1,29 @@
 //! Requests for a manual run: how they reach the leader of a schedule, and how the result comes back.
 //!
 //! # The problem
-//! Somebody asks for a run now. The leader shall do it, beside no planned run and at most once, whatever dies meanwhile.
+//! Somebody asks for a run now. The leader shall do it, beside no planned run and at most once, whatever dies
+//! meanwhile.
 //!
 //! # Wrong answers
-//! * *Run it where it was asked for.* The leader may start a planned run beside it, and this host may lack the program.
+//! * *Run it where it was asked for.* The leader may start a planned run beside it, and this host may lack
+//!   the program.
 //! * *Step in as the leader.* The request would wait for as long as the schedule has a leader.
 //!
 //! # The idea
-//! A [register](crate::register) under the lease `SCHEDULE.t:` has the time of the last request and its progress. Only the holder of that
-//! lease changes it, so two processes never take or withdraw the same request. The leader looks there between two runs. It writes that it
-//! has taken the request before it starts the run.
+//! A [register](crate::register) under the lease `SCHEDULE.t:` has the time of the last request and its
+//! progress. Only the holder of that lease changes it, so two processes never take or withdraw the same
+//! request. The leader looks there between two runs. It writes that it has taken the request before it starts
+//! the run.
 //!
 //! What a crash, a delay or a lost reply leaves behind:
 //! * a request that nobody takes: it expires, because whoever waits renews its time.
-//! * a request that was taken by a leader that has died since: the next leader writes that it was lost. Nobody runs it again.
+//! * a request that was taken by a leader that has died since: the next leader writes that it was lost.
+//!   Nobody runs it again.
 //! * two requests at once: one run serves both.
 //!
 //! # Limits
-//! A leader of an older version does not look there, and the request is withdrawn. The age of a request compares the clocks of two nodes.
+//! A leader of an older version does not look there, and the request is withdrawn. The age of a request
+//! compares the clocks of two nodes.
 
 use std::time::Duration;
 

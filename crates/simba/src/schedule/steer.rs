@@ -54,8 +54,9 @@ pub struct Paused {
     pub kept_longer: bool,
     /// Whether a run that was claimed earlier is still in progress.
     pub running: bool,
-    /// Processes that would ignore the pause if they lead the schedule: all of an older version that hold any lease, and a leader that
-    /// has not used the store's records. An older process that holds no lease is invisible.
+    /// Processes that would ignore the pause if they lead the schedule: all of an older version that hold any
+    /// lease, and a leader that has not used the store's records. An older process that holds no lease is
+    /// invisible.
     pub ignored_by: Vec<Owner>,
 }
 
@@ -76,7 +77,8 @@ impl Inspector {
         Ok(schedule.history)
     }
 
-    /// Returns whether a schedule has recorded its history under this name, and is not retired. It takes one call.
+    /// Returns whether a schedule has recorded its history under this name, and is not retired. It takes one
+    /// call.
     ///
     /// # Errors
     /// [`Error::Name`], and those of [`record`](Self::record).
@@ -87,8 +89,9 @@ impl Inspector {
         Ok(stored::history(self.record(HISTORY, &LeaseName::new(name)?).await?.as_ref()).plan.is_some())
     }
 
-    /// Pauses a schedule on all nodes. After this returns, no scheduled run is claimed. A run in progress continues, and a
-    /// [trigger](crate::Simba::trigger) still starts one. A second pause replaces the first, unless the first lasts longer.
+    /// Pauses a schedule on all nodes. After this returns, no scheduled run is claimed. A run in progress
+    /// continues, and a [trigger](crate::Simba::trigger) still starts one. A second pause replaces the first,
+    /// unless the first lasts longer.
     ///
     /// ```
     /// use simba::{Simba, schedule::{PauseOptions, When}};
@@ -97,7 +100,8 @@ impl Inspector {
     /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
     /// let simba = Simba::connect("memory:").await?;
     /// # let (ran, mut runs) = tokio::sync::mpsc::unbounded_channel();
-    /// # simba.schedule("backup", When::every(Duration::from_millis(20))?)?.run(ran, |_, ran| async move { ran.send(()) })?;
+    /// # simba.schedule("backup", When::every(Duration::from_millis(20))?)?
+    /// #     .run(ran, |_, ran| async move { ran.send(()) })?;
     /// # runs.recv().await;
     /// let options = PauseOptions::default().duration(Duration::from_secs(7_200)).reason("migration");
     /// simba.inspect().pause_schedule("backup", options).await?;
@@ -145,8 +149,8 @@ impl Inspector {
         })
     }
 
-    /// Resumes a schedule, and returns whether it was paused. The schedule continues with its next scheduled time: earlier ones are not
-    /// caught up.
+    /// Resumes a schedule, and returns whether it was paused. The schedule continues with its next scheduled
+    /// time: earlier ones are not caught up.
     ///
     /// # Errors
     /// As for [`history`](Self::history).
@@ -168,8 +172,9 @@ impl Inspector {
         Ok(was_paused)
     }
 
-    /// Removes a schedule that no node runs any more from [`schedules`](Self::schedules), and deletes its history. Its token, its last
-    /// claim and its pause stay: a node that has only stepped down may still run it. If a node leads it again, it is listed again.
+    /// Removes a schedule that no node runs any more from [`schedules`](Self::schedules), and deletes its
+    /// history. Its token, its last claim and its pause stay: a node that has only stepped down may still run
+    /// it. If a node leads it again, it is listed again.
     ///
     /// # Errors
     /// [`Error::StillLed`], and those of [`history`](Self::history).

@@ -15,7 +15,8 @@ pub(super) fn history(record: Option<&Record>) -> History {
     record.and_then(|record| serde_json::from_str(&record.text).ok()).unwrap_or_default()
 }
 
-/// Removes the texts of the oldest runs until the history fits into a record. The last failure keeps its texts longest.
+/// Removes the texts of the oldest runs until the history fits into a record. The last failure keeps its
+/// texts longest.
 pub(super) fn history_text(history: &mut History) -> String {
     let failure = history.runs.iter().position(Run::has_failed);
     let order = (0..history.runs.len()).rev().filter(|at| Some(*at) != failure).chain(failure);

@@ -60,20 +60,22 @@ impl Tick {
         self.details.timed_out.get_or_init(|| ());
     }
 
-    /// Adds the last lines of a command's standard error to the [history](crate::Inspector::history), about 2,000 bytes at most. Anyone who
-    /// can read the store can read them. Only the first call counts.
+    /// Adds the last lines of a command's standard error to the [history](crate::Inspector::history), about
+    /// 2,000 bytes at most. Anyone who can read the store can read them. Only the first call counts.
     pub fn set_stderr(&self, output: &str) {
         self.details.stderr.get_or_init(|| stored::tail(output).to_owned());
     }
 
-    /// Whether this run was [triggered manually](crate::Simba::trigger). Then [`planned`](Self::planned) is its start time.
+    /// Whether this run was [triggered manually](crate::Simba::trigger). Then [`planned`](Self::planned) is
+    /// its start time.
     #[must_use]
     pub const fn is_by_hand(&self) -> bool {
         self.by_hand
     }
 
-    /// Adds an exit code to a run that fails, if it was a command. [`Inspector::schedules`](crate::Inspector::schedules) shows it, and
-    /// so does [`TriggeredRun::end`](crate::schedule::TriggeredRun::end). Only the first code counts.
+    /// Adds an exit code to a run that fails, if it was a command.
+    /// [`Inspector::schedules`](crate::Inspector::schedules) shows it, and so does
+    /// [`TriggeredRun::end`](crate::schedule::TriggeredRun::end). Only the first code counts.
     pub fn set_exit_code(&self, code: u8) {
         self.details.exit_code.get_or_init(|| code);
     }
@@ -90,8 +92,8 @@ impl Tick {
         self.term.token()
     }
 
-    /// Returns the scheduled time, not the current time. It is the same on whichever node the run happens, so you can use it as an
-    /// idempotency key for the run's results.
+    /// Returns the scheduled time, not the current time. It is the same on whichever node the run happens, so
+    /// you can use it as an idempotency key for the run's results.
     #[must_use]
     pub fn planned(&self) -> SystemTime {
         UNIX_EPOCH + Duration::from_millis(self.planned_millis())
@@ -109,7 +111,8 @@ impl Tick {
         self.planned.as_millis()
     }
 
-    /// Returns 0 in a term's first attempt at this run, 1 in its first [retry](super::Schedule::retries), and so on.
+    /// Returns 0 in a term's first attempt at this run, 1 in its first [retry](super::Schedule::retries), and
+    /// so on.
     #[must_use]
     pub const fn retry(&self) -> u32 {
         self.retry

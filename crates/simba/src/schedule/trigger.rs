@@ -21,9 +21,9 @@ const LOOKS: u32 = 10;
 impl Simba {
     /// Returns a trigger for a schedule: it asks the leader to run the work once, now.
     ///
-    /// The leader may be any process with a schedule of this name, on this client or on another host. It runs its own work between two
-    /// scheduled runs, never concurrently with one. A manual run happens at most once, even in a schedule that is
-    /// [`at_least_once`](crate::schedule::Schedule::at_least_once).
+    /// The leader may be any process with a schedule of this name, on this client or on another host. It runs
+    /// its own work between two scheduled runs, never concurrently with one. A manual run happens at most
+    /// once, even in a schedule that is [`at_least_once`](crate::schedule::Schedule::at_least_once).
     ///
     /// ```
     /// use simba::{Simba, schedule::When};
@@ -57,8 +57,9 @@ impl Simba {
 }
 
 impl Inspector {
-    /// Asks the leader of a schedule for a run, and waits at most `limit` until it starts; see [`Simba::trigger`]. An inspector without a
-    /// client opens a session for that time, on the caller's tokio runtime.
+    /// Asks the leader of a schedule for a run, and waits at most `limit` until it starts; see
+    /// [`Simba::trigger`]. An inspector without a client opens a session for that time, on the caller's tokio
+    /// runtime.
     ///
     /// # Errors
     /// As for [`Trigger::start`], and [`Error::NoRuntime`].
@@ -85,16 +86,18 @@ pub struct Trigger {
 }
 
 impl Trigger {
-    /// Asks for a run, and waits at most `limit` until the leader starts it. If it does not, the request is withdrawn, and nothing runs.
+    /// Asks for a run, and waits at most `limit` until the leader starts it. If it does not, the request is
+    /// withdrawn, and nothing runs.
     ///
     /// Two requests at the same time are served by one run, which starts after both.
     ///
     /// # Errors
-    /// [`TriggerError::NotStarted`]: nothing ran for this request. [`TriggerError::Lost`]: the leader has started it, or was about to, and is
-    /// gone.
+    /// [`TriggerError::NotStarted`]: nothing ran for this request. [`TriggerError::Lost`]: the leader has
+    /// started it, or was about to, and is gone.
     ///
     /// # Cancel safety
-    /// If you drop the future, the leader may still run the request within two minutes. Call [`withdraw`](Self::withdraw) to prevent that.
+    /// If you drop the future, the leader may still run the request within two minutes. Call
+    /// [`withdraw`](Self::withdraw) to prevent that.
     pub async fn start(&self, limit: Duration) -> Result<TriggeredRun, TriggerError> {
         let (begun, now) = (self.client.now(), || self.client.now());
         let left = || limit.saturating_sub(now().saturating_since(begun));
@@ -121,7 +124,8 @@ impl Trigger {
                     }
                     // Another one who waited has withdrawn it.
                     (_, Progress::Withdrawn) => asked = None,
-                    // An earlier manual run goes on, or its end is still to be read by those who asked for it.
+                    // An earlier manual run goes on, or its end is still to be read by those who asked for
+                    // it.
                     (_, Progress::Taken | Progress::Ended(_) | Progress::Lost) => {}
                 }
             }
@@ -334,7 +338,8 @@ pub enum TriggerError {
     /// Nothing ran for this request, and nothing will.
     #[error("{0}")]
     NotStarted(Box<NotStarted>),
-    /// The leader accepted the request, and has died or lost its lease since. The run was interrupted, or never started. It is not retried.
+    /// The leader accepted the request, and has died or lost its lease since. The run was interrupted, or
+    /// never started. It is not retried.
     #[error(
         "the leader of \"{schedule}\" accepted the request, but the outcome is unknown: the run was interrupted, or never \
          started; check its side effects before you trigger it again"

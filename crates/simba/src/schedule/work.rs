@@ -1,4 +1,5 @@
-//! The user's code in a schedule: the work of a run, the check before it, and the callback after it. Their panics become errors here.
+//! The user's code in a schedule: the work of a run, the check before it, and the callback after it. Their
+//! panics become errors here.
 
 use futures_util::FutureExt;
 use simba_backend::BoxFuture;

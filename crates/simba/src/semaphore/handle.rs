@@ -23,8 +23,8 @@ use crate::{
 
 /// A semaphore: at most [`slots`](Self::slots) tasks, on all nodes together, hold a [`Permit`].
 ///
-/// The first acquire records the number of slots in the store. A node with a different number gets [`Error::SlotsDiffer`], until somebody
-/// calls [`resize`](Self::resize).
+/// The first acquire records the number of slots in the store. A node with a different number gets
+/// [`Error::SlotsDiffer`], until somebody calls [`resize`](Self::resize).
 ///
 /// ```
 /// use simba::Simba;
@@ -49,7 +49,8 @@ use crate::{
 pub struct Semaphore(Slots);
 
 impl Simba {
-    /// Returns a semaphore by its name, without acquiring it. It is independent of a lock or an election with the same name.
+    /// Returns a semaphore by its name, without acquiring it. It is independent of a lock or an election with
+    /// the same name.
     ///
     /// # Errors
     /// [`Error::Name`], [`Error::Slots`], [`Error::Closed`], [`Error::Forked`].
@@ -64,8 +65,9 @@ impl Simba {
         Ok(Semaphore(Slots { client, name, count: slots, is_preemptible: false, drained, seen, listed }))
     }
 
-    /// Returns the [preemptible](Semaphore::preemptible) semaphores for which this client competes, each with the number of slots that it
-    /// holds. A semaphore is listed from its first [`acquire`](Semaphore::acquire) until you drop its handle.
+    /// Returns the [preemptible](Semaphore::preemptible) semaphores for which this client competes, each with
+    /// the number of slots that it holds. A semaphore is listed from its first
+    /// [`acquire`](Semaphore::acquire) until you drop its handle.
     #[must_use]
     pub fn permits(&self) -> BTreeMap<LeaseName, u32> {
         self.shared().permits()
@@ -85,10 +87,12 @@ impl Semaphore {
         self.0.count
     }
 
-    /// Lets a [drain](crate::Builder::drainable) or a step-down revoke the permit, instead of waiting for its release. Use it for work
-    /// that never finishes by itself, and drop the permit when its term is [revoked](Term::revoked).
+    /// Lets a [drain](crate::Builder::drainable) or a step-down revoke the permit, instead of waiting for its
+    /// release. Use it for work that never finishes by itself, and drop the permit when its term is
+    /// [revoked](Term::revoked).
     ///
-    /// All acquires of such a handle count as one wait, so they continue after a [resize](Self::resize) to more slots.
+    /// All acquires of such a handle count as one wait, so they continue after a [resize](Self::resize) to
+    /// more slots.
     pub const fn preemptible(mut self) -> Self {
         self.0.is_preemptible = true;
         self
@@ -110,10 +114,12 @@ impl Semaphore {
         Ok(self.0.try_acquire().instrument(wait_span(self.name())).await?.map(Permit::new))
     }
 
-    /// Waits at most `limit` for a permit, runs `work` with its term and slot, and releases it; see [`Lock::with`](crate::Lock::with).
+    /// Waits at most `limit` for a permit, runs `work` with its term and slot, and releases it; see
+    /// [`Lock::with`](crate::Lock::with).
     ///
     /// # Errors
-    /// As for [`acquire`](Self::acquire). [`LockError::Lost`] if the permit was lost. Simba then drops the work.
+    /// As for [`acquire`](Self::acquire). [`LockError::Lost`] if the permit was lost. Simba then drops the
+    /// work.
     pub async fn with<T, F, Fut>(&self, limit: Duration, work: F) -> Result<T, LockError>
     where
         F: FnOnce(Term, u32) -> Fut,
@@ -125,11 +131,13 @@ impl Semaphore {
 
     /// Records this handle's number of slots in the store, and returns the previous number.
     ///
-    /// Existing permits stay valid. From now on only nodes with the new number get a permit, and only while fewer than that are held. The
-    /// exception is a wait that began before a raise: it logs a warning, and continues for the slots that it knows.
+    /// Existing permits stay valid. From now on only nodes with the new number get a permit, and only while
+    /// fewer than that are held. The exception is a wait that began before a raise: it logs a warning, and
+    /// continues for the slots that it knows.
     ///
     /// # Errors
-    /// [`LockError::TimedOut`] if another resize takes longer than a lease. [`LockError::Lost`], [`LockError::Simba`].
+    /// [`LockError::TimedOut`] if another resize takes longer than a lease. [`LockError::Lost`],
+    /// [`LockError::Simba`].
     ///
     /// # Cancel safety
     /// If you drop the future, the number may or may not have changed. You can safely repeat the call.
@@ -141,10 +149,12 @@ impl Semaphore {
 /// Acquires a permit when you await it; see [`Semaphore::acquire`].
 ///
 /// # Errors
-/// [`Error::SlotsDiffer`], also if the semaphore shrinks during the wait. Otherwise as for a [lock](crate::Acquire).
+/// [`Error::SlotsDiffer`], also if the semaphore shrinks during the wait. Otherwise as for a
+/// [lock](crate::Acquire).
 ///
 /// # Cancel safety
-/// Dropping the future leaves all queues. If it has just won a slot, the client releases it in the background.
+/// Dropping the future leaves all queues. If it has just won a slot, the client releases it in the
+/// background.
 #[derive(Clone, Debug)]
 #[must_use = "nothing is acquired until this is awaited"]
 pub struct AcquirePermit {
@@ -171,9 +181,11 @@ impl IntoFuture for AcquirePermit {
     }
 }
 
-/// A slot that you hold. It behaves like a [`LockTerm`]: its term can be lost, and dropping it releases the slot in the background.
+/// A slot that you hold. It behaves like a [`LockTerm`]: its term can be lost, and dropping it releases the
+/// slot in the background.
 ///
-/// Tokens increase within one slot, and those of different slots are not comparable. To fence, keep the highest token for each slot.
+/// Tokens increase within one slot, and those of different slots are not comparable. To fence, keep the
+/// highest token for each slot.
 #[derive(Debug)]
 #[must_use = "the permit is released when this is dropped"]
 pub struct Permit {

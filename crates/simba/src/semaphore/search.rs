@@ -236,7 +236,8 @@ impl Slots {
         }
     }
 
-    /// An expiring slot counts as held, because its holder may still work. If that keeps a winner out, it waits for the proof.
+    /// An expiring slot counts as held, because its holder may still work. If that keeps a winner out, it
+    /// waits for the proof.
     async fn list(&self, search: &mut Search, has_won: bool, obstacle: &mut Obstacle) -> Result<Step, Error> {
         let found = self.client.inspect_unchecked().list(&record_name(self.name.as_str()), has_won).await?;
         let may_change: bool = has_won && !found.expiring.is_empty();
@@ -266,7 +267,8 @@ impl Slots {
         Ok(None)
     }
 
-    /// Returns whether the search goes on under this count. The first task that goes on after a raise logs it.
+    /// Returns whether the search goes on under this count. The first task that goes on after a raise logs
+    /// it.
     fn accepts(&self, search: &mut Search, seen: &Seen, count: Count) -> bool {
         let (accepts, name, own, Count { version, value }) =
             (search.accepts(count), &self.name, self.count, count);
@@ -281,7 +283,8 @@ impl Slots {
         accepts
     }
 
-    /// Returns the new count after a resize that stops the search. Otherwise a waiter would learn of it only when a slot is free.
+    /// Returns the new count after a resize that stops the search. Otherwise a waiter would learn of it only
+    /// when a slot is free.
     async fn resized(&self, search: &mut Search, seen: &Seen) -> u32 {
         while self.client.shared().check().is_ok() {
             self.client.shared().rest(self.client.timing().lease()).await;

@@ -1,7 +1,8 @@
 //! The tasks of one client that wait for the same semaphore.
 //!
-//! They share one pending acquire for each slot, which the first task polls. When that task wins a slot, the next one inherits the other
-//! acquires with their places in the store's queues. The last task drops them, which leaves the queues.
+//! They share one pending acquire for each slot, which the first task polls. When that task wins a slot, the
+//! next one inherits the other acquires with their places in the store's queues. The last task drops them,
+//! which leaves the queues.
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use std::{

@@ -1,6 +1,7 @@
 //! Arguments for tests of functions that run under a lease: terms, ticks and partitions without a client.
 //!
-//! The engine that would serve a client is driven manually here: each of its calls gets the reply that makes it a leader.
+//! The engine that would serve a client is driven manually here: each of its calls gets the reply that makes
+//! it a leader.
 
 use simba_backend::{
     Acquired, FencingToken, LeaseName, NodeLabel, Opened, Outcome, PlannedInstant, SessionId, VersionStep,
@@ -29,12 +30,14 @@ use crate::{
 /// Longer than a test takes, also in a debugger.
 const LEASE: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Returns a term that is valid for the rest of the test, to call a function that expects one. It needs no client, store or runtime.
+/// Returns a term that is valid for the rest of the test, to call a function that expects one. It needs no
+/// client, store or runtime.
 ///
-/// The lease is named `test`. Each term has a higher token than those made before it in this process, so that a test can show that your
-/// resource rejects the older one. [`lose`] ends it.
+/// The lease is named `test`. Each term has a higher token than those made before it in this process, so that
+/// a test can show that your resource rejects the older one. [`lose`] ends it.
 ///
-/// Within a tokio runtime, its [`sleep`](Term::sleep) uses the timers of that runtime, so a test can pause the time.
+/// Within a tokio runtime, its [`sleep`](Term::sleep) uses the timers of that runtime, so a test can pause
+/// the time.
 ///
 /// ```
 /// use simba::{Term, TermExpired, testing};
@@ -157,7 +160,8 @@ pub fn tick_at(planned: SystemTime) -> Tick {
     Tick::new(term(), planned.expect("a time from 1970 to the year 9999"), 0, false)
 }
 
-/// Returns the argument of a partition's work, with a [term] of its own. `index` counts from zero, and `of` is the number of partitions.
+/// Returns the argument of a partition's work, with a [term] of its own. `index` counts from zero, and `of`
+/// is the number of partitions.
 ///
 /// ```
 /// use simba::testing;

@@ -54,7 +54,8 @@ async fn record(simba: &Simba) -> ScheduleRecord {
     soon("the record", simba.inspect().schedule("nightly")).await.unwrap().expect("it has begun")
 }
 
-// Guarantee: A manual run happens at most once, and overlaps no scheduled run. A request that no leader takes never runs.
+// Guarantee: A manual run happens at most once, and overlaps no scheduled run. A request that no leader takes
+// never runs.
 #[tokio::test(start_paused = true)]
 async fn a_run_by_hand_comes_beside_no_planned_run_and_uses_none_up() {
     let lab = Lab::new();

@@ -1,5 +1,5 @@
-//! The engine's own thread: what it does when user code blocks, when the store misbehaves, when it stands still, and
-//! when the runtime it was put on goes away.
+//! The engine's own thread: what it does when user code blocks, when the store misbehaves, when it stands
+//! still, and when the runtime it was put on goes away.
 
 use crate::capture::Capture;
 use crate::support::*;
@@ -233,7 +233,8 @@ async fn a_release_that_no_watch_told_of_is_found_when_the_watch_is_back() {
     assert!((millis(100)..=millis(100) + b.timing().spread()).contains(&took), "{took:?}");
 }
 
-/// After a clean release the first waiter of a queue takes over at once. After a broadcast the candidates spread their attempts.
+/// After a clean release the first waiter of a queue takes over at once. After a broadcast the candidates
+/// spread their attempts.
 #[tokio::test(start_paused = true)]
 async fn a_release_that_is_told_is_taken_over_in_milliseconds() {
     let lab = Lab::new();
@@ -273,7 +274,8 @@ async fn a_waiter_that_arrives_during_the_turn_of_a_killed_one_gets_the_lease_af
     );
 }
 
-/// The runtime of a listener is shut down: nobody can be told any more, so the election stops and the lease is free.
+/// The runtime of a listener is shut down: nobody can be told any more, so the election stops and the lease
+/// is free.
 #[test]
 fn an_election_whose_runtime_is_gone_stops() {
     struct Told(Arc<tokio::sync::Notify>);
@@ -340,7 +342,8 @@ async fn a_closed_client_says_so() {
 }
 
 // Guarantee: A slow or panicking event handler delays neither the log nor the other handlers.
-/// One that stands still, which is as slow as can be, keeps no event from the log and from the other functions.
+/// One that stands still, which is as slow as can be, keeps no event from the log and from the other
+/// functions.
 #[tokio::test]
 async fn a_slow_function_for_events_delays_only_itself() {
     let lab = Lab::threaded();
@@ -402,7 +405,8 @@ async fn inspection_pages_through_everything() {
     assert!(lab.store.calls.load(Ordering::SeqCst) - before < 10);
 }
 
-/// M10, I9: validity is read, not told. The engine does not run at all between the move of the clock and the read.
+/// M10, I9: validity is read, not told. The engine does not run at all between the move of the clock and the
+/// read.
 #[tokio::test(start_paused = true)]
 async fn m10_the_first_read_after_a_pause_is_false_with_the_engine_frozen() {
     let lab = Lab::new();
@@ -490,9 +494,9 @@ fn an_engine_whose_runtime_is_gone_leaves_no_valid_term_and_no_waiter() {
 }
 
 // Guarantee: The clock of the deadline counts a suspend of the machine and cannot be set.
-/// The client reads `CLOCK_BOOTTIME`: neither the wall clock, which can be set, nor `CLOCK_MONOTONIC`, which stands still
-/// during a suspend. In a time namespace with a boot clock far ahead, a reading between two readings of one clock is a
-/// reading of that clock.
+/// The client reads `CLOCK_BOOTTIME`: neither the wall clock, which can be set, nor `CLOCK_MONOTONIC`, which
+/// stands still during a suspend. In a time namespace with a boot clock far ahead, a reading between two
+/// readings of one clock is a reading of that clock.
 #[cfg(target_os = "linux")]
 #[test]
 fn m06_m07_the_boot_clock_is_read() {

@@ -5,7 +5,8 @@ use serde_json::{Value, from_value, json, to_value};
 use simba::{Inspector, LeaseRecord, Snapshot, Timing};
 use std::sync::Arc;
 
-// Guarantee: A `Timing` that is read from JSON passes the same checks as one that is built, and tokens are text there.
+// Guarantee: A `Timing` that is read from JSON passes the same checks as one that is built, and tokens are
+// text there.
 #[test]
 fn a_timing_is_read_like_the_settings_and_checked() {
     let timing = Timing::builder().lease(secs(90)).drift("0.02".parse().unwrap()).build().unwrap();

@@ -113,7 +113,8 @@ fn work_on(
 }
 
 // Guarantee: A partition has one owner at a time, and each owner has its own token.
-// Guarantee: Every partition has an owner within two renew intervals of the last change, unless a member died.
+// Guarantee: Every partition has an owner within two renew intervals of the last change, unless a member
+// died.
 /// 64 partitions on 1, 2, 5, 3, 8 members and back.
 #[tokio::test(start_paused = true)]
 async fn members_come_and_go_and_the_partitions_stay_even() {
@@ -257,7 +258,8 @@ async fn a_group_at_rest_costs_as_much_as_its_members() {
     let before = listed();
     lab.run_for(secs(60)).await;
     let listed = listed() - before;
-    // In four lease durations each member lists the partitions four times. Listing them at each poll would read 140,000 records.
+    // In four lease durations each member lists the partitions four times. Listing them at each poll would
+    // read 140,000 records.
     assert_eq!(listed / 1_000, 3 * 4, "{listed} records");
     // What no rule moves is seen all the same: a person frees a partition, and its owner takes it again.
     let token = nodes[0].simba.inspect().who("billing.7").await.unwrap().unwrap().token;
@@ -330,8 +332,8 @@ async fn a_rolling_restart_moves_nothing() {
     board.check();
 }
 
-/// A member is killed, and is back before the store has noticed: its new process waits for what the dead one still
-/// holds, and nothing else moves, with a grace or without.
+/// A member is killed, and is back before the store has noticed: its new process waits for what the dead one
+/// still holds, and nothing else moves, with a grace or without.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_was_killed_and_is_back_keeps_its_partitions() {
     for grace in [secs(0), secs(30)] {
@@ -425,8 +427,8 @@ async fn held_up(events: &mut simba::Events) -> String {
     }
 }
 
-/// A member with another number of partitions than the record is refused with both numbers, also when nobody else is alive.
-/// After a resize the old ones leave in the handover order, and only then the new ones begin.
+/// A member with another number of partitions than the record is refused with both numbers, also when nobody
+/// else is alive. After a resize the old ones leave in the handover order, and only then the new ones begin.
 #[tokio::test(start_paused = true)]
 async fn another_number_of_partitions_is_refused_until_a_resize() {
     let (lab, board) = (Lab::new(), Board::default());
@@ -462,7 +464,8 @@ async fn another_number_of_partitions_is_refused_until_a_resize() {
     board.check();
 }
 
-/// A resize waits for work that takes its time: no partition of the new number is begun while one of the old is out.
+/// A resize waits for work that takes its time: no partition of the new number is begun while one of the old
+/// is out.
 #[tokio::test(start_paused = true)]
 async fn nothing_of_the_new_number_begins_before_the_old_work_is_out() {
     let lab = Lab::new();
@@ -502,8 +505,8 @@ async fn nothing_of_the_new_number_begins_before_the_old_work_is_out() {
     }
 }
 
-/// Found by the simulator's worlds: whoever has lost its place to another member contended on for its partitions, and kept
-/// them from the members.
+/// Found by the simulator's worlds: whoever has lost its place to another member contended on for its
+/// partitions, and kept them from the members.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_has_lost_its_place_leaves_its_partitions_to_the_members() {
     let (lab, board) = (Lab::new(), Board::default());
@@ -550,8 +553,8 @@ async fn more_members_than_partitions_stand_by() {
     board.check();
 }
 
-/// An election that has the name of a partition keeps it from the group: that is told. One that is called as the record was once is in
-/// nobody's way.
+/// An election that has the name of a partition keeps it from the group: that is told. One that is called as
+/// the record was once is in nobody's way.
 #[tokio::test(start_paused = true)]
 async fn a_partition_that_a_stranger_holds_is_told() {
     let lab = Lab::new();
@@ -600,7 +603,8 @@ async fn what_cannot_be_a_group_is_refused() {
     assert!(!lab.is_held("billing.0") && !lab.is_held("billing.m:1.0"));
 }
 
-/// M59: a view of a group in which this member is not to be found (a lost record, a stale read) makes it give up nothing.
+/// M59: a view of a group in which this member is not to be found (a lost record, a stale read) makes it give
+/// up nothing.
 #[tokio::test(start_paused = true)]
 async fn m59_a_view_without_me_moves_nothing() {
     let lab = Lab::new();
@@ -636,8 +640,8 @@ async fn a_member_that_is_cut_off_claims_nothing() {
     soon("closed", simba.close()).await;
 }
 
-/// A member is cut off while its group gets another number of partitions. Its elections win what is free as soon as it has a session
-/// again; nothing of it may be worked on, however long it takes until it can look.
+/// A member is cut off while its group gets another number of partitions. Its elections win what is free as
+/// soon as it has a session again; nothing of it may be worked on, however long it takes until it can look.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_was_cut_off_during_a_resize_begins_nothing() {
     let (lab, begun) = (Lab::new(), Arc::new(AtomicUsize::new(0)));

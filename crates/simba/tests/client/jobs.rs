@@ -86,7 +86,8 @@ async fn settings_go_before_attributes_and_later_ones_before_earlier() {
         ("SIMBA_URL", "memory:"),
     ];
     let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    // The "missed" of the attribute goes with the schedule that the file says again; one beside the delay has no meaning.
+    // The "missed" of the attribute goes with the schedule that the file says again; one beside the delay has
+    // no meaning.
     let both = file.replace("delay = \"1s\"", "delay = \"1s\"\nmissed = \"skip\"");
     let error = register(&simba, &app, &JobSettings::new().toml(&both, "simba.toml")).unwrap_err();
     assert_eq!(error.faults().len(), 1, "{error}");

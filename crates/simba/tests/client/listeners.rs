@@ -52,8 +52,8 @@ async fn a_listener_is_told_in_pairs_and_nothing_after_the_stop() {
     assert_eq!(lines(&log), all, "silent after the stop");
 }
 
-/// Callbacks of one election never overlap and come in pairs, in order, however many threads the runtime has; and a
-/// step-down is complete only after its callback has run.
+/// Callbacks of one election never overlap and come in pairs, in order, however many threads the runtime has;
+/// and a step-down is complete only after its callback has run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn m34_m35_callbacks_are_serial_paired_and_before_the_answer() {
     #[derive(Default)]
@@ -196,7 +196,8 @@ async fn every_answer_comes_after_the_last_callback() {
     }
 }
 
-/// Blocks its thread in `elected` until the sender is dropped, but not for ever: no timer of a blocked runtime runs.
+/// Blocks its thread in `elected` until the sender is dropped, but not for ever: no timer of a blocked
+/// runtime runs.
 struct Blocker(Mutex<mpsc::Receiver<()>>);
 
 impl Listener for Blocker {
@@ -218,7 +219,8 @@ async fn blocked(simba: &Simba) -> Vec<(Election, Term, mpsc::Sender<()>)> {
     all
 }
 
-// Guarantee: A callback that blocks its thread delays neither a renewal nor, on a multi-threaded runtime, the callbacks of other elections.
+// Guarantee: A callback that blocks its thread delays neither a renewal nor, on a multi-threaded runtime, the
+// callbacks of other elections.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn callbacks_that_block_every_thread_delay_neither_other_callbacks_nor_renewals() {
     let lab = Lab::threaded();
@@ -240,7 +242,8 @@ async fn callbacks_that_block_every_thread_delay_neither_other_callbacks_nor_ren
     }
 }
 
-// Guarantee: Callbacks and async work run on the executor that the program chose. If it refuses them, the election stops.
+// Guarantee: Callbacks and async work run on the executor that the program chose. If it refuses them, the
+// election stops.
 #[test]
 fn callbacks_and_work_run_on_the_executor_of_the_client_without_a_runtime() {
     let lab = Lab::threaded();

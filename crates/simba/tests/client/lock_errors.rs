@@ -15,7 +15,8 @@ fn causes(error: &LockError) -> Causes {
     (error.is_contended(), error.is_store_unavailable())
 }
 
-/// Five tasks ask for one lock, one after the other. So each becomes first in the queue shortly before its limit.
+/// Five tasks ask for one lock, one after the other. So each becomes first in the queue shortly before its
+/// limit.
 async fn five_waits(simba: &Simba, limit: Duration) -> Vec<Causes> {
     let mut waits = JoinSet::new();
     for _ in 0..5 {

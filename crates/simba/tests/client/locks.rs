@@ -78,8 +78,8 @@ async fn a_term_that_is_lost_before_its_task_runs_is_skipped() {
     assert_eq!((held.is_valid(), held.token().get(), lab.is_held("y")), (true, 2, false));
 }
 
-// Guarantee: Waiting nodes get a released lease in arrival order, except on MariaDB, MySQL, Kubernetes and buckets, behind a pooler in
-// transaction mode, and with `broadcast=off`.
+// Guarantee: Waiting nodes get a released lease in arrival order, except on MariaDB, MySQL, Kubernetes and
+// buckets, behind a pooler in transaction mode, and with `broadcast=off`.
 /// Each release calls the client that has waited longest, and keeps the lock for it.
 #[tokio::test(start_paused = true)]
 async fn clients_get_a_lock_in_the_order_in_which_they_came() {
@@ -108,7 +108,8 @@ async fn clients_get_a_lock_in_the_order_in_which_they_came() {
     }
 }
 
-// Guarantee: A timed-out acquire reports the holder, or that the store does not answer, or that the task waits for itself.
+// Guarantee: A timed-out acquire reports the holder, or that the store does not answer, or that the task
+// waits for itself.
 #[tokio::test(start_paused = true)]
 async fn whoever_waits_in_vain_is_told_who_is_in_the_way() {
     let lab = Lab::new();
@@ -443,7 +444,8 @@ async fn several_locks_are_had_together_or_not_at_all() {
     assert!(["a", "m", "z"].iter().all(|name| !lab.is_held(name)));
 }
 
-/// In opposite orders, by tasks of two clients: nobody waits for ever, and what is counted under both is exact.
+/// In opposite orders, by tasks of two clients: nobody waits for ever, and what is counted under both is
+/// exact.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn opposite_orders_do_not_wait_for_each_other() {
     let store = real_store();

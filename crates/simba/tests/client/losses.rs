@@ -1,4 +1,5 @@
-//! Why a term was lost: what the event and the list of ended terms say; the log has a test of its own, `log.rs`.
+//! Why a term was lost: what the event and the list of ended terms say; the log has a test of its own,
+//! `log.rs`.
 
 use crate::support::*;
 use simba::{Event, Events, FencingToken, Loss, RevokeReason, Simba};
@@ -24,8 +25,8 @@ async fn leader(lab: &Lab) -> (Simba, simba::Election, Events) {
     (simba, election, events)
 }
 
-// Guarantee: Each lost term has an event that says when the last renewal succeeded, what became of the later ones, and how long the process
-// was paused.
+// Guarantee: Each lost term has an event that says when the last renewal succeeded, what became of the later
+// ones, and how long the process was paused.
 #[tokio::test(start_paused = true)]
 async fn an_outage_is_told_with_what_became_of_each_renewal() {
     let lab = Lab::new();

@@ -1,5 +1,5 @@
-//! The client on stores that the tests have in their hands: what each handle promises, work under a term, locks, schedules,
-//! groups and jobs.
+//! The client on stores that the tests have in their hands: what each handle promises, work under a term,
+//! locks, schedules, groups and jobs.
 
 mod arguments;
 mod by_hand;

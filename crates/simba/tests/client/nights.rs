@@ -37,7 +37,8 @@ impl Nights {
         drop(schedule.run(self.clone(), |tick, nights| nights.run(tick)).unwrap());
     }
 
-    /// Three nodes, of which the leader dies at some instant around the run: its engine, its work, everything.
+    /// Three nodes, of which the leader dies at some instant around the run: its engine, its work,
+    /// everything.
     async fn pass(&self, night: u64, wait: Duration, at_least_once: bool) {
         let (lab, due) = (&self.lab, ORIGIN + night * 60_000);
         lab.clock.set_unix_millis(wall(lab).max(due - 5_000));
@@ -58,7 +59,8 @@ impl Nights {
     }
 }
 
-/// Several nights on one store, in each of which the leader dies after the given time. Returns how many runs came to their end.
+/// Several nights on one store, in each of which the leader dies after the given time. Returns how many runs
+/// came to their end.
 async fn pass(waits: Vec<Duration>, at_least_once: bool) -> usize {
     let nights = Nights::new();
     for (night, wait) in (1..).zip(&waits) {

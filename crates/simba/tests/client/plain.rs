@@ -7,7 +7,8 @@ use std::future::poll_fn;
 use std::sync::{Arc, mpsc};
 use std::task::Poll;
 
-/// The end of a scope of threads, a receive that blocks and a wait within a wait all use up the same permit of the thread.
+/// The end of a scope of threads, a receive that blocks and a wait within a wait all use up the same permit
+/// of the thread.
 #[test]
 fn a_wake_up_is_not_lost_to_whatever_else_parks_the_thread() {
     let (done, is_done) = mpsc::channel();

@@ -48,7 +48,8 @@ async fn a_hung_leader_steps_down_in_the_usual_order_and_says_why() {
     assert!(!term.is_valid(), "late progress revives nothing");
 }
 
-// Guarantee: If all nodes stall, one leads again when the cause is gone. A partition that stalls everywhere does not stop the others.
+// Guarantee: If all nodes stall, one leads again when the cause is gone. A partition that stalls everywhere
+// does not stop the others.
 #[tokio::test(start_paused = true)]
 async fn if_all_nodes_hang_the_lease_rotates_until_they_recover() {
     let (lab, hangs) = (Lab::new(), watch::Sender::new(true));

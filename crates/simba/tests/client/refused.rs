@@ -1,6 +1,8 @@
-//! Attributes that must not compile, with what the compiler says of them. The library is the one that cargo has built for this test.
+//! Attributes that must not compile, with what the compiler says of them. The library is the one that cargo
+//! has built for this test.
 //!
-//! After a change of the messages, `SIMBA_ACCEPT=1 cargo test -p simba-lease --features macros,cron --test client refused` writes the new ones.
+//! After a change of the messages, `SIMBA_ACCEPT=1 cargo test -p simba-lease --features macros,cron --test
+//! client refused` writes the new ones.
 
 use std::{
     env, fs,
@@ -8,7 +10,8 @@ use std::{
     process::Command,
 };
 
-/// Other commands build the library without macros into the same directory. A library names the crates that it uses.
+/// Other commands build the library without macros into the same directory. A library names the crates that
+/// it uses.
 fn has_macros(library: &Path) -> bool {
     fs::read(library).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains("simba_macros"))
 }

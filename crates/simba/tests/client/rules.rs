@@ -11,7 +11,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-// --- connect, ready -------------------------------------------------------------------------------------------------
+// --- connect, ready
+// -------------------------------------------------------------------------------------------------
 
 #[tokio::test(start_paused = true)]
 async fn ready_dropped_leaves_the_client_as_it_is() {
@@ -67,7 +68,8 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
     }
 }
 
-// --- lead -----------------------------------------------------------------------------------------------------------
+// --- lead
+// -----------------------------------------------------------------------------------------------------------
 
 #[tokio::test(start_paused = true)]
 async fn lead_returns_its_value_after_the_lease_was_given_back() {
@@ -181,7 +183,8 @@ async fn lead_ends_with_its_client() {
     assert_eq!(result, Err(LeadError::Simba(Error::Closed)));
 }
 
-// --- run_while_leader -----------------------------------------------------------------------------------------------
+// --- run_while_leader
+// -----------------------------------------------------------------------------------------------
 
 #[tokio::test(start_paused = true)]
 async fn run_while_leader_runs_on_without_its_handle_and_ends_with_the_client() {
@@ -291,7 +294,8 @@ async fn a_panic_in_spawned_work_is_caught_and_the_election_steps_down() {
     assert!(election.leadership().is_leader());
 }
 
-// --- stop, step_down, close -----------------------------------------------------------------------------------------
+// --- stop, step_down, close
+// -----------------------------------------------------------------------------------------
 
 // Guarantee: A future that you drop cancels no release.
 #[tokio::test(start_paused = true)]
@@ -332,7 +336,8 @@ fn the_last_handle_dropped_closes_without_any_runtime() {
     assert!(!lab.is_held("job"));
 }
 
-// Guarantee: You may call `stop`, `step_down` and `close` from inside callbacks and work. They do not wait for themselves.
+// Guarantee: You may call `stop`, `step_down` and `close` from inside callbacks and work. They do not wait
+// for themselves.
 #[tokio::test(start_paused = true)]
 async fn awaited_from_inside_work_a_listener_or_a_sub_task_they_do_not_wait_for_themselves() {
     struct Stopper(Simba, Arc<Mutex<Option<simba::Election>>>, Arc<AtomicUsize>);
@@ -404,7 +409,8 @@ async fn awaited_from_inside_work_a_listener_or_a_sub_task_they_do_not_wait_for_
     soon("closed", simba.closed()).await;
 }
 
-// --- terms, events --------------------------------------------------------------------------------------------------
+// --- terms, events
+// --------------------------------------------------------------------------------------------------
 
 #[tokio::test(start_paused = true)]
 async fn a_dropped_next_loses_no_event() {

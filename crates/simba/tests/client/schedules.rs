@@ -82,7 +82,8 @@ async fn after_three_periods(missed: Missed) -> Vec<u64> {
     runs.seconds()
 }
 
-// Guarantee: A new leader continues from the last claimed time. Missed times run once, never, or as your setting says.
+// Guarantee: A new leader continues from the last claimed time. Missed times run once, never, or as your
+// setting says.
 #[tokio::test(start_paused = true)]
 async fn what_was_missed_is_treated_as_was_said() {
     let cases: [(_, &[u64]); 6] = [
@@ -159,8 +160,8 @@ async fn a_failed_run_ends_neither_schedule_nor_leadership() {
     soon("closed", simba.close()).await;
 }
 
-// Guarantee: A node that cannot do the work of a schedule, or fails several times in a row, lets another node lead. It claims no run that
-// it cannot start.
+// Guarantee: A node that cannot do the work of a schedule, or fails several times in a row, lets another node
+// lead. It claims no run that it cannot start.
 /// The first leader lacks what the work needs, and loses no instant: the next one runs it.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_cannot_do_the_work_leaves_the_instant_to_the_next() {
@@ -215,7 +216,8 @@ async fn a_node_whose_runs_fail_lets_another_one_lead() {
     soon("stopped", well.stop()).await;
 }
 
-// Guarantee: Runs of one schedule never overlap. A single failed run ends neither the schedule nor the leadership.
+// Guarantee: Runs of one schedule never overlap. A single failed run ends neither the schedule nor the
+// leadership.
 /// B36: a run that takes longer than the time to the next is never joined by another.
 #[tokio::test(start_paused = true)]
 async fn there_are_never_two_runs_at_once() {
@@ -233,7 +235,8 @@ async fn there_are_never_two_runs_at_once() {
     led(&election).await;
     lab.run_until("three runs", || runs.count() == 3).await;
     assert_eq!(most.load(Ordering::SeqCst), 1);
-    // Each ends a quarter of a period after the second one that it has made late: the last of them runs in place of both.
+    // Each ends a quarter of a period after the second one that it has made late: the last of them runs in
+    // place of both.
     assert_eq!(runs.seconds(), [60, 180, 300]);
     soon("closed", simba.close()).await;
 }
@@ -446,7 +449,8 @@ async fn held_up(events: &mut simba::Events, word: &str) -> String {
 }
 
 // Guarantee: A claim that lies far ahead of the clock is reported, and nothing runs before it.
-/// A leader whose clock stands days ahead claims what is days ahead. The next one says so, and runs nothing before that.
+/// A leader whose clock stands days ahead claims what is days ahead. The next one says so, and runs nothing
+/// before that.
 #[tokio::test(start_paused = true)]
 async fn a_claim_of_a_clock_that_stood_ahead_is_told() {
     const DAY: u64 = 86_400_000;
@@ -473,7 +477,8 @@ async fn a_claim_of_a_clock_that_stood_ahead_is_told() {
     soon("closed", b.close()).await;
 }
 
-/// The store has lost the tokens of the lease and kept the record: whoever leads has the token raised, and steps down once.
+/// The store has lost the tokens of the lease and kept the record: whoever leads has the token raised, and
+/// steps down once.
 #[tokio::test(start_paused = true)]
 async fn a_record_of_a_higher_token_is_outgrown() {
     let lab = Lab::new();
@@ -529,8 +534,8 @@ fn blocking_runs_need_no_runtime() {
     simba::blocking::wait(simba.close()).unwrap();
 }
 
-/// A leader whose session was ended on the store believes in itself until its next keep-alive. What is due in that time is
-/// run by the next leader alone.
+/// A leader whose session was ended on the store believes in itself until its next keep-alive. What is due in
+/// that time is run by the next leader alone.
 #[tokio::test(start_paused = true)]
 async fn an_instant_runs_once() {
     let lab = Lab::new();

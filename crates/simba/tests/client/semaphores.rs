@@ -170,8 +170,8 @@ async fn after_a_shrink_removed_slots_count_until_they_are_released() {
     assert!(new.try_acquire().await.unwrap().is_some());
 }
 
-// Guarantee: A semaphore grants no more permits than its count, also after a resize, and none to a node with another count, unless it was
-// waiting before a raise.
+// Guarantee: A semaphore grants no more permits than its count, also after a resize, and none to a node with
+// another count, unless it was waiting before a raise.
 #[tokio::test(start_paused = true)]
 async fn a_wait_outlasts_a_raise_and_a_new_one_is_refused() {
     // The waiters notice the raise when they win a slot, or while they wait.

@@ -52,7 +52,8 @@ async fn request(simba: Simba, number: u64) -> Result<(), LockError> {
     account.release().await
 }
 
-/// Starts a request each millisecond. Then calls `signal`, and counts the requests that were still running and those that failed.
+/// Starts a request each millisecond. Then calls `signal`, and counts the requests that were still running
+/// and those that failed.
 async fn serve(signal: fn(&Simba) -> simba::Completion) -> (usize, usize) {
     let lab = Lab::new();
     lab.store.set(Mode::Timed);

@@ -251,7 +251,8 @@ impl std::fmt::Display for Mute {
     }
 }
 
-// Guarantee: An error or a panic of leader work is reported. Then your policy decides: step down, restart or stop.
+// Guarantee: An error or a panic of leader work is reported. Then your policy decides: step down, restart or
+// stop.
 #[tokio::test(start_paused = true)]
 async fn an_error_that_cannot_be_told_is_a_failure_of_the_work() {
     let lab = Lab::new();
@@ -294,8 +295,8 @@ fn walker(simba: &Simba, interrupt: Interrupt) -> (Election, Arc<Notify>, Arc<At
     (election.unwrap(), wake, steps)
 }
 
-// Guarantee: Simba does not poll async work again after a pause in which its term expired. A poll that was in progress continues until it
-// yields.
+// Guarantee: Simba does not poll async work again after a pause in which its term expired. A poll that was in
+// progress continues until it yields.
 /// The whole process stood still, and its work is woken before the engine.
 #[tokio::test(start_paused = true)]
 async fn work_takes_no_step_after_a_pause_in_which_its_term_has_ended() {

@@ -1,4 +1,5 @@
-//! Faults of connections, on every store on servers. `login.rs` has rotated passwords, and `faults.rs` half-open connections.
+//! Faults of connections, on every store on servers. `login.rs` has rotated passwords, and `faults.rs`
+//! half-open connections.
 
 use crate::machine::{found, steady, wait};
 use crate::stage::Server;
@@ -105,7 +106,8 @@ pub(crate) fn a_renewed_ca_counts_without_a_restart<S: Host>() {
     let store = store(&stale);
     let id = Some(StoreId::new(7));
     wait(async {
-        // A silent host does not hide the cause. A plain Redis URL has one host, and ZooKeeper leaves silent ones out.
+        // A silent host does not hide the cause. A plain Redis URL has one host, and ZooKeeper leaves silent
+        // ones out.
         if !url.starts_with("redis") && !url.starts_with("zk") {
             let silent = TcpListener::bind("127.0.0.1:0").unwrap();
             let both =
@@ -167,7 +169,8 @@ on!(on_mariadb, crate::stage::MariaDb, a_demoted_primary_neither_renews_nor_gran
 on!(on_etcd, crate::stage::Etcd);
 on!(on_zookeeper, crate::stage::ZooKeeper);
 
-/// Only the URL of a Cluster or of Sentinels has several hosts. This is a Cluster of one node, which names no host for its slots.
+/// Only the URL of a Cluster or of Sentinels has several hosts. This is a Cluster of one node, which names no
+/// host for its slots.
 impl Host for crate::stage::Redis {
     fn start_with_tls(certificates: &Certificates) -> (Box<dyn Any>, String) {
         let server = simba_services::Redis::start_with_tls(certificates);

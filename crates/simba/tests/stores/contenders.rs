@@ -119,8 +119,8 @@ impl Contenders {
         assert_eq!(self.revocations(), []);
     }
 
-    /// The store confirms no keep-alive from now on. Waits until every term has passed its deadline, and until the store can
-    /// have expired every session.
+    /// The store confirms no keep-alive from now on. Waits until every term has passed its deadline, and
+    /// until the store can have expired every session.
     pub(crate) fn expires(&self) {
         self.witness.silence();
         thread::sleep(self.timing.lease() + millis(500));

@@ -37,7 +37,8 @@ fn cost<S: Server>(server: &S, leases: usize) -> Counts {
     let mut costs: Vec<Counts> = found("keep-alives", || {
         let samples = samples.lock().unwrap();
         let confirmed = samples.windows(2).filter(|pair| pair[1].0 > pair[0].0);
-        // A late keep-alive is sent again on a new connection. The first ones after a change may carry that change.
+        // A late keep-alive is sent again on a new connection. The first ones after a change may carry that
+        // change.
         let costs = confirmed.map(|pair| pair[1].1.since(&pair[0].1)).filter(|cost| cost.connections == 0);
         let costs: Vec<Counts> = costs.skip(2).take(INTERVALS).collect();
         (costs.len() == INTERVALS).then_some(costs)

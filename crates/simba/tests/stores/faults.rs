@@ -1,7 +1,8 @@
 //! What becomes of three nodes while their server, or the way to it, is in trouble.
 //!
-//! In each case every node competes again by itself; no term reads valid past its deadline, nor a lease duration after the
-//! store's last reply; and no name has two valid terms, unless the store has just forgotten one.
+//! In each case every node competes again by itself; no term reads valid past its deadline, nor a lease
+//! duration after the store's last reply; and no name has two valid terms, unless the store has just
+//! forgotten one.
 
 use crate::contenders::{Contenders, JOB};
 use crate::machine::{brisk, expiring, now, until, wait};
@@ -80,7 +81,8 @@ impl<S: Server> Scene<S> {
         Self { contenders, proxy: Arc::new(proxy), server }
     }
 
-    /// Nothing that is sent from now on is answered: every term expires, and a query fails instead of hanging.
+    /// Nothing that is sent from now on is answered: every term expires, and a query fails instead of
+    /// hanging.
     fn without_the_store(&self) {
         self.contenders.expires();
         let answer = wait(self.contenders.nodes[0].simba.inspect().limit(millis(300)).who(JOB));
@@ -96,7 +98,8 @@ pub(crate) fn killed_and_started_again_with_its_data<S: Server>() {
     scene.contenders.recovers();
 }
 
-// Guarantee: After an outage, a failover or the loss of all data, every node contends again within the lease duration + 3 s.
+// Guarantee: After an outage, a failover or the loss of all data, every node contends again within the lease
+// duration + 3 s.
 pub(crate) fn killed_and_started_again_without_its_data<S: Server>() {
     let mut scene = Scene::<S>::start(expiring());
     scene.server.process().kill();
@@ -118,7 +121,8 @@ pub(crate) fn killed_and_started_again_at_once<S: Server>() {
     scene.contenders.recovers();
 }
 
-/// It wakes with calls in its sockets that were given up long ago. And whoever has enough of waiting gets away.
+/// It wakes with calls in its sockets that were given up long ago. And whoever has enough of waiting gets
+/// away.
 pub(crate) fn frozen<S: Server>() {
     let scene = Scene::<S>::start(expiring());
     scene.server.process().freeze();
@@ -132,8 +136,8 @@ pub(crate) fn frozen<S: Server>() {
     scene.contenders.recovers();
 }
 
-/// The network has forgotten the connections and tells nobody, while new ones work. No term is lost by it; and when what
-/// was lost turns up again, it does no harm.
+/// The network has forgotten the connections and tells nobody, while new ones work. No term is lost by it;
+/// and when what was lost turns up again, it does no harm.
 pub(crate) fn half_open_connections<S: Server>() {
     let scene = Scene::<S>::start(brisk());
     scene.proxy.freeze();

@@ -1,4 +1,5 @@
-//! The connections that nodes keep, as their server's host counts them. The table in the manual's page on stores has the same numbers.
+//! The connections that nodes keep, as their server's host counts them. The table in the manual's page on
+//! stores has the same numbers.
 
 use crate::machine::{steady, until, wait};
 use crate::stage::{Etcd, MariaDb, Postgres, Redis, Server, Stage, ZooKeeper};
@@ -30,7 +31,8 @@ fn node(url: &str, runs: &Arc<AtomicUsize>) -> (Simba, impl Sized + use<>) {
     (simba, job)
 }
 
-/// A stall of the machine opens a spare connection for a while, so this waits for two runs in a row without one.
+/// A stall of the machine opens a spare connection for a while, so this waits for two runs in a row without
+/// one.
 fn a_leader_and_a_standby_keep<S: Server>(expected: usize) {
     let (server, runs) = (S::start(), Arc::<AtomicUsize>::default());
     let runtime = tokio::runtime::Runtime::new().unwrap();

@@ -1,4 +1,5 @@
-//! Partition groups on a real store: shared evenly, handed over, taken over from the dead, and never owned twice.
+//! Partition groups on a real store: shared evenly, handed over, taken over from the dead, and never owned
+//! twice.
 
 use crate::machine::{expiring_slowly, surviving, until, wait};
 use crate::suite::Place;

@@ -1,4 +1,5 @@
-//! Keyed locks through the client: contention, healing, fenced transactions, and roles that may not change the schema.
+//! Keyed locks through the client: contention, healing, fenced transactions, and roles that may not change
+//! the schema.
 
 use crate::machine::{dormant, expiring, steady, until, wait};
 use crate::stage::Stage;
@@ -132,7 +133,8 @@ fn on_sqlite() {
     a_family_heals(&mut store, crate::heal::empty_a_file);
 }
 
-/// `restricted` has the privileges that earlier versions needed. `grant` gives it those that the owner's installation does not.
+/// `restricted` has the privileges that earlier versions needed. `grant` gives it those that the owner's
+/// installation does not.
 async fn a_restricted_role_is_told_what_to_do(owner: &str, restricted: &str, grant: impl Fn()) {
     let simba = node(restricted, steady());
     let key = simba.keyed_lock("account", "ada").unwrap();

@@ -22,7 +22,8 @@ async fn serve(simba: &Simba, locks: usize, interval: Duration) {
     requests.join_all().await;
 }
 
-/// MySQL does not pipeline. With a call for each lock the one connection would need 24 s for the requests of 2 s.
+/// MySQL does not pipeline. With a call for each lock the one connection would need 24 s for the requests of
+/// 2 s.
 fn locks_over_a_slow_link_share_their_calls<S: Server>() {
     let server = S::start();
     let proxy = Proxy::start(SocketAddr::from((Ipv4Addr::LOCALHOST, server.port()))).unwrap();

@@ -22,7 +22,8 @@ async fn renewed(client: &Simba) {
     }
 }
 
-/// `change` gives the user `ada` a password instead of the one before. `url` is that user's URL, by a port and a password.
+/// `change` gives the user `ada` a password instead of the one before. `url` is that user's URL, by a port
+/// and a password.
 fn a_leader_leads_on(port: u16, change: &dyn Fn(&str, &str), url: &dyn Fn(u16, &str) -> String) {
     let proxy = Proxy::start(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).unwrap();
     let url = |password: &str| url(proxy.addr().port(), password);

@@ -1,4 +1,5 @@
-//! The reply of an acquire is lost. The node is alone, so that its next call is the acquire, and its session cannot expire.
+//! The reply of an acquire is lost. The node is alone, so that its next call is the acquire, and its session
+//! cannot expire.
 
 use crate::contenders::leads;
 use crate::faults::Scene;
@@ -21,7 +22,8 @@ fn lose_an_acquire<S: Server>(scene: &Scene<S>, prefix: &str, how: Reply) -> (St
     })
 }
 
-/// Returns `None` if another call lost its reply instead: a keep-alive, a login, or the ping of a quiet connection.
+/// Returns `None` if another call lost its reply instead: a keep-alive, a login, or the ping of a quiet
+/// connection.
 fn lose_the_next_reply<S: Server>(scene: &Scene<S>, name: &str, how: Reply) -> Option<Election> {
     let node = &scene.contenders.nodes[0];
     let start = || node.simba.election(name).unwrap().start().unwrap();
@@ -55,8 +57,8 @@ fn lead_and_stop(election: &Election) {
     wait(election.stop());
 }
 
-/// The node gets the very lease that it has without knowing; or a keep-alive lists that first, and the node releases it and
-/// acquires it again.
+/// The node gets the very lease that it has without knowing; or a keep-alive lists that first, and the node
+/// releases it and acquires it again.
 pub(crate) fn the_lost_reply_of_an_acquire<S: Server>() {
     let from = now();
     let scene = Scene::<S>::of(1, brisk());

@@ -1,7 +1,7 @@
 //! Waits and timings for tests in real time, on a machine that may stall at any moment.
 //!
-//! No test bounds how long something takes. It picks a timing under which only the mechanism that it tests can produce the
-//! outcome before [`LONG`] has passed.
+//! No test bounds how long something takes. It picks a timing under which only the mechanism that it tests
+//! can produce the outcome before [`LONG`] has passed.
 
 use crate::support::{LONG, millis, secs};
 use simba::clock::{BootClock, Clock};
@@ -33,12 +33,14 @@ pub(crate) fn surviving(renew: Duration) -> Timing {
     Timing::builder().lease(ENDLESS).renew(renew).build().unwrap()
 }
 
-/// For a session that must expire. A stall can expire it at any time, so a test must not rely on its survival.
+/// For a session that must expire. A stall can expire it at any time, so a test must not rely on its
+/// survival.
 pub(crate) fn expiring() -> Timing {
     Timing::builder().lease(secs(2)).build().unwrap()
 }
 
-/// The same for a session that must also get work done. On Kubernetes and buckets one call makes up to eight requests.
+/// The same for a session that must also get work done. On Kubernetes and buckets one call makes up to eight
+/// requests.
 pub(crate) fn expiring_slowly() -> Timing {
     Timing::builder().lease(secs(6)).renew(secs(3)).build().unwrap()
 }

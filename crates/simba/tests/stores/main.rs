@@ -1,8 +1,9 @@
-//! The client on real stores: the same cases on each, and what becomes of its promises while the store is killed,
-//! frozen, cut off or emptied.
+//! The client on real stores: the same cases on each, and what becomes of its promises while the store is
+//! killed, frozen, cut off or emptied.
 //!
-//! A store joins with a stage in `stage.rs` and a line below. `cargo xtask test STORE` has one plain server of each store, and the faults that
-//! the client bears alike everywhere on Redis alone. All else stands in the module `thorough`.
+//! A store joins with a stage in `stage.rs` and a line below. `cargo xtask test STORE` has one plain server
+//! of each store, and the faults that the client bears alike everywhere on Redis alone. All else stands in
+//! the module `thorough`.
 //!
 //! The path of a test names each server that it needs, and the runner selects it by that.
 
@@ -121,7 +122,8 @@ mod thorough {
         replies_that_are_dropped,
         a_way_that_takes_long
     );
-    // The cases of a lost reply need an acquire of one request. The simulation of `simba-observed` loses each of its replies.
+    // The cases of a lost reply need an acquire of one request. The simulation of `simba-observed` loses each
+    // of its replies.
     faults::on!(
         minio_in_trouble,
         Minio,

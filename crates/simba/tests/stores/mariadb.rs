@@ -34,7 +34,8 @@ fn has_fair_rounds(owners: &[usize], clients: usize, rounds: usize) -> bool {
     owners.windows(rounds * clients).any(|turns| turns.windows(clients).all(is_round))
 }
 
-/// Each client takes the lock again and again, until `has_enough` says so for its number and the owners so far.
+/// Each client takes the lock again and again, until `has_enough` says so for its number and the owners so
+/// far.
 async fn compete(url: &str, contenders: Contenders, has_enough: fn(usize, &[usize]) -> bool) {
     let (owners, is_held) = (Arc::<Mutex<Vec<usize>>>::default(), Arc::<AtomicBool>::default());
     let mut clients: JoinSet<()> = JoinSet::new();
@@ -58,7 +59,8 @@ async fn compete(url: &str, contenders: Contenders, has_enough: fn(usize, &[usiz
     clients.join_all().await;
 }
 
-// Guarantee: On MariaDB and MySQL the clients of a contended lock take turns, and a paused one does not stop the others.
+// Guarantee: On MariaDB and MySQL the clients of a contended lock take turns, and a paused one does not stop
+// the others.
 #[test]
 fn clients_take_turns_at_a_contended_lock() {
     let (_server, url) = database();
@@ -104,7 +106,8 @@ mod thorough {
     }
 }
 
-/// The backend alone, because a client's candidates also poll by themselves during the first seconds of a term.
+/// The backend alone, because a client's candidates also poll by themselves during the first seconds of a
+/// term.
 #[test]
 fn the_watch_reports_an_awaited_lease_when_it_is_free() {
     use simba::backend::{Hint, HintSink, NodeLabel, Owner};

@@ -1,4 +1,5 @@
-//! Waiters get a released lease although their next retry is minutes away, so only a notification can pass these tests.
+//! Waiters get a released lease although their next retry is minutes away, so only a notification can pass
+//! these tests.
 //!
 //! MySQL, MariaDB and buckets send no notifications, and their waiters poll.
 
@@ -28,7 +29,8 @@ async fn acquire(simba: Simba, kind: Kind, name: String) -> Box<dyn Send> {
     }
 }
 
-/// The nodes wait in this order. The first `cancelled` of them give up, and each of the others releases the lease at once.
+/// The nodes wait in this order. The first `cancelled` of them give up, and each of the others releases the
+/// lease at once.
 async fn each_waiter_gets_the_lease(owner: &Simba, nodes: &[Simba], cancelled: usize, kind: Kind) {
     let name = format!("{kind:?}-{}-{cancelled}", nodes.len()).to_lowercase();
     eprintln!("waiting for {name}");
@@ -49,7 +51,8 @@ async fn each_waiter_gets_the_lease(owner: &Simba, nodes: &[Simba], cancelled: u
 fn waiters_are_notified(url: &str) {
     let [owner, nodes @ ..] =
         [(); 5].map(|()| Simba::builder_from_url(url).unwrap().timing(dormant()).build().unwrap());
-    // A node starts its watch at its first refusal, and then tries once more. So only the later rounds depend on a release.
+    // A node starts its watch at its first refusal, and then tries once more. So only the later rounds depend
+    // on a release.
     for (waiters, cancelled) in [(4, 0), (1, 0), (2, 1), (4, 2), (3, 0)] {
         for kind in [Kind::Lock, Kind::KeyedLock, Kind::Permit, Kind::Election] {
             wait(each_waiter_gets_the_lease(&owner, &nodes[..waiters], cancelled, kind));

@@ -19,7 +19,8 @@ fn scripts_that_are_flushed_end_no_term() {
     contenders.stays();
 }
 
-/// Who held a lease learns of it with its next keep-alive; until then another may hold it too, and only the fence helps.
+/// Who held a lease learns of it with its next keep-alive; until then another may hold it too, and only the
+/// fence helps.
 #[test]
 fn a_server_that_is_emptied_ends_every_session_and_serves_new_ones() {
     let server = Redis::start();

@@ -15,7 +15,8 @@ const RUNS: usize = 15;
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<BTreeMap<u64, Runs>>>);
 
-/// The tokens that have begun it, each with whether its term was still valid then, and how many runs have finished.
+/// The tokens that have begun it, each with whether its term was still valid then, and how many runs have
+/// finished.
 type Runs = (Vec<(u64, bool)>, u32);
 
 impl Log {
@@ -49,8 +50,8 @@ fn begin(place: &Place, label: &str, logs: &[Log; 2]) -> Process {
     node
 }
 
-/// Fifteen planned instants, and the leaders of both schedules die among them: at most once none is begun twice, at least
-/// once none is left out.
+/// Fifteen planned instants, and the leaders of both schedules die among them: at most once none is begun
+/// twice, at least once none is left out.
 pub(crate) fn each_instant_of_a_schedule_runs_as_often_as_was_said(place: &Place) {
     let logs = [Log::default(), Log::default()];
     let [once, again] = &logs;

@@ -196,8 +196,8 @@ mod with_etcd {
     }
 
     impl Server for Etcd {
-        // The renewal, and the transaction that proves it; each is counted twice if the protocol's own signs of life fall
-        // in between.
+        // The renewal, and the transaction that proves it; each is counted twice if the protocol's own signs
+        // of life fall in between.
         const CALLS: (u64, u64) = (2, 4);
         const FEW: usize = 8;
 

@@ -99,7 +99,8 @@ fn refused(simba: &Simba) -> Election {
     election
 }
 
-/// Waits for the revocation of a term. Returns its reason, and how many keep-alives were confirmed from now until then.
+/// Waits for the revocation of a term. Returns its reason, and how many keep-alives were confirmed from now
+/// until then.
 fn revocation(simba: &Simba, term: &Term) -> (RevokeReason, usize) {
     let mut events = simba.events();
     if let Some(reason) = term.end_reason() {
@@ -117,7 +118,8 @@ fn revocation(simba: &Simba, term: &Term) -> (RevokeReason, usize) {
     })
 }
 
-/// If the store announces releases, only that can explain a handover: the candidate's regular retry comes too late.
+/// If the store announces releases, only that can explain a handover: the candidate's regular retry comes too
+/// late.
 pub(crate) fn a_lease_is_handed_over_with_a_higher_token(place: &Place) {
     let timing = if place.store(&place.namespace).capabilities().broadcast { dormant() } else { steady() };
     let [a, b]: [Simba; 2] = ["a", "b"].map(|node| place.node(node, timing));

@@ -1,10 +1,12 @@
-//! Reads the terms of every node all the time, and fails the test when it is dropped if it has seen a safety violation.
+//! Reads the terms of every node all the time, and fails the test when it is dropped if it has seen a safety
+//! violation.
 //!
 //! # What is judged
-//! A look at several terms takes time, so two that read valid one after the other prove nothing. Whoever reads valid
-//! before and after another one does was valid meanwhile, as validity never comes back; and that it never does is judged
-//! too. What a node believes of the store is no evidence: a term whose node has heard nothing from the store since an
-//! instant must be over a lease later, whatever that node thinks. None of this depends on how fast the machine is.
+//! A look at several terms takes time, so two that read valid one after the other prove nothing. Whoever
+//! reads valid before and after another one does was valid meanwhile, as validity never comes back; and that
+//! it never does is judged too. What a node believes of the store is no evidence: a term whose node has heard
+//! nothing from the store since an instant must be over a lease later, whatever that node thinks. None of
+//! this depends on how fast the machine is.
 
 use crate::machine::now;
 use simba::{Election, Instant, Leadership, Term};

@@ -5,7 +5,8 @@ use simba::clock::{Clock, ManualClock, RuntimeClock};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The paused time of a tokio runtime, plus the jumps that the test makes. A jump fires no timer, as in a suspend.
+/// The paused time of a tokio runtime, plus the jumps that the test makes. A jump fires no timer, as in a
+/// suspend.
 #[derive(Clone, Debug)]
 pub(crate) struct LabClock {
     /// The runtime's clock and its first reading. Without it, only jumps move this clock.

@@ -1,7 +1,7 @@
 //! What the tests share: nodes and a store under one virtual clock, injected faults, and waits.
 //!
-//! Tokio advances paused time only when no task can run. So after [`Lab::run_for`], everything that was due earlier has happened,
-//! however loaded the host is.
+//! Tokio advances paused time only when no task can run. So after [`Lab::run_for`], everything that was due
+//! earlier has happened, however loaded the host is.
 //!
 //! | wait | virtual time |
 //! |---|---|
@@ -173,7 +173,8 @@ impl Lab {
         self.run("the end of a sleep", tokio::time::sleep(time)).await;
     }
 
-    /// Moves the clock of a threaded lab through two lease durations, and blocks until each keep-alive has extended the term.
+    /// Moves the clock of a threaded lab through two lease durations, and blocks until each keep-alive has
+    /// extended the term.
     pub(crate) fn renew_for_two_leases(&self, term: &Term) {
         let (timing, start) = (Timing::default(), BootClock.now());
         for _ in 0..(timing.lease() * 2).as_secs() / timing.renew().as_secs() {
@@ -218,7 +219,8 @@ pub(crate) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// Waits for a future. Virtual time is frozen meanwhile, because tokio does not advance it while a blocking task runs.
+/// Waits for a future. Virtual time is frozen meanwhile, because tokio does not advance it while a blocking
+/// task runs.
 pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
     let (_waiting, done) = mpsc::channel::<()>();
     tokio::select! {
@@ -242,7 +244,8 @@ pub(crate) async fn led(election: &Election) -> Term {
     .await
 }
 
-/// A node on a real server that the test can kill: its engine, its connections and its work are on a runtime of its own.
+/// A node on a real server that the test can kill: its engine, its connections and its work are on a runtime
+/// of its own.
 pub(crate) struct Process {
     pub(crate) runtime: tokio::runtime::Runtime,
     pub(crate) simba: Simba,
@@ -272,8 +275,8 @@ impl Process {
     /// As `kill -9`: nothing of it runs on, and nothing is said to the store.
     pub(crate) fn kill(self) {
         let Self { runtime, simba } = self;
-        // Its thread is over before the last handle goes, whose word would be a clean close. Waiting for a runtime is refused
-        // within another one.
+        // Its thread is over before the last handle goes, whose word would be a clean close. Waiting for a
+        // runtime is refused within another one.
         std::thread::spawn(move || runtime.shutdown_timeout(LONG)).join().unwrap();
         drop(simba);
     }

@@ -1,5 +1,5 @@
-//! Measures handovers and the request rate on a real `kube-apiserver`, and handovers and failovers on MinIO. Arguments select parts:
-//! `handover`, `client-go`, `failover`, `load`.
+//! Measures handovers and the request rate on a real `kube-apiserver`, and handovers and failovers on MinIO.
+//! Arguments select parts: `handover`, `client-go`, `failover`, `load`.
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
@@ -58,8 +58,8 @@ fn handovers(url: &str, rounds: u32, waited: Duration) -> Vec<Duration> {
     (0..rounds).map(round).collect()
 }
 
-/// From the moment at which the leader is cut off to the term of a waiting candidate, with the default timing. The elections run side by
-/// side, and are cut off at different points of the renew interval.
+/// From the moment at which the leader is cut off to the term of a waiting candidate, with the default
+/// timing. The elections run side by side, and are cut off at different points of the renew interval.
 fn failovers(url: &str, port: u16) -> Vec<Duration> {
     let round = |round: u32| {
         sleep(Duration::from_millis(300) * round);

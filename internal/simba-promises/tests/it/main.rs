@@ -1,7 +1,8 @@
-//! What worked with a landed version works with this one, and what it has stored opens. See `docs/reference/compatibility.md`.
+//! What worked with a landed version works with this one, and what it has stored opens. See
+//! `docs/reference/compatibility.md`.
 //!
-//! The tests cover each commit in `commits.txt`. What `data/COMMIT` and `programs` expect of a commit never changes. To add a commit,
-//! append it to that list and write:
+//! The tests cover each commit in `commits.txt`. What `data/COMMIT` and `programs` expect of a commit never
+//! changes. To add a commit, append it to that list and write:
 //!
 //! | file | content |
 //! |---|---|

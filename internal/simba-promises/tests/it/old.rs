@@ -35,7 +35,8 @@ pub(crate) fn data(commit: &str, name: &str) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Runs `old.sh`, and returns the paths that it prints. The first call builds what is missing, which takes minutes.
+/// Runs `old.sh`, and returns the paths that it prints. The first call builds what is missing, which takes
+/// minutes.
 fn provide(arguments: &[&str]) -> Vec<PathBuf> {
     // All builds share one directory.
     static ALONE: Mutex<()> = Mutex::new(());

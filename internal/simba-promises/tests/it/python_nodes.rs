@@ -1,4 +1,5 @@
-//! Programs written against an earlier Python package keep working, and old and new Python processes exclude each other.
+//! Programs written against an earlier Python package keep working, and old and new Python processes exclude
+//! each other.
 
 use std::path::Path;
 

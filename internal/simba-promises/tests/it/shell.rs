@@ -1,4 +1,5 @@
-//! A shell in a temporary directory, in which `simba` is a given program. It also has the commands in `tests/bin`.
+//! A shell in a temporary directory, in which `simba` is a given program. It also has the commands in
+//! `tests/bin`.
 
 use std::{
     fs::{self, File},

@@ -1,5 +1,6 @@
-//! While hosts are upgraded one after the other, processes of an earlier commit and of today share a store. They contend for a lock, a
-//! keyed lock and a semaphore, pause each other's schedule, and hand over a lease, a schedule and a partition group.
+//! While hosts are upgraded one after the other, processes of an earlier commit and of today share a store.
+//! They contend for a lock, a keyed lock and a semaphore, pause each other's schedule, and hand over a lease,
+//! a schedule and a partition group.
 
 use std::{collections::BTreeSet, fs, thread, time::Duration};
 
@@ -55,8 +56,9 @@ pub(crate) fn contend_for_a_slot(hosts: &Hosts, programs: [&str; 2]) {
     contend(hosts, programs, "--slots 2");
 }
 
-/// Two waiters of each version take one lock. The first owner keeps it until all four have been refused. Each host's program takes
-/// `flags` and `-c` like `simba run --wait`, and prints "contended" to standard error when it has to wait.
+/// Two waiters of each version take one lock. The first owner keeps it until all four have been refused. Each
+/// host's program takes `flags` and `-c` like `simba run --wait`, and prints "contended" to standard error
+/// when it has to wait.
 pub(crate) fn contend(hosts: &Hosts, programs: [&str; 2], flags: &str) {
     eprintln!("contending with the flags {flags:?}");
     let directory = tempfile::tempdir().expect("a temporary directory");

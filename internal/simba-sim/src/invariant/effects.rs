@@ -1,4 +1,5 @@
-//! I25 to I27, I31, I32, I36, I38, I39, I43, L6, L10: the outputs of a turn for elections, all of them and no others.
+//! I25 to I27, I31, I32, I36, I38, I39, I43, L6, L10: the outputs of a turn for elections, all of them and no
+//! others.
 
 use simba_core::{ElectionView, Engine, RevokeReason, Role, Snapshot};
 

@@ -1,8 +1,9 @@
-//! I1, I2, I37: at any true instant a name has only one valid term, and nobody else leads while the engine waits for
-//! the work of a term.
+//! I1, I2, I37: at any true instant a name has only one valid term, and nobody else leads while the engine
+//! waits for the work of a term.
 //!
-//! A node's clock is piecewise linear, so the end of a term in true time is known exactly. Two terms can only start
-//! to overlap when one begins or when a deadline moves. Then all are compared, so nothing needs sampling.
+//! A node's clock is piecewise linear, so the end of a term in true time is known exactly. Two terms can only
+//! start to overlap when one begins or when a deadline moves. Then all are compared, so nothing needs
+//! sampling.
 
 use simba_backend::SessionId;
 use simba_core::{Instant, Term, TermId};
@@ -18,7 +19,8 @@ struct Adopted {
     session: Option<SessionId>,
     term: Term,
     deadline: u64,
-    /// Ended by its node's own wish while its work runs: until then, on the node's clock, the lease stays held.
+    /// Ended by its node's own wish while its work runs: until then, on the node's clock, the lease stays
+    /// held.
     guarded_until: Option<u64>,
 }
 

@@ -1,5 +1,5 @@
-//! I29, I30, I33, I36 (order), I40, I42, I43: an automaton over each node's queue of outputs. It does not know their
-//! causes.
+//! I29, I30, I33, I36 (order), I40, I42, I43: an automaton over each node's queue of outputs. It does not
+//! know their causes.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,9 @@
 //! I46, I53: the runs of a schedule.
 //!
-//! * No run starts in a term that is over. No run starts while another one of a valid term is running, nor twice at
-//!   once in one process.
-//! * At most once: no instant runs twice. At least once: only later terms run it again, and after the recovery every
-//!   started instant has run to its end or is running.
+//! * No run starts in a term that is over. No run starts while another one of a valid term is running, nor
+//!   twice at once in one process.
+//! * At most once: no instant runs twice. At least once: only later terms run it again, and after the
+//!   recovery every started instant has run to its end or is running.
 
 use std::collections::{BTreeMap, BTreeSet};
 

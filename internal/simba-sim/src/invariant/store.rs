@@ -1,5 +1,5 @@
-//! I5, I14, I15, I17, I23, I28 and the clauses C1 to C9, C12, C14: the reference store against a second, plain model
-//! of a store.
+//! I5, I14, I15, I17, I23, I28 and the clauses C1 to C9, C12, C14: the reference store against a second,
+//! plain model of a store.
 
 use std::collections::BTreeMap;
 
@@ -324,7 +324,8 @@ impl StoreModel {
     fn same_owner(&self, now: u64, store: &Store, name: usize, rule: &'static str) -> Result<(), Broken> {
         let (owner, token) = self.leases[name];
         let (found, found_token) = store.recorded(&self.names[name]).map_or((None, 0), |(o, t)| (o, t.get()));
-        // A dead session may still be recorded as the owner until somebody looks. The store looks at those that wait in queues, too.
+        // A dead session may still be recorded as the owner until somebody looks. The store looks at those
+        // that wait in queues, too.
         let lasts = |id: &SessionId| self.sessions.get(id).is_some_and(|known| known.expires > now);
         let (owner, found) = (owner.filter(lasts), found.filter(lasts));
         if (owner, token) != (found, found_token) {

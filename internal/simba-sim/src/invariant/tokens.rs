@@ -1,5 +1,5 @@
-//! I4, I13: the tokens of a name rise from term to term over all nodes, in true time. No two sessions have the same
-//! id.
+//! I4, I13: the tokens of a name rise from term to term over all nodes, in true time. No two sessions have
+//! the same id.
 
 use std::collections::BTreeSet;
 

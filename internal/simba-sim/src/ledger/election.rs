@@ -338,7 +338,8 @@ impl Ledger {
         self.elections.iter_mut().flatten().filter(|e| e.id == id).for_each(|e| e.early = [None; 2]);
     }
 
-    /// Returns whether a single attempt is repeated for a reserved lease. No spread limits any retry after a reservation.
+    /// Returns whether a single attempt is repeated for a reserved lease. No spread limits any retry after a
+    /// reservation.
     fn reserved(&mut self, name: usize) -> bool {
         let Some(election) = &mut self.elections[name] else { return false };
         election.early = [None; 2];

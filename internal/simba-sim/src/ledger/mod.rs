@@ -1,5 +1,5 @@
-//! The second, deliberately plain account of a node. It sees the inputs and outputs of the engine, and computes from
-//! the rules what each input must cause. It shares no code with the engine.
+//! The second, deliberately plain account of a node. It sees the inputs and outputs of the engine, and
+//! computes from the rules what each input must cause. It shares no code with the engine.
 //!
 //! At the end of each turn the invariants compare what was [`Due`] with what was [`Seen`].
 

@@ -164,7 +164,8 @@ impl Ledger {
                 live.keep_alive = None;
                 live.suspended = false;
                 live.unproven = None;
-                // The newest promise counts, also a shorter one; what it leaves no period for is renewed half-way.
+                // The newest promise counts, also a shorter one; what it leaves no period for is renewed
+                // half-way.
                 self.shorter_promise |= to < live.deadline;
                 live.deadline = to;
                 let half = now + (to.saturating_sub(now) / 2).max(nanos(self.timing.min_backoff()));

@@ -1,4 +1,5 @@
-//! The driver of an engine: it passes one input at a time, executes all outputs in order, and decides nothing.
+//! The driver of an engine: it passes one input at a time, executes all outputs in order, and decides
+//! nothing.
 
 use std::time::Duration;
 

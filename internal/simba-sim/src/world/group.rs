@@ -1,8 +1,8 @@
-//! A partition group: the real [`Roster`] of each node, looks at the store through the faulty network, and elections
-//! of the real engine for slots and partitions.
+//! A partition group: the real [`Roster`] of each node, looks at the store through the faulty network, and
+//! elections of the real engine for slots and partitions.
 //!
-//! In the client, a task of the member does this; here events do. The member looks again and again, takes a slot, and
-//! moves towards its target. It waits for one look at a time, and each look has a number.
+//! In the client, a task of the member does this; here events do. The member looks again and again, takes a
+//! slot, and moves towards its target. It waits for one look at a time, and each look has a number.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -265,7 +265,8 @@ impl World {
         true
     }
 
-    /// A member without a slot takes the first free one from its own place on; one that it does not get it leaves.
+    /// A member without a slot takes the first free one from its own place on; one that it does not get it
+    /// leaves.
     fn take_a_slot(&mut self, node: usize, view: &View, roles: &BTreeMap<usize, Role>) -> bool {
         let (first, count) = (self.plain, self.partitions());
         let wanted = self.nodes[node].member.as_ref().and_then(|member| member.slot);
@@ -319,7 +320,8 @@ impl World {
                 None => strays += 1,
             }
         }
-        // One that is broken for good may be a member all the same, if it was broken by a death and was started again.
+        // One that is broken for good may be a member all the same, if it was broken by a death and was
+        // started again.
         let (least, most) = (self.healthy().len(), self.nodes.len());
         let members = least.min(self.partitions())..=most.min(self.partitions());
         let owned: usize = counts.values().sum();

@@ -1,4 +1,5 @@
-//! Between the nodes and the store: delay, loss, repetition, reordering, cuts, and a store that is slow or fails.
+//! Between the nodes and the store: delay, loss, repetition, reordering, cuts, and a store that is slow or
+//! fails.
 
 use std::{rc::Rc, time::Duration};
 
@@ -73,7 +74,8 @@ impl World {
         self.plan(after, Event::Arrive { node, boot, id, request, again: false, waited: false });
     }
 
-    /// All connections of a node fall silent. Two such faults are so far apart that the driver can deal with one at a time.
+    /// All connections of a node fall silent. Two such faults are so far apart that the driver can deal with
+    /// one at a time.
     pub(super) fn silence(&mut self) {
         let apart = 2 * self.options.lease() + self.rng.below(2 * self.options.silence_ms * 1_000_000);
         self.plan(apart, Event::Silence);
@@ -182,8 +184,8 @@ impl World {
         reply
     }
 
-    /// Servers that judge sessions by their own clocks end one that has run out: its promises must have run out
-    /// before.
+    /// Servers that judge sessions by their own clocks end one that has run out: its promises must have run
+    /// out before.
     pub(super) fn ran_out(&mut self, session: SessionId) {
         for name in 0..self.names.len() {
             if self.store.model.owner(name) != Some(session) {
@@ -264,8 +266,8 @@ impl World {
         self.plan(after, Event::Answer { node, boot, id, result: Box::new(result), again });
     }
 
-    /// One answer for each call; what comes after it is dropped, or, if the network has doubled it, handed in as the
-    /// foreign answer that it is.
+    /// One answer for each call; what comes after it is dropped, or, if the network has doubled it, handed in
+    /// as the foreign answer that it is.
     pub(super) fn answer(
         &mut self,
         (node, boot, id): (usize, u32, CallId),

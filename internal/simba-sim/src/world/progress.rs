@@ -36,7 +36,8 @@ impl World {
         }
     }
 
-    /// How much longer the recovery may take: a term may stall just after the faults have stopped, and its node then cools down.
+    /// How much longer the recovery may take: a term may stall just after the faults have stopped, and its
+    /// node then cools down.
     pub(crate) const fn last_stall(&self) -> u64 {
         match self.options.progress_ms {
             0 => 0,

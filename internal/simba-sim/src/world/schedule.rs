@@ -1,9 +1,10 @@
-//! A schedule under the first name: the real [`Agenda`], claims on the store through the faulty network, and runs
-//! that are interrupted like other work.
+//! A schedule under the first name: the real [`Agenda`], claims on the store through the faulty network, and
+//! runs that are interrupted like other work.
 //!
-//! In the client, the driver does this for a term; here events do. It asks for the last claim, and then claims, runs
-//! and finishes instant by instant. It waits for one reply at a time. Each call has a number, and replies to earlier
-//! ones are dropped. If a reply does not arrive, or is a failure, it repeats the call while the term lasts.
+//! In the client, the driver does this for a term; here events do. It asks for the last claim, and then
+//! claims, runs and finishes instant by instant. It waits for one reply at a time. Each call has a number,
+//! and replies to earlier ones are dropped. If a reply does not arrive, or is a failure, it repeats the call
+//! while the term lasts.
 
 use std::num::NonZeroU32;
 
@@ -61,7 +62,8 @@ pub(crate) struct Runner {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LedgerCall {
     Last,
-    /// `pause` is the version that the leader has read. Without one the schedule begins with this claim, and nothing runs.
+    /// `pause` is the version that the leader has read. Without one the schedule begins with this claim, and
+    /// nothing runs.
     Claim {
         planned: PlannedInstant,
         pause: Option<RecordVersion>,

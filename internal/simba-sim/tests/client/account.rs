@@ -9,7 +9,8 @@
 //! | residue | a live node keeps no lease and no place in a queue without a caller | after the faults |
 //! | refusal | a single attempt is refused only because of a live caller or an owner | after the faults |
 //!
-//! Callers are cancelled and nodes crash after the faults too. That is normal use, and a client may lose no wake-up through it.
+//! Callers are cancelled and nodes crash after the faults too. That is normal use, and a client may lose no
+//! wake-up through it.
 
 use std::{collections::BTreeMap, ops::Range};
 
@@ -65,7 +66,8 @@ struct Interest {
     since: u64,
     /// When it got its place in the queue or at the turnstile. Zero once its turn has come.
     place: Option<u64>,
-    /// Whether a late call got that place during the faults, after the last caller had left. The node cannot know of it.
+    /// Whether a late call got that place during the faults, after the last caller had left. The node cannot
+    /// know of it.
     is_orphan: bool,
     /// When an owner or a live waiter was last in its way.
     refused_at: u64,
@@ -278,7 +280,8 @@ impl State {
 impl State {
     /// The longest chain of messages that ends in an attempt, or in the release of a lease that nobody uses.
     fn round_trips(&self, more: u64) -> u64 {
-        // A new node opens its session, is refused, logs in to watch, hears that the watch has begun, and tries again.
+        // A new node opens its session, is refused, logs in to watch, hears that the watch has begun, and
+        // tries again.
         let chain = 1 + 1 + LOGIN + 1;
         // The last attempt waits in its batch for one acquire and one release.
         let batches = 2;
@@ -292,7 +295,8 @@ impl State {
         // A search reads the count, then lists and tries for each slot.
         let search = if caller.wants == Wants::Any { 1 + 2 * caller.leases.len() as u64 } else { 0 };
 
-        // A dead waiter keeps its place until its session expires. One that has just closed may have been notified.
+        // A dead waiter keeps its place until its session expires. One that has just closed may have been
+        // notified.
         let is_dead = |node: usize| {
             self.nodes[node].gone_at.is_some_and(|at| at + LEASE + self.round_trips(0) >= since)
         };
@@ -301,8 +305,8 @@ impl State {
         let reservations = match setup.wakes {
             Wakes::Polling | Wakes::Broadcast => 0,
             Wakes::Turnstile => dead * (QUIET + setup.round_trip()),
-            // A single attempt has no place, so nobody tells it that a reservation is over. It asks again after 10 and 140 ms, and the
-            // other callers of its node wait behind it.
+            // A single attempt has no place, so nobody tells it that a reservation is over. It asks again
+            // after 10 and 140 ms, and the other callers of its node wait behind it.
             Wakes::Queues | Wakes::QueuesAlone => {
                 dead * (110 + SPREAD)
                     + if self.account.callers(caller.node, at).any(|c| c.tries_once || c.wants == Wants::Any)
@@ -314,13 +318,14 @@ impl State {
             }
         };
 
-        // The interval is a quarter of the wait so far, with an eighth of jitter. From 2.5 s on only the normal retry is left.
+        // The interval is a quarter of the wait so far, with an eighth of jitter. From 2.5 s on only the
+        // normal retry is left.
         let least = u64::try_from(setup.profile.min_poll_interval.as_millis()).unwrap();
         let poll = (since.saturating_sub(lease.nodes[&caller.node].since) / 4).max(25).max(least);
         let poll = if poll < RENEW / 2 { poll + poll / 8 } else { RENEW };
 
-        // The limit of queues: a release notifies two waiters. If the first is dead and the second does not come, only the normal retry is
-        // left for those behind them.
+        // The limit of queues: a release notifies two waiters. If the first is dead and the second does not
+        // come, only the normal retry is left for those behind them.
         let waits = |node: usize| {
             self.account.callers(node, at).any(|caller| caller.holds.is_none() && !caller.tries_once)
         };

@@ -16,7 +16,8 @@ use tokio::{
 
 use crate::site::{LEASE, Node, Notification, RENEW, Setup, Site, State, Wakes, ms};
 
-/// How long a failed call may have consequences: a session that its node has given up expires, and its waiters make a normal retry.
+/// How long a failed call may have consequences: a session that its node has given up expires, and its
+/// waiters make a normal retry.
 pub(crate) const RECOVERY: u64 = LEASE + RENEW;
 
 /// How long the server lets a silent client stay in a turnstile.

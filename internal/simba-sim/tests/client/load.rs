@@ -25,7 +25,8 @@ struct Load {
     service: (u64, u64),
     /// The locks of each node.
     locks: u32,
-    /// The time between requests, each for a name of its own. With `None` all nodes want one name, and ask again after each release.
+    /// The time between requests, each for a name of its own. With `None` all nodes want one name, and ask
+    /// again after each release.
     interval: Option<Duration>,
     hold: u64,
     limit: u64,
@@ -92,7 +93,8 @@ fn served(load: Load) -> Served {
     Served { median: waits[waits.len() / 2], took, attempts: counts["attempt"] }
 }
 
-// Guarantee: A slow link or a burst of locks causes no timeouts: throughput levels off, and keep-alives go first.
+// Guarantee: A slow link or a burst of locks causes no timeouts: throughput levels off, and keep-alives go
+// first.
 #[test]
 fn an_uncontended_lock_takes_four_round_trips_at_most() {
     for round_trip in [2, 20, 60, 100, 200, 300] {
@@ -115,8 +117,8 @@ fn throughput_levels_off_under_overload() {
     }
 }
 
-/// Keep-alives and normal retries alone would take more than the server's whole time. With the longest retry interval they take all of
-/// it, so the queue starts slowly.
+/// Keep-alives and normal retries alone would take more than the server's whole time. With the longest retry
+/// interval they take all of it, so the queue starts slowly.
 #[test]
 fn a_thousand_nodes_that_want_one_lock_at_once_are_all_served() {
     let load = Load { nodes: 1_000, service: (2_000, 1_000), locks: 1, interval: None, ..REQUESTS };
@@ -124,7 +126,8 @@ fn a_thousand_nodes_that_want_one_lock_at_once_are_all_served() {
     assert!(served.attempts <= 12_000, "{served:?}");
 }
 
-/// A turn costs a refusal and a win. On a slow link the wait is long enough for a normal retry, and the second in line tries too.
+/// A turn costs a refusal and a win. On a slow link the wait is long enough for a normal retry, and the
+/// second in line tries too.
 #[test]
 fn contended_locks_are_served_on_every_kind_of_store_and_link() {
     for (wakes, most_attempts) in [(Wakes::Queues, 4), (Wakes::Turnstile, 4), (Wakes::Polling, 20)] {

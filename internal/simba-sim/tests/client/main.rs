@@ -24,8 +24,9 @@ const EVENTS: &str = "watch, broadcast, turn, next turn, leave, visit, admission
     lost request, refused request, lost reply, broken reply, late call, lost notification, broken watch, failed turnstile";
 
 // Guarantee: A cancelled acquire does not delay the next one, and leaves no place in a queue.
-// Guarantee: By default each scheduled time runs at most once among all nodes, through crashes, pauses and lost replies.
-// Guarantee: With at-least-once, the next leader repeats an interrupted run before anything later.
+// Guarantee: By default each scheduled time runs at most once among all nodes, through crashes, pauses and
+// lost replies. Guarantee: With at-least-once, the next leader repeats an interrupted run before anything
+// later.
 /// `SIMBA_SEEDS` selects a range such as `0..100000`, or one seed, whose trace is printed.
 #[test]
 fn clients_are_safe_and_prompt() {

@@ -82,7 +82,8 @@ async fn acquire(simba: &Simba, kind: Kind, number: u64) -> Result<Box<dyn Send>
     })
 }
 
-/// Everything is served, no call times out, and the session lasts. Returns the sorted waits, and the calls of each kind.
+/// Everything is served, no call times out, and the session lasts. Returns the sorted waits, and the calls of
+/// each kind.
 #[track_caller]
 fn served(load: Load<'_>) -> (Waits, BTreeMap<&'static str, u64>) {
     let service = (Duration::from_micros(load.service), Duration::from_micros(20));

@@ -46,7 +46,8 @@ pub(crate) struct Setup {
     pub(crate) profile: Profile,
     /// The least and the most time of a message.
     pub(crate) delay: (u64, u64),
-    /// Whether a node's calls for leases share a connection that serves one at a time. Otherwise they overtake each other.
+    /// Whether a node's calls for leases share a connection that serves one at a time. Otherwise they
+    /// overtake each other.
     pub(crate) is_serial: bool,
     /// Whether all its other calls use that connection too, as on MySQL.
     pub(crate) is_all_serial: bool,
@@ -176,7 +177,8 @@ impl Site {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).count(event);
     }
 
-    /// Nothing changes but through this, so the invariants are checked before the first change of each instant.
+    /// Nothing changes but through this, so the invariants are checked before the first change of each
+    /// instant.
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         let (mut state, now) =
             (self.state.lock().unwrap_or_else(PoisonError::into_inner), self.time.elapsed());

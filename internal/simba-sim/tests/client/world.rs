@@ -1,4 +1,5 @@
-//! A world: the seed draws a store and a few bursts of callers. Nodes crash in any burst, and the network fails in some.
+//! A world: the seed draws a store and a few bursts of callers. Nodes crash in any burst, and the network
+//! fails in some.
 
 use std::{
     collections::BTreeMap,
@@ -79,7 +80,8 @@ pub(crate) fn simulate(seed: u64, traces: bool) -> Report {
         Wakes::QueuesAlone,
     ];
     let (wakes, delay) = (rng.pick(&kinds), rng.pick(&[(1, 1), (1, 3), (2, 8), (10, 14), (50, 60)]));
-    // Without a broadcast a waiter depends on its place, which it would lose if its attempt overtook an earlier leave.
+    // Without a broadcast a waiter depends on its place, which it would lose if its attempt overtook an
+    // earlier leave.
     let is_serial = wakes == Wakes::QueuesAlone || rng.chance(300);
     let mut setup = Setup { wakes, delay, is_serial, ..Setup::default() };
     setup.profile.overlaps_from = rng.pick(&[None, None, Some(1), Some(2)]);

@@ -1,4 +1,5 @@
-//! Writes mistakes behind a switch: `original` becomes `if simba_mutant::is(7) { mistake } else { original }`.
+//! Writes mistakes behind a switch: `original` becomes
+//! `if simba_mutant::is(7) { mistake } else { original }`.
 
 use std::{
     collections::BTreeMap,
@@ -70,8 +71,8 @@ pub(super) fn apply(text: &str, edits: &[Edit]) -> Result<String, String> {
     render(&text, 0..text.len(), &sorted)
 }
 
-/// Makes the function around a place an ordinary one, since a constant one cannot ask for the switch. Every place stays
-/// where it is.
+/// Makes the function around a place an ordinary one, since a constant one cannot ask for the switch. Every
+/// place stays where it is.
 fn without_const(mut text: String, place: usize) -> String {
     const WORD: &str = "const ";
     let function = text[..place].rfind("fn ").filter(|&at| text[..at].ends_with(WORD));
@@ -81,7 +82,8 @@ fn without_const(mut text: String, place: usize) -> String {
     text
 }
 
-/// Writes a part of the text with the edits inside it. An edit may lie within another; it then stands in its original.
+/// Writes a part of the text with the edits inside it. An edit may lie within another; it then stands in its
+/// original.
 fn render(text: &str, part: Range<usize>, mut edits: &[&Edit]) -> Result<String, String> {
     let mut done = String::new();
     let mut at = part.start;
@@ -102,7 +104,8 @@ fn render(text: &str, part: Range<usize>, mut edits: &[&Edit]) -> Result<String,
     Ok(done)
 }
 
-/// A statement stays one; an expression is put between brackets, so that what stands around it still applies to it.
+/// A statement stays one; an expression is put between brackets, so that what stands around it still applies
+/// to it.
 fn switched(edits: &[&Edit], original: &str, plain: &str) -> String {
     let mut text = String::new();
     for Edit { number, mistake, .. } in edits {
@@ -115,7 +118,8 @@ fn switched(edits: &[&Edit], original: &str, plain: &str) -> String {
     }
 }
 
-/// Texts that are compiled in, as SQL and Lua are, cannot hold a switch: the place that includes them gets it.
+/// Texts that are compiled in, as SQL and Lua are, cannot hold a switch: the place that includes them gets
+/// it.
 pub(super) fn switch_texts(source: &Path, mut text: String, edits: &BTreeMap<PathBuf, Vec<Edit>>) -> String {
     let Some(directory) = source.parent() else { return text };
     for (file, edits) in edits.iter().filter(|(file, _)| file.extension().is_none_or(|kind| kind != "rs")) {

@@ -11,11 +11,12 @@
 //! test = "deadline::the_deadline_counts_from_the_send"
 //! ```
 //!
-//! `original` stands exactly once in the file. Where it does not, `within` names a longer text that does, and in which
-//! `original` stands once. `also` lists further changes of the same mutant, with the same four keys.
+//! `original` stands exactly once in the file. Where it does not, `within` names a longer text that does, and
+//! in which `original` stands once. `also` lists further changes of the same mutant, with the same four keys.
 //!
-//! `test` may be a list: then each of these tests must fail. `simulation = "--seeds 1..2"` asks the simulator besides, or
-//! alone where there is no suite: with these arguments `simba-sim catch` must find a world that shows the mistake.
+//! `test` may be a list: then each of these tests must fail. `simulation = "--seeds 1..2"` asks the simulator
+//! besides, or alone where there is no suite: with these arguments `simba-sim catch` must find a world that
+//! shows the mistake.
 
 use std::path::{Path, PathBuf};
 

@@ -1,8 +1,8 @@
 //! Mutants: mistakes that somebody could make in the product. For each, a test must fail.
 //!
-//! The files `tests/mutants.toml` of the crates list them. This module copies the repository, writes every mistake
-//! behind a switch, builds the copy once, and runs the tests of each mutant twice: they must pass without the mistake
-//! and fail with it. So the product's own code holds no mistake and no switch.
+//! The files `tests/mutants.toml` of the crates list them. This module copies the repository, writes every
+//! mistake behind a switch, builds the copy once, and runs the tests of each mutant twice: they must pass
+//! without the mistake and fail with it. So the product's own code holds no mistake and no switch.
 
 mod edit;
 mod list;

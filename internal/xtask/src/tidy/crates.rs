@@ -14,8 +14,8 @@ struct Allowed {
 }
 
 const TABLE: &[Allowed] = &[
-    // The contract and the engine: nothing, so that no clock, thread or lock can be reached. serde only describes their data, and only
-    // for programs that ask for it.
+    // The contract and the engine: nothing, so that no clock, thread or lock can be reached. serde only
+    // describes their data, and only for programs that ask for it.
     Allowed { name: "simba-backend", ours: &[], outside: &["serde"] },
     Allowed { name: "simba-core", ours: &["simba-backend"], outside: &["loom", "serde"] },
     // What the compiler runs and what the program runs read the same text by the same code.
@@ -169,7 +169,8 @@ const TABLE: &[Allowed] = &[
         outside: &["axum", "futures-core", "getrandom", "jiff", "serde", "serde_json", "tokio"],
     },
     Allowed { name: "simba-commit", ours: &[], outside: &[] },
-    // The command uses the public libraries alone, and so proves that they are enough; and the fencing kit, for any language.
+    // The command uses the public libraries alone, and so proves that they are enough; and the fencing kit,
+    // for any language.
     Allowed {
         name: "simba-cli",
         ours: &["simba-axum", "simba-commit", "simba-lease", "simba-tck"],

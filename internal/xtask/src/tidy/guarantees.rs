@@ -34,7 +34,8 @@ pub(crate) fn check(sources: &[Source]) -> Vec<String> {
     faults
 }
 
-/// Every word of the sources that may name a test. A series of numbers before it, as in `c1_`, is left out too.
+/// Every word of the sources that may name a test. A series of numbers before it, as in `c1_`, is left out
+/// too.
 pub(super) fn words(sources: &[Source]) -> HashSet<&str> {
     let texts = sources.iter().filter(|source| source.is_rust()).map(|source| source.text.as_str());
     let words = texts.flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_'));

@@ -1,4 +1,5 @@
-//! Tidy: the rules of this repository that no compiler checks. Each check has a test that shows that it can fail.
+//! Tidy: the rules of this repository that no compiler checks. Each check has a test that shows that it can
+//! fail.
 
 mod crates;
 mod guarantees;

@@ -8,11 +8,14 @@ const MOST_LINES: usize = 800;
 const LONG: &[(&str, &str)] = &[];
 /// Characters of a line at most.
 const MOST_COLUMNS: usize = 160;
+/// Characters of a comment line at most: `max_width` of the formatter, which does not wrap comments itself.
+const COMMENT_COLUMNS: usize = 110;
 
 /// Names that say nothing about what is inside.
 const EMPTY_NAMES: &[&str] = &["common", "utils", "util", "helpers", "helper", "manager", "misc"];
 
-/// Words that no tracked file holds: where, what, the replacement. Split, so that this file does not hold them.
+/// Words that no tracked file holds: where, what, the replacement. Split, so that this file does not hold
+/// them.
 const BANNED: &[(&str, &[&str], &str)] = &[
     ("", &["todo", "!("], "finish it, or leave it out"),
     ("", &["unimplemented", "!("], "finish it, or leave it out"),
@@ -31,7 +34,8 @@ const CLOCKS: &[&str] = &[
     "crates/simba/src/clock.rs",
     "crates/simba-store/src/platform.rs",
     "crates/simba-sql/src/sqlite/worker.rs",
-    // The limits of calls to a server, on the runtime's clock; and the server's own beside this host's, for a person.
+    // The limits of calls to a server, on the runtime's clock; and the server's own beside this host's, for a
+    // person.
     "crates/simba-store/src/server/call.rs",
     "crates/simba-store/src/server/line.rs",
     "crates/simba-store/src/server/clock.rs",
@@ -86,11 +90,18 @@ fn rust(source: &Source, fault: &mut impl FnMut(String)) {
     }
     for (n, line) in source.text.lines().enumerate() {
         // A row of a table cannot be broken.
-        let table = line.trim_start().starts_with("//! |");
-        if !table && line.chars().count() > MOST_COLUMNS {
-            fault(format!("line {} has {} characters; {MOST_COLUMNS} at most", n + 1, line.chars().count()));
+        let text = line.trim_start();
+        if text.starts_with("//! |") || text.starts_with("/// |") {
+            continue;
+        }
+
+        let limit = if text.starts_with("//") { COMMENT_COLUMNS } else { MOST_COLUMNS };
+        let width = line.chars().count();
+        if width > limit {
+            fault(format!("line {} has {width} characters; {limit} at most", n + 1));
         }
     }
+
     let reads_clock =
         ["clock_gettime(", "Instant::now()", "SystemTime::now()"].iter().any(|c| source.text.contains(c));
     let test = source.path.contains("/tests/");
@@ -119,6 +130,7 @@ mod tests {
         }
         assert!(faults("a.rs", &"x\n".repeat(MOST_LINES + 1)).contains("lines; cut it"));
         assert!(faults("a.rs", &format!("{}\n", "x".repeat(MOST_COLUMNS + 1))).contains("characters"));
+        assert!(faults("a.rs", &format!("// {}\n", "x".repeat(COMMENT_COLUMNS))).contains("110 at most"));
         assert!(faults("crates/a/src/b.rs", "let now = clock_gettime(id);\n").contains("reads a clock"));
     }
 }

@@ -23,7 +23,8 @@ pub(crate) fn own_program() -> PathBuf {
     "/proc/self/exe".into()
 }
 
-/// Kills this process when its parent exits, also after an `exec`. Returns whether `parent` is still its parent.
+/// Kills this process when its parent exits, also after an `exec`. Returns whether `parent` is still its
+/// parent.
 pub(crate) fn die_with(parent: u32) -> bool {
     set_parent_process_death_signal(Some(Signal::KILL)).is_ok() && parent_id() == parent
 }

@@ -1,9 +1,10 @@
 //! The descendants of this process, and how to end them.
 //!
 //! # What proves that none is left
-//! A reading of `/proc` takes time. A child whose parent ends meanwhile has no parent there, and a command that becomes a daemon does
-//! just that. So `/proc` shows which processes to signal, but not that none is left. `wait` proves that: a process that loses its parent
-//! becomes a child of its subreaper, so a subreaper without children has no descendants.
+//! A reading of `/proc` takes time. A child whose parent ends meanwhile has no parent there, and a command
+//! that becomes a daemon does just that. So `/proc` shows which processes to signal, but not that none is
+//! left. `wait` proves that: a process that loses its parent becomes a child of its subreaper, so a subreaper
+//! without children has no descendants.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,12 +27,14 @@ use crate::clock::boot_nanos as now;
 /// How long to wait for processes that were killed, or that this user may not kill, in nanoseconds.
 const PATIENCE: u64 = 2_000_000_000;
 
-/// How long a signal waits for a steady reading, in nanoseconds. The guard neither reaps nor looks at its deadline meanwhile. So the zombies
-/// of a command that forks all the time make each reading longer than the one before.
+/// How long a signal waits for a steady reading, in nanoseconds. The guard neither reaps nor looks at its
+/// deadline meanwhile. So the zombies of a command that forks all the time make each reading longer than the
+/// one before.
 const BEFORE_A_SIGNAL: u64 = 20_000_000;
 
-/// The descendants that this process had before its first guard. A shell may have started them before it became `simba` by an `exec`, so
-/// they must not end with a command, even if their own parent has ended since.
+/// The descendants that this process had before its first guard. A shell may have started them before it
+/// became `simba` by an `exec`, so they must not end with a command, even if their own parent has ended
+/// since.
 static BEFORE: OnceLock<ProcessSet> = OnceLock::new();
 
 /// Makes this process the parent of all its descendants that lose theirs.
@@ -69,7 +72,8 @@ impl Tree {
         debug_assert!(matches!(sent, Ok(()) | Err(Errno::SRCH | Errno::PERM)), "{sent:?}");
     }
 
-    /// Signals every descendant once, and returns those that run. It may miss some, which the later kill finds.
+    /// Signals every descendant once, and returns those that run. It may miss some, which the later kill
+    /// finds.
     pub(crate) fn signal_all(&self, signal: Signal) -> Vec<String> {
         let running = self.running();
         steady_descendants(BEFORE_A_SIGNAL).into_iter().for_each(|pid| signal_one(pid, signal));
@@ -97,8 +101,8 @@ impl Tree {
     }
 }
 
-/// The descendants of this process that `/proc` shows, except `spared` and their descendants. Zombies count: a process whose first thread
-/// has ended looks like one, and may run on.
+/// The descendants of this process that `/proc` shows, except `spared` and their descendants. Zombies count:
+/// a process whose first thread has ended looks like one, and may run on.
 fn descendants(spared: &BTreeSet<u32>) -> Vec<u32> {
     // A reading costs three calls for each process of the host, and most callers have no child.
     let only_look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
@@ -129,8 +133,8 @@ fn stat(pid: u32) -> Option<Vec<u8>> {
     fs::read(format!("/proc/{pid}/stat")).ok()
 }
 
-/// A field of `/proc/PID/stat`, counted from the name. The name stands in parentheses and may hold any bytes, such as half a letter. So
-/// only the text behind the last parenthesis is parsed.
+/// A field of `/proc/PID/stat`, counted from the name. The name stands in parentheses and may hold any bytes,
+/// such as half a letter. So only the text behind the last parenthesis is parsed.
 fn field(stat: &[u8], at: usize) -> Option<&str> {
     let behind = stat.iter().rposition(|byte| *byte == b')')? + 1;
     std::str::from_utf8(&stat[behind..]).ok()?.split_whitespace().nth(at)
@@ -169,8 +173,8 @@ pub(crate) fn needs_waking(pid: u32) -> bool {
             .is_some_and(|all| all.into_iter().all(|child| state(child).is_none_or(|of| of == "Z")))
 }
 
-/// The children of this process with the zombies. The first thread starts and reaps all of them, so the kernel's list misses none. `None`
-/// if this kernel has no such list.
+/// The children of this process with the zombies. The first thread starts and reaps all of them, so the
+/// kernel's list misses none. `None` if this kernel has no such list.
 fn children() -> Option<Vec<u32>> {
     children_of(std::process::id())
 }
@@ -195,8 +199,8 @@ fn steady_descendants(longest: u64) -> Vec<u32> {
     found
 }
 
-/// Signals a command that is part of a shell's job: its first process, and its descendants in the group of this process. The rest of that
-/// group belongs to the shell.
+/// Signals a command that is part of a shell's job: its first process, and its descendants in the group of
+/// this process. The rest of that group belongs to the shell.
 fn signal_job(main: u32, signal: Signal) {
     let group = getpgrp().as_raw_nonzero().get().to_string();
     let is_in_group = |pid: &u32| stat(*pid).is_some_and(|stat| field(&stat, 2) == Some(&group));
@@ -220,11 +224,12 @@ fn send(pid: u32, signal: Signal) -> Result<(), Errno> {
 
 /// Kills every descendant of this process until none is left, except `spared` and their descendants.
 ///
-/// A round that found a new process is followed by the next one without a pause, since that process may have started others. Orphans come
-/// first: a chain of processes, in which each starts the next one and ends, is faster than a whole reading of `/proc`.
+/// A round that found a new process is followed by the next one without a pause, since that process may have
+/// started others. Orphans come first: a chain of processes, in which each starts the next one and ends, is
+/// faster than a whole reading of `/proc`.
 ///
-/// A process in an uninterruptible wait, or of another user, cannot be killed. So this gives up when it finds no new process for a while,
-/// or may not kill one.
+/// A process in an uninterruptible wait, or of another user, cannot be killed. So this gives up when it finds
+/// no new process for a while, or may not kill one.
 fn kill_tree(spared: &BTreeSet<u32>, mut reaped: impl FnMut(u32, WaitStatus)) {
     let mut killed = BTreeSet::new();
     let mut refused = false;
@@ -246,8 +251,8 @@ fn kill_tree(spared: &BTreeSet<u32>, mut reaped: impl FnMut(u32, WaitStatus)) {
     }
 }
 
-/// Reaps every child except `spared`. A subreaper, and the first process of a container, inherit children from others, which would fill
-/// the table of processes.
+/// Reaps every child except `spared`. A subreaper, and the first process of a container, inherit children
+/// from others, which would fill the table of processes.
 pub(crate) fn take_statuses(spared: &BTreeSet<u32>) {
     for pid in children().into_iter().flatten().filter(|pid| !spared.contains(pid)) {
         // It may run on, or be gone.
@@ -255,7 +260,8 @@ pub(crate) fn take_statuses(spared: &BTreeSet<u32>) {
     }
 }
 
-/// Reaps every child that has ended. Returns whether this process has no descendants any more, except `spared` and theirs.
+/// Reaps every child that has ended. Returns whether this process has no descendants any more, except
+/// `spared` and theirs.
 fn nothing_is_left(spared: &BTreeSet<u32>, reaped: &mut impl FnMut(u32, WaitStatus)) -> bool {
     let mut take =
         |(pid, status): (Pid, WaitStatus)| reaped(pid.as_raw_nonzero().get().unsigned_abs(), status);
@@ -268,8 +274,8 @@ fn nothing_is_left(spared: &BTreeSet<u32>, reaped: &mut impl FnMut(u32, WaitStat
             }
         };
     }
-    // Others reap the spared. The children of a process appear in this list only after its end, so a list with any other process proves
-    // nothing.
+    // Others reap the spared. The children of a process appear in this list only after its end, so a list
+    // with any other process proves nothing.
     let Some(others) = children() else { return false };
     let others: Vec<_> = others.into_iter().filter(|pid| !spared.contains(pid)).collect();
     for &pid in &others {

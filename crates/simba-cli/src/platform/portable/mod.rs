@@ -46,7 +46,8 @@ pub(crate) fn abstract_address(_: &[u8]) -> io::Result<SocketAddr> {
     Err(io::Error::other("a socket needs a writable directory with a short path; check TMPDIR"))
 }
 
-/// `sigaction` would need unsafe code. But a shell inherits the ignored signals, and POSIX forbids it to trap them.
+/// `sigaction` would need unsafe code. But a shell inherits the ignored signals, and POSIX forbids it to trap
+/// them.
 pub(crate) fn is_ignored(signal: Signal) -> bool {
     const PROBE: &str = "for n do unheard=$n; trap unheard= $n; kill -$n $$; echo $unheard; done";
     static IGNORED: LazyLock<Vec<u8>> = LazyLock::new(|| {
@@ -58,7 +59,8 @@ pub(crate) fn is_ignored(signal: Signal) -> bool {
     String::from_utf8_lossy(&IGNORED).lines().any(|number| number.parse() == Ok(signal.as_raw()))
 }
 
-/// macOS does not mark the signals of a terminal, so each one counts that arrives while this process is in the foreground.
+/// macOS does not mark the signals of a terminal, so each one counts that arrives while this process is in
+/// the foreground.
 pub(crate) fn is_from_terminal(_: &Origin) -> bool {
     Terminal::of(getpgrp()).is_some_and(|terminal| terminal.is_with(getpgrp()))
 }

@@ -1,7 +1,8 @@
 //! Lends the terminal of a shell's job to a command in another process group.
 //!
-//! Only the foreground group may read from a terminal, and only it gets Ctrl-C. Handing the terminal over at the start would hide Ctrl-C
-//! from the keeper, and stop a pager in the same pipeline. So the command gets it only when the kernel has stopped it for using it.
+//! Only the foreground group may read from a terminal, and only it gets Ctrl-C. Handing the terminal over at
+//! the start would hide Ctrl-C from the keeper, and stop a pager in the same pipeline. So the command gets it
+//! only when the kernel has stopped it for using it.
 
 use std::fs::File;
 
@@ -27,7 +28,8 @@ impl Terminal {
         tcgetpgrp(&self.device) == Ok(group)
     }
 
-    /// Reacts to a stop or the exit of the command's first process. The job gets the signals that the terminal sent to the command alone.
+    /// Reacts to a stop or the exit of the command's first process. The job gets the signals that the
+    /// terminal sent to the command alone.
     pub(super) fn follow(&self, command: Pid, status: WaitStatus) {
         let signal = status.stopping_signal().or(status.terminating_signal());
         let (group, signal) = match signal.and_then(Signal::from_named_raw) {

@@ -1,7 +1,8 @@
 //! The processes of a command, as its process group.
 //!
-//! Without a subreaper, an orphan becomes a child of the system's first process, and only its group still ties it to the command. The
-//! kernel signals a whole group at once, tells whether it is empty, and does not reuse its number until then.
+//! Without a subreaper, an orphan becomes a child of the system's first process, and only its group still
+//! ties it to the command. The kernel signals a whole group at once, tells whether it is empty, and does not
+//! reuse its number until then.
 //!
 //! # Limits
 //! * A process that leaves the group escapes: a daemon, or the child of a shell with job control.
@@ -97,7 +98,8 @@ pub(crate) fn kill_abandoned(_guards: BTreeSet<u32>, main: impl FnOnce() -> Opti
     }
 }
 
-/// The keeper cannot see whether the command of a stopped guard has exited, so it continues the guard in any case.
+/// The keeper cannot see whether the command of a stopped guard has exited, so it continues the guard in any
+/// case.
 pub(crate) const fn needs_waking(_guard: u32) -> bool {
     true
 }

@@ -1,7 +1,7 @@
 //! The code blocks of the README and the user pages. A block in a language that nothing checks fails.
 //!
-//! Only the tutorial and the move from cron run as they are written. Elsewhere `simba` gets a private store and a stub as its command,
-//! and other programs are only parsed.
+//! Only the tutorial and the move from cron run as they are written. Elsewhere `simba` gets a private store
+//! and a stub as its command, and other programs are only parsed.
 
 mod cron;
 mod examples;
@@ -33,7 +33,8 @@ const QUOTED: &[&str] = &[
     "internal/xtask/programs/Cargo.toml",
 ];
 
-/// Arguments with which a command cannot run on a private SQLite store, or opens a fixed port. Such a command is only parsed.
+/// Arguments with which a command cannot run on a private SQLite store, or opens a fixed port. Such a command
+/// is only parsed.
 const ONLY_PARSED: &[&str] =
     &["check", "progress", "fence-test", "forget", "grants", "serve", "watch", "health", "cron", "--listen"];
 
@@ -245,7 +246,8 @@ fn script_with(call: &str) -> String {
 
 #[test]
 fn the_scripts_work_until_their_term_is_over() {
-    // The first step lasts until the keeper was asked to stop. The script ignores that signal, so only its own check stops it.
+    // The first step lasts until the keeper was asked to stop. The script ignores that signal, so only its
+    // own check stops it.
     let step = "echo \"$@\" >> steps; while simba check; do sleep 0.05; done";
     let cases =
         [("simba check", "settle", "mon --token 1\n"), ("simba progress", "relay_next_batch", "--token 1\n")];

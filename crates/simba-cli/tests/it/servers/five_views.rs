@@ -84,7 +84,8 @@ impl Fleet {
 
 // Guarantee: All views and metrics show one state of a job. Only a success or a pause ends its overdue time.
 fn a_job_fails_is_paused_restarts_and_succeeds(console: Console) {
-    // It fails only once. Hosts that fail again and again take turns, and the views are read one after the other.
+    // It fails only once. Hosts that fail again and again take turns, and the views are read one after the
+    // other.
     let mut fleet = Fleet::start(console, &["--after=1h", "--initial-delay=1s"]);
     fleet.until_all_show("failing", true);
 

@@ -1,4 +1,5 @@
-//! A store that does not answer for a moment: `wait` and `watch` look again, and nobody claims a release that was not confirmed.
+//! A store that does not answer for a moment: `wait` and `watch` look again, and nobody claims a release that
+//! was not confirmed.
 
 use std::{fs, process::Command};
 

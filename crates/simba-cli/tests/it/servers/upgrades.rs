@@ -25,8 +25,8 @@ fn lacks(user: &mut Console, features: &[&str]) {
     assert!(findings.len() == features.len() && findings.iter().all(|f| f["level"] == "warn"), "{checked}");
 }
 
-/// `sql` runs statements as the administrator. The user `simba` exists, with the password of the tests. Each of the `faults` takes
-/// features from it, and the advice restores them.
+/// `sql` runs statements as the administrator. The user `simba` exists, with the password of the tests. Each
+/// of the `faults` takes features from it, and the advice restores them.
 fn the_advice_works(url: impl Fn(&str) -> String, sql: impl Fn(&str), faults: &[(&str, &[&str])]) {
     let [mut owner, mut user] = ["ada", "simba"].map(|who| Console::at(url(&format!("{who}:{CANARY}"))));
     // The first session leaves the additions to their first use.

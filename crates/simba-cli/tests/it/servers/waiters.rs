@@ -3,7 +3,8 @@
 use super::*;
 
 impl Console {
-    /// Starts `simba run` with these arguments, and waits until it is refused. With the long lease its own retry comes too late for a test.
+    /// Starts `simba run` with these arguments, and waits until it is refused. With the long lease its own
+    /// retry comes too late for a test.
     fn waiter(&self, args: &[&str]) -> Running {
         let waiter = self.spawn(&[&["run", "-v", LONG_LEASE, "--wait=forever"], args].concat());
         waiter.until_it_says("waiting: ");

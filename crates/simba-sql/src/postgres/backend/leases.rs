@@ -1,4 +1,5 @@
-//! Chooses and runs the statement for one part of an acquire or a release: for one name, for many, or for keyed locks.
+//! Chooses and runs the statement for one part of an acquire or a release: for one name, for many, or for
+//! keyed locks.
 
 use std::{
     sync::{Arc, PoisonError},
@@ -91,8 +92,9 @@ impl PostgresBackend {
         self.parsed(replies::acquired_keys(&rows))
     }
 
-    /// Whether the connection has young plans. The functions of older databases need a plan for the table as it is now. A connection
-    /// keeps its plans, and one for an empty table takes minutes for thousands of names. But short locks make thousands of calls a second.
+    /// Whether the connection has young plans. The functions of older databases need a plan for the table as
+    /// it is now. A connection keeps its plans, and one for an empty table takes minutes for thousands of
+    /// names. But short locks make thousands of calls a second.
     fn has_plan(&self) -> bool {
         let mut planned = self.0.planned.lock().unwrap_or_else(PoisonError::into_inner);
         let has_plan = planned.is_some_and(|planned| planned.elapsed() < PLAN_LASTS);

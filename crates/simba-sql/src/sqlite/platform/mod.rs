@@ -1,7 +1,7 @@
 //! What differs between Linux and macOS.
 //!
-//! Each system has its own way to name the boot and the kind of a file system. The rest has a portable variant, which
-//! `--cfg simba_portable` selects on Linux too, so that the tests can run it there.
+//! Each system has its own way to name the boot and the kind of a file system. The rest has a portable
+//! variant, which `--cfg simba_portable` selects on Linux too, so that the tests can run it there.
 
 #[cfg_attr(target_os = "linux", path = "linux/boot.rs")]
 #[cfg_attr(target_os = "macos", path = "macos/boot.rs")]

@@ -21,7 +21,8 @@ pub(crate) fn abstract_address(_: &str) -> io::Result<SocketAddr> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// Creates an empty file, which gets its name only after it is closed. So no other thread can have a lock that the close would drop.
+/// Creates an empty file, which gets its name only after it is closed. So no other thread can have a lock
+/// that the close would drop.
 pub(crate) fn create_unopened(path: &Path) -> Result<(), Errno> {
     if path.exists() {
         return Err(Errno::EXIST);
@@ -33,8 +34,8 @@ pub(crate) fn create_unopened(path: &Path) -> Result<(), Errno> {
         .inspect_err(|_| drop(fs::remove_file(&draft)))
 }
 
-/// How many descriptors this process has of files with this inode. The device is ignored, because `/dev/fd` may report its own. Counting
-/// too many refuses the store, but counting too few could corrupt it.
+/// How many descriptors this process has of files with this inode. The device is ignored, because `/dev/fd`
+/// may report its own. Counting too many refuses the store, but counting too few could corrupt it.
 pub(crate) fn count_descriptors((_, inode): (u64, u64)) -> Option<usize> {
     let files = fs::read_dir("/dev/fd").ok()?.flatten().filter_map(|entry| entry.path().metadata().ok());
     Some(files.filter(|file| file.is_file() && file.ino() == inode).count())

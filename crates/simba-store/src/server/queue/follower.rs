@@ -1,19 +1,22 @@
 //! Follows a queue from one place, and decides when to notify its session. It has no I/O and no clock.
 //!
 //! # The problem
-//! The store can report a release to every waiter. With forty waiters, each release would cause forty attempts, and one of them succeeds.
-//! But the store cannot choose a waiter. The owner would have to, and an owner that has crashed does nothing.
+//! The store can report a release to every waiter. With forty waiters, each release would cause forty
+//! attempts, and one of them succeeds. But the store cannot choose a waiter. The owner would have to, and an
+//! owner that has crashed does nothing.
 //!
 //! # The idea
-//! Each waiter watches two places ahead of its own. If there are fewer, it watches the lease too. So a release reaches two waiters,
-//! however many there are: the first tries at once, and the second a little later, in case the first is paused. Nobody joins a queue
-//! ahead of others, so those two never list the queue again.
+//! Each waiter watches two places ahead of its own. If there are fewer, it watches the lease too. So a
+//! release reaches two waiters, however many there are: the first tries at once, and the second a little
+//! later, in case the first is paused. Nobody joins a queue ahead of others, so those two never list the
+//! queue again.
 //!
-//! A watch begins a moment after it was requested. So a store first opens the watches, and then reads what they may have missed.
+//! A watch begins a moment after it was requested. So a store first opens the watches, and then reads what
+//! they may have missed.
 //!
 //! # Limits
-//! Events may be late or repeated, and a later release may replace an earlier one. A store that may have lost any other event must
-//! send [`Event::Changed`], or start a new follower.
+//! Events may be late or repeated, and a later release may replace an earlier one. A store that may have lost
+//! any other event must send [`Event::Changed`], or start a new follower.
 
 /// A place in a queue.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -59,7 +62,8 @@ pub(super) enum Step {
     Wait,
     /// Notify the session that the lease is free at this version, and then wait.
     Notify { version: i64, is_first: bool },
-    /// The place is gone: the session is over, or has missed its turn. Its next attempt joins the queue again.
+    /// The place is gone: the session is over, or has missed its turn. Its next attempt joins the queue
+    /// again.
     Rejoin,
 }
 

@@ -1,7 +1,7 @@
 //! The places of this process in the queues of leases: what its acquires and its watch tell each other.
 //!
-//! After a call without a reply, the store may have a place that is missing here, or the reverse. The next acquire finds out, or the
-//! session misses its turn and so leaves the queue.
+//! After a call without a reply, the store may have a place that is missing here, or the reverse. The next
+//! acquire finds out, or the session misses its turn and so leaves the queue.
 
 use std::{
     collections::HashMap,
@@ -15,8 +15,8 @@ use tokio::sync::watch;
 use super::Place;
 use crate::Deadline;
 
-/// The most places of a session in queues. Each of them needs a few watches on the server. A client that waits for more leases is
-/// notified of all releases.
+/// The most places of a session in queues. Each of them needs a few watches on the server. A client that
+/// waits for more leases is notified of all releases.
 pub const MOST_PLACES: usize = 64;
 
 /// A session with its place in the queue of a lease.
@@ -175,7 +175,8 @@ impl Places {
     }
 }
 
-/// For the watch. A follower runs until a moment after its session has left the place, and must change nothing then.
+/// For the watch. A follower runs until a moment after its session has left the place, and must change
+/// nothing then.
 impl Places {
     pub(super) fn to_watch(&self) -> (Releases, Vec<Waiter>) {
         let (state, mut waiters) = (self.state(), Vec::new());

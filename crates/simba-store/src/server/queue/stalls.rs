@@ -1,8 +1,10 @@
-//! Removes killed or paused sessions from the front of a queue, on stores whose clients follow the queue themselves.
+//! Removes killed or paused sessions from the front of a queue, on stores whose clients follow the queue
+//! themselves.
 //!
-//! Only the first two sessions of a queue act on a release. Two kinds of clients notice when neither does: a session that waits further
-//! back ([`pass_silent_sessions`]), and an acquire that does not wait ([`Retries`]). Both *pass* the first place: they read it, wait for [`STALLED`],
-//! and delete it unless a term has begun. The next waiter then moves up, so live waiters keep their order.
+//! Only the first two sessions of a queue act on a release. Two kinds of clients notice when neither does: a
+//! session that waits further back ([`pass_silent_sessions`]), and an acquire that does not wait
+//! ([`Retries`]). Both *pass* the first place: they read it, wait for [`STALLED`], and delete it unless a
+//! term has begun. The next waiter then moves up, so live waiters keep their order.
 
 use std::{
     convert::Infallible,
@@ -16,17 +18,18 @@ use tokio::time::sleep;
 
 use crate::Deadline;
 
-/// If a reserved lease stays free for this long, the first two sessions of its queue have not come. It is a little longer than the second
-/// one waits ([`Turn::NEXT_AFTER`]).
+/// If a reserved lease stays free for this long, the first two sessions of its queue have not come. It is a
+/// little longer than the second one waits ([`Turn::NEXT_AFTER`]).
 pub const STALLED: Duration = Duration::from_millis(150);
 
 /// Passes silent sessions, for a session that has joined a queue behind `ahead` others.
 ///
 /// * `freed` waits until the lease is free, and returns its version.
-/// * `pass_first` returns `false` if a term has begun after that version, the session's own place is the first, or another client was
-///   quicker and continues.
+/// * `pass_first` returns `false` if a term has begun after that version, the session's own place is the
+///   first, or another client was quicker and continues.
 ///
-/// This costs nothing while the lease is held. Any waiter can end a stall, so those of a long queue look less often.
+/// This costs nothing while the lease is held. Any waiter can end a stall, so those of a long queue look less
+/// often.
 ///
 /// # Errors
 /// The first one of `freed` or `pass_first`.
@@ -43,8 +46,8 @@ pub async fn pass_silent_sessions<
     if ahead == 0 {
         return pending().await;
     }
-    // A check may read the whole queue, and on an overloaded store every handover looks like a stall. So the rate of checks must not grow
-    // with the number of waiters.
+    // A check may read the whole queue, and on an overloaded store every handover looks like a stall. So the
+    // rate of checks must not grow with the number of waiters.
     let longest_ms: u64 = (25 * ahead.max(12)).max(ahead.saturating_mul(ahead) / 8) as u64;
     loop {
         sleep(Duration::from_millis(RandomState::new().hash_one(ahead) % longest_ms)).await;

@@ -11,7 +11,8 @@ use super::{
 };
 use crate::{Followers, pass_silent_sessions};
 
-/// The queues of a store, on the connection of its watch. Any error ends the watch, and the engine starts it again.
+/// The queues of a store, on the connection of its watch. Any error ends the watch, and the engine starts it
+/// again.
 pub trait Queues: Send + Sync + 'static {
     /// Why a request failed.
     type Error: Send;
@@ -20,7 +21,8 @@ pub trait Queues: Send + Sync + 'static {
     /// A waiter that joins behind at least so many others looks for silent sessions at the front.
     const PASSES_BEHIND: usize;
 
-    /// Two places ahead of the waiter, the nearer first, or all if there are fewer; and about how many there are in all.
+    /// Two places ahead of the waiter, the nearer first, or all if there are fewer; and about how many there
+    /// are in all.
     fn list(&self, waiter: &Waiter) -> impl Future<Output = Result<(Vec<Place>, usize), Self::Error>> + Send;
 
     /// Watches the places `ahead`, and the lease if `with_lease`. Then reads them and the waiter's own place.
@@ -45,8 +47,8 @@ pub trait Queues: Send + Sync + 'static {
     /// Runs before the first of a queue is notified, so that the store can prepare its acquire.
     fn prepare_acquire(&self, _waiter: &Waiter, _watches: &Self::Watches) {}
 
-    /// Watches all leases, and all keyed locks if `with_keys`. Sends [`Hint::Missed`] when that has begun, and then reports each release
-    /// of a lease for which this process is not [queued](Places::is_queued).
+    /// Watches all leases, and all keyed locks if `with_keys`. Sends [`Hint::Missed`] when that has begun,
+    /// and then reports each release of a lease for which this process is not [queued](Places::is_queued).
     fn report_releases(
         &self,
         with_keys: bool,

@@ -3,8 +3,8 @@
 
 use rustls::crypto::{CryptoProvider, ring};
 
-/// Returns the provider that all stores use. Their drivers are built with the same one: with two in a program, a driver panics at its
-/// first connection.
+/// Returns the provider that all stores use. Their drivers are built with the same one: with two in a
+/// program, a driver panics at its first connection.
 #[must_use]
 pub fn cryptography() -> CryptoProvider {
     ring::default_provider()

@@ -1,5 +1,6 @@
-//! Verifies the server certificates that OpenSSL accepts and rustls does not: X.509 version 1, those without a subject alternative name,
-//! and those marked as a CA. The recipes in the manuals of PostgreSQL and MySQL produce them.
+//! Verifies the server certificates that OpenSSL accepts and rustls does not: X.509 version 1, those without
+//! a subject alternative name, and those marked as a CA. The recipes in the manuals of PostgreSQL and MySQL
+//! produce them.
 //!
 //! It does not evaluate name constraints, so it trusts no CA that has them.
 
@@ -57,7 +58,8 @@ pub(super) fn verify_chain(
     Err(CertificateError::UnknownIssuer)
 }
 
-/// Verifies that a certificate is valid now, may be used for a server, and demands nothing that this module does not know.
+/// Verifies that a certificate is valid now, may be used for a server, and demands nothing that this module
+/// does not know.
 pub(super) fn verify_usable(certificate: &Certificate, now: UnixTime) -> Result<(), CertificateError> {
     let fields = &certificate.tbs_certificate;
     let [from, until] =
@@ -108,7 +110,8 @@ pub(super) fn signs(
         .is_ok()
 }
 
-/// Verifies the host name. The common name counts only in a certificate without alternative names. A wildcard stands for one label.
+/// Verifies the host name. The common name counts only in a certificate without alternative names. A wildcard
+/// stands for one label.
 pub(super) fn verify_name(server: &CertificateDer<'_>, host: &ServerName<'_>) -> Result<(), Error> {
     let Some(parsed) = Certificate::from_der(server).ok().filter(|parsed| !has_alternative_names(parsed))
     else {

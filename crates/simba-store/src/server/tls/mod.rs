@@ -1,4 +1,5 @@
-//! TLS for all stores: loads the files that a URL names, verifies the server's certificate, and explains a failed handshake.
+//! TLS for all stores: loads the files that a URL names, verifies the server's certificate, and explains a
+//! failed handshake.
 
 mod advice;
 mod cryptography;
@@ -79,8 +80,9 @@ impl Tls {
         Self { files, check, parameters, fallback: None, last: Arc::default() }
     }
 
-    /// Like [`new`](Self::new), with libpq's rules for a file that does not exist: the client goes without its certificate, and without
-    /// the CA unless `check` needs one. A file that has been used once stays required.
+    /// Like [`new`](Self::new), with libpq's rules for a file that does not exist: the client goes without
+    /// its certificate, and without the CA unless `check` needs one. A file that has been used once stays
+    /// required.
     #[must_use]
     pub fn with_optional_files(files: TlsFiles, check: CertificateCheck, parameters: TlsParameters) -> Self {
         Self { fallback: Some(check), ..Self::new(files, check, parameters) }
@@ -100,8 +102,8 @@ impl Tls {
         (TlsFiles { ca, identity }, check)
     }
 
-    /// Reads the files. Call it for each connection, so that renewed files take effect. While a file is being replaced and cannot be
-    /// used, it returns the last usable contents.
+    /// Reads the files. Call it for each connection, so that renewed files take effect. While a file is being
+    /// replaced and cannot be used, it returns the last usable contents.
     ///
     /// # Errors
     /// The files have never been usable, or the settings would accept every certificate of a public CA.
@@ -155,8 +157,8 @@ impl LoadedTls {
         Ok(Self { client: client.into(), verifier, cas, identity: None })
     }
 
-    /// For a store whose settings hold the certificates themselves: the CAs as DER, by default those of the system, and the client
-    /// certificate and its key as PEM.
+    /// For a store whose settings hold the certificates themselves: the CAs as DER, by default those of the
+    /// system, and the client certificate and its key as PEM.
     ///
     /// # Errors
     /// The client certificate or its key is unusable.
@@ -218,7 +220,8 @@ fn system_cas() -> Vec<CertificateDer<'static>> {
     rustls_native_certs::load_native_certs().certs.into_iter().filter(is_certificate).collect()
 }
 
-/// Joins a certificate and its key. rustls compares the two only for X.509 version 3, and refuses other versions.
+/// Joins a certificate and its key. rustls compares the two only for X.509 version 3, and refuses other
+/// versions.
 fn key_pair(chain: Vec<CertificateDer<'static>>, file: &[u8]) -> Parsed<CertifiedKey> {
     let key = PrivateKeyDer::from_pem_slice(file).or_else(|_| PrivateKeyDer::try_from(file.to_vec()));
     let key = key.map_err(|_| "it contains no private key, or one that needs a passphrase")?;

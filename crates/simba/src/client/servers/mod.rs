@@ -16,8 +16,9 @@ type Open = fn(&str, &StoreOptions) -> Result<Arc<dyn DynBackend>, Error>;
 /// The stores of other crates, by their URL schemes.
 static REGISTERED: Mutex<Vec<(&str, Open)>> = Mutex::new(Vec::new());
 
-/// Makes URLs with this scheme open a store of another crate, in the whole process. Like the built-in stores, it then gets the
-/// settings, [reloaded credentials](StoreOptions::renewed_url) and protection from panics in its driver.
+/// Makes URLs with this scheme open a store of another crate, in the whole process. Like the built-in stores,
+/// it then gets the settings, [reloaded credentials](StoreOptions::renewed_url) and protection from panics in
+/// its driver.
 ///
 /// # Errors
 /// [`Error::Url`] if another store has the scheme.

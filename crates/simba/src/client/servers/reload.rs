@@ -1,9 +1,12 @@
-//! Reloads the credentials of a store on servers. Every call to a backend goes through [`ReloadingStore::around`]:
+//! Reloads the credentials of a store on servers. Every call to a backend goes
+//! through [`ReloadingStore::around`]:
 //! * A panic in the backend becomes the failure of the call.
-//! * After the store refuses a call, the URL is read again, because operators rotate passwords while a program runs.
+//! * After the store refuses a call, the URL is read again, because operators rotate passwords while a
+//!   program runs.
 //!
-//! An operator may write the new URL before or after changing the password on the server. So the old URL stays in use until the store
-//! refuses it, and the new one replaces it only after a call with it has succeeded. Sessions live in the store, so they continue.
+//! An operator may write the new URL before or after changing the password on the server. So the old URL
+//! stays in use until the store refuses it, and the new one replaces it only after a call with it has
+//! succeeded. Sessions live in the store, so they continue.
 //!
 //! Only [`OpenStore::at`] knows the store's type, so the rest is compiled once for all stores.
 
@@ -29,10 +32,11 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The limit of each call that tests a new URL. A login may take longer than the calls of a short lease.
 const TEST: Duration = Duration::from_secs(5);
 
-/// A server-based store to which [`register_store`](crate::register_store) can assign a URL scheme. Clones share its connections.
+/// A server-based store to which [`register_store`](crate::register_store) can assign a URL scheme. Clones
+/// share its connections.
 pub trait ServerStore: Backend + Clone {
-    /// Returns the store at a URL, without connecting to it. After a reload of the credentials, `before` is the store that this one
-    /// replaces; it takes over whatever the running sessions need.
+    /// Returns the store at a URL, without connecting to it. After a reload of the credentials, `before` is
+    /// the store that this one replaces; it takes over whatever the running sessions need.
     ///
     /// # Errors
     /// [`Error::Url`], whose text must not show a password.
@@ -44,7 +48,8 @@ type Store = Arc<dyn DynBackend>;
 /// Erases the type of a store. The crate that defines this function compiles the store's futures.
 pub(super) type IntoDyn<S> = fn(S) -> Store;
 
-/// Opens another URL of the same type of store. With `true`, the new store takes over the sessions of the old one.
+/// Opens another URL of the same type of store. With `true`, the new store takes over the sessions of the old
+/// one.
 type Reopen = Box<dyn Fn(&str, &StoreOptions, bool) -> Result<OpenStore, Error> + Send + Sync>;
 
 /// A store, and the URL that led to it.
@@ -98,8 +103,8 @@ impl Source {
         Arc::clone(&self.current.borrow())
     }
 
-    /// Uses the URL as it is now, if the store accepts it. Returns the store to use instead of the one that was refused, if there is one.
-    /// An error says why the new URL cannot be used.
+    /// Uses the URL as it is now, if the store accepts it. Returns the store to use instead of the one that
+    /// was refused, if there is one. An error says why the new URL cannot be used.
     async fn reload(self: Arc<Self>, refused: Arc<OpenStore>) -> Result<Option<Store>, String> {
         let other =
             |current: Arc<OpenStore>| (!Arc::ptr_eq(&current, &refused)).then(|| current.store.clone());
@@ -156,7 +161,8 @@ impl ReloadingStore {
         Arc::new(Self(Arc::new(Source { options, current, last_read: tokio::sync::Mutex::default() })))
     }
 
-    /// Makes a call. If the store refuses it, and accepts the URL as it is now, makes it again within the same limit.
+    /// Makes a call. If the store refuses it, and accepts the URL as it is now, makes it again within the
+    /// same limit.
     async fn around<T: Send, F>(
         &self,
         limit: Duration,

@@ -1,12 +1,12 @@
 //! Whether two URLs lead to the same leases.
 //!
-//! A running node must not go over to another store by itself: the others may still lead on the old one. So a new URL may differ from the
-//! old one only in what no lease depends on.
+//! A running node must not go over to another store by itself: the others may still lead on the old one. So a
+//! new URL may differ from the old one only in what no lease depends on.
 
 use crate::client::store_url::{FREE, KINDS, canonical_url};
 
-/// Whether two URLs that their stores accept lead to the same leases: all is equal but the login, the hosts and the parameters of TLS,
-/// and they have a host in common.
+/// Whether two URLs that their stores accept lead to the same leases: all is equal but the login, the hosts
+/// and the parameters of TLS, and they have a host in common.
 pub(super) fn is_same_store(one: &str, other: &str) -> bool {
     let (one, other) = (StoreLocation::of(&canonical_url(one)), StoreLocation::of(&canonical_url(other)));
     one.leases == other.leases && one.hosts.iter().any(|host| other.hosts.contains(host))

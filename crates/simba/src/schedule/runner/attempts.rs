@@ -110,7 +110,8 @@ impl Lead<'_> {
         }
     }
 
-    /// Records and reports scheduled times that did not run, unless this leader or an earlier one has done that.
+    /// Records and reports scheduled times that did not run, unless this leader or an earlier one has done
+    /// that.
     pub(super) fn record_skipped(
         &self,
         outcome: RunOutcome,

@@ -1,4 +1,5 @@
-//! The leader's calls to the store: it claims and finishes runs in the ledger, and reads the pause that guards a claim.
+//! The leader's calls to the store: it claims and finishes runs in the ledger, and reads the pause that
+//! guards a claim.
 
 use std::{fmt, future::Future};
 
@@ -41,8 +42,8 @@ impl Lead<'_> {
         Ok(())
     }
 
-    /// Adds to the schedule's record how the run ended. People read it, and no run depends on it: so this tries only once, and no handover
-    /// waits for it.
+    /// Adds to the schedule's record how the run ended. People read it, and no run depends on it: so this
+    /// tries only once, and no handover waits for it.
     pub(super) async fn record_end(&self, start: PlannedInstant, end: RunEnd) {
         if self.term.is_valid()
             && let Some(mark) = LastRun::mark(&self.plan.when, start, end)
@@ -62,7 +63,8 @@ impl Lead<'_> {
         Ok(())
     }
 
-    /// Returns the last claim. If the store has lost a later one that this node has seen, writes that again, so that no node repeats its run.
+    /// Returns the last claim. If the store has lost a later one that this node has seen, writes that again,
+    /// so that no node repeats its run.
     pub(super) async fn restore_ledger(&self) -> Result<Option<Claim>, Over> {
         let memory = &self.plan.journal.memory;
         // A claim from a clock that was far ahead would hold up every run.
@@ -109,7 +111,8 @@ impl Lead<'_> {
         self.judge(agenda, planned, claimed).await
     }
 
-    /// The same for a scheduled run, which a pause prevents. Times before a pause no longer count as `missed`.
+    /// The same for a scheduled run, which a pause prevents. Times before a pause no longer count as
+    /// `missed`.
     pub(super) async fn claim_unless_paused(
         &self,
         agenda: &mut Agenda<When>,
@@ -150,7 +153,8 @@ impl Lead<'_> {
             Verdict::Run => Ok(true),
             Verdict::GoOn => Ok(false),
             Verdict::Over => {
-                // Some stores do not report what a person has changed: the term would not end, and nothing would run any more.
+                // Some stores do not report what a person has changed: the term would not end, and nothing
+                // would run any more.
                 let renew = self.shared.timing.renew();
                 self.sleep(renew * 2).await?;
                 self.held_up(
@@ -182,10 +186,11 @@ impl Lead<'_> {
         Grant { name: self.term.name().clone(), token: self.term.token() }
     }
 
-    /// Calls the store until it replies or the term ends. It calls at least once, so that a run that was finished in a handover is
-    /// marked.
+    /// Calls the store until it replies or the term ends. It calls at least once, so that a run that was
+    /// finished in a handover is marked.
     ///
-    /// An outage ends the term within a lease duration. If the calls fail for longer, this node can renew but cannot run, so it steps down.
+    /// An outage ends the term within a lease duration. If the calls fail for longer, this node can renew but
+    /// cannot run, so it steps down.
     pub(super) async fn retried<T, E: fmt::Display, F: Future<Output = Result<T, E>>>(
         &self,
         call: impl Fn() -> F,

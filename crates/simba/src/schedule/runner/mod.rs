@@ -1,20 +1,24 @@
 //! A schedule in one term: the leader's work.
 //!
-//! The order of one run: the instant is claimed; only if that is granted, and the term is still valid then, the work begins;
-//! when it has returned, the record is marked as finished. What a crash, a delay or a lost reply leaves behind:
+//! The order of one run: the instant is claimed; only if that is granted, and the term is still valid then,
+//! the work begins; when it has returned, the record is marked as finished. What a crash, a delay or a lost
+//! reply leaves behind:
 //!
 //! * before the claim is written: nothing; the next leader finds the instant missed.
-//! * the claim is written, its reply lost: the same claim is made again, and granted again, as it is this term's. If a pause has
-//!   come in between, the store refuses it, and the record shows that the first one was granted.
-//! * the term ends between the grant and the start: nothing has run; the record says that it was claimed. At most once loses
-//!   that run, at least once does it in the next term.
+//! * the claim is written, its reply lost: the same claim is made again, and granted again, as it is this
+//!   term's. If a pause has come in between, the store refuses it, and the record shows that the first one
+//!   was granted.
+//! * the term ends between the grant and the start: nothing has run; the record says that it was claimed. At
+//!   most once loses that run, at least once does it in the next term.
 //! * in the run: likewise.
-//! * renewals are overdue: what begins then is ended with the term, and its instant lost. So neither a claim nor a run begins before
-//!   the next renewal; without one the next leader makes up for the instant.
-//! * the finish is lost: at least once may run the instant once more in a later term; so it is repeated while the term lasts.
+//! * renewals are overdue: what begins then is ended with the term, and its instant lost. So neither a claim
+//!   nor a run begins before the next renewal; without one the next leader makes up for the instant.
+//! * the finish is lost: at least once may run the instant once more in a later term; so it is repeated while
+//!   the term lasts.
 //!
-//! A manual run follows the same order. Its request is taken first, so that no later term runs it again; see `request.rs`. It
-//! claims nothing if that would replace the claim of a run that is due, and no pause holds it.
+//! A manual run follows the same order. Its request is taken first, so that no later term runs it again; see
+//! `request.rs`. It claims nothing if that would replace the claim of a run that is due, and no pause holds
+//! it.
 
 mod attempts;
 mod ledger;
@@ -140,7 +144,8 @@ impl Lead<'_> {
     async fn on_plan(&self) -> Endless {
         let mut agenda = self.take_over().await?;
         let (mut told, mut skipped) = (false, 0);
-        // A store that loses more than a lease duration of writes loses the session too. So one check after that time finds the other losses.
+        // A store that loses more than a lease duration of writes loses the session too. So one check after
+        // that time finds the other losses.
         let mut check_at = None;
         if let Some(delay) = self.options.initial_delay {
             self.sleep_and_serve(Some(&mut agenda), delay).await?;
@@ -160,7 +165,8 @@ impl Lead<'_> {
                 Step::Begin(mark) => self.begin(&mut agenda, mark).await?,
                 Step::Claim { planned, missed } => {
                     let first_missed = agenda.first_unclaimed();
-                    // A leader that takes over within the spread keeps to its end, or the run would be overdue.
+                    // A leader that takes over within the spread keeps to its end, or the run would be
+                    // overdue.
                     let late =
                         Duration::from_millis(self.now().as_millis().saturating_sub(planned.as_millis()));
                     let spread = self.options.jitter.checked_sub(late).unwrap_or(self.options.jitter);
@@ -201,7 +207,8 @@ impl Lead<'_> {
         }
     }
 
-    /// Claims a scheduled time and runs it. `missed`: the first of the times before it that do not run, and their number.
+    /// Claims a scheduled time and runs it. `missed`: the first of the times before it that do not run, and
+    /// their number.
     async fn run_scheduled(
         &self,
         agenda: &mut Agenda<When>,
@@ -314,7 +321,8 @@ impl Lead<'_> {
         }
     }
 
-    /// Steps down if this node cannot do the work. The instant is not claimed yet, so the next leader can run it.
+    /// Steps down if this node cannot do the work. The instant is not claimed yet, so the next leader can run
+    /// it.
     fn fit(&self, planned: Option<PlannedInstant>) -> Result<(), Over> {
         let Some(why) = self.options.check.unfit() else {
             lock(&self.plan.failure_streak).fit();
@@ -343,7 +351,8 @@ impl Lead<'_> {
         Err(Over(Flow::StepDown(failure_streak::pause(self.shared.timing.renew()))))
     }
 
-    /// Waits for the next renewal if one is overdue. Where a store promises little, the deadline is always near: one is enough.
+    /// Waits for the next renewal if one is overdue. Where a store promises little, the deadline is always
+    /// near: one is enough.
     async fn renewed(&self) -> Result<(), Over> {
         let renew = self.shared.timing.renew();
         if self.term.remaining() < renew {
@@ -396,7 +405,8 @@ impl Lead<'_> {
         }
     }
 
-    /// The time to the next planned instant. A run that is delayed beyond that is missed, and the next one in the same way.
+    /// The time to the next planned instant. A run that is delayed beyond that is missed, and the next one in
+    /// the same way.
     fn until_the_next(&self) -> Duration {
         let now = self.now();
         let next = self.plan.when.next_after(now).unwrap_or(PlannedInstant::MAX);

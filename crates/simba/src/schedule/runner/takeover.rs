@@ -97,7 +97,8 @@ impl Lead<'_> {
         Ok(Some(agenda))
     }
 
-    /// Each term reports the interruptions before it, and then records its plan. So those before the recorded plan are reported already.
+    /// Each term reports the interruptions before it, and then records its plan. So those before the recorded
+    /// plan are reported already.
     fn report_interrupted(
         &self,
         mut history: History,

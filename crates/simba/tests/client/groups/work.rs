@@ -52,8 +52,10 @@ async fn a_partition_whose_work_fails_is_nobodys_only_for_a_while() {
     soon("closed", simba.close()).await;
 }
 
-// Guarantee: A partition that is blocked is reported: by an unrelated lease, or by an earlier run that has not returned.
-/// Nobody else gets it, and this member does not run it twice: that is told, and it is over when the earlier run is.
+// Guarantee: A partition that is blocked is reported: by an unrelated lease, or by an earlier run that has
+// not returned.
+/// Nobody else gets it, and this member does not run it twice: that is told, and it is over when the earlier
+/// run is.
 #[tokio::test(start_paused = true)]
 async fn a_partition_whose_last_run_does_not_return_is_told() {
     let (lab, runs, hangs) = (Lab::new(), Arc::new(AtomicU32::new(0)), watch::Sender::new(true));

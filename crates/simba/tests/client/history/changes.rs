@@ -13,7 +13,8 @@ async fn notice(events: &mut simba::Events, words: &str) {
     }
 }
 
-/// Runs a process with each expression, from one second to another. Returns the times that ran, and those reported as missed.
+/// Runs a process with each expression, from one second to another. Returns the times that ran, and those
+/// reported as missed.
 async fn deploy(processes: &[(&str, u64, u64)]) -> [Vec<u64>; 2] {
     let (lab, reports) = (Lab::new(), Reports::default());
     let nodes: Vec<_> = processes.iter().map(|_| lab.node("a")).collect();

@@ -1,4 +1,5 @@
-//! What becomes of a panic of the driver. MySQL's gives a reason for one: without TLS it cannot encrypt so long a password.
+//! What becomes of a panic of the driver. MySQL's gives a reason for one: without TLS it cannot encrypt so
+//! long a password.
 
 use crate::support::secs;
 use simba::backend::{FailureKind, Level};

@@ -1,4 +1,5 @@
-//! Programs that use the API that commit 738f9b85 added. cargo-semver-checks compares the remaining signatures.
+//! Programs that use the API that commit 738f9b85 added. cargo-semver-checks compares the remaining
+//! signatures.
 
 use std::time::Duration;
 

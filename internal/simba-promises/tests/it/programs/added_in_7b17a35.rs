@@ -1,4 +1,5 @@
-//! Programs that use the API that commit 7b17a35 added. cargo-semver-checks compares the remaining signatures.
+//! Programs that use the API that commit 7b17a35 added. cargo-semver-checks compares the remaining
+//! signatures.
 
 use std::{io, time::Duration};
 

@@ -181,7 +181,8 @@ fn jobs_1() -> Result<(), impl Debug> {
         tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
             let simba = Simba::connect("memory:").await?;
             let app = App::default();
-            // A file and the variables `SIMBA_JOBS__..` may say otherwise than the attributes; what comes later counts.
+            // A file and the variables `SIMBA_JOBS__..` may say otherwise than the attributes; what comes
+            // later counts.
             let settings = JobSettings::new()
                 .toml("[jobs.clean-up]\nevery = \"20ms\"\n\n[jobs.billing]\nenabled = false\n", "simba.toml")
                 .env();

@@ -1,8 +1,8 @@
-//! Programs that were written against earlier commits: `added_in_COMMIT` against that one, the others against 8cd6a83. They compile
-//! unchanged, and still do what they did.
+//! Programs that were written against earlier commits: `added_in_COMMIT` against that one, the others against
+//! 8cd6a83. They compile unchanged, and still do what they did.
 //!
-//! Only assertions on the wording of messages were taken out. If one of these no longer compiles, programs of users do not
-//! either: put the old function or type back beside the new one, and leave this text as it is.
+//! Only assertions on the wording of messages were taken out. If one of these no longer compiles, programs of
+//! users do not either: put the old function or type back beside the new one, and leave this text as it is.
 #![allow(unused, reason = "documentation shows how to call something, and seldom uses the result")]
 #![allow(deprecated, reason = "a deprecated item must keep working")]
 

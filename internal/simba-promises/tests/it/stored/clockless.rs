@@ -24,7 +24,8 @@ async fn kubernetes_opens_whole() -> Done {
     Ok(())
 }
 
-/// Writes an object without Simba, which would choose the path. It signs the URL with S3's signature version 2.
+/// Writes an object without Simba, which would choose the path. It signs the URL with S3's signature
+/// version 2.
 fn put(server: &Minio, path: &str, body: &str) -> Done {
     const NEVER: u64 = 99_999_999_999;
     let (user, secret) = Minio::LOGIN.split_once(':').ok_or("a login")?;

@@ -1,6 +1,6 @@
-//! What the command of an earlier commit stored opens whole: held and free leases with their tokens, the last claim of a schedule, the
-//! size of a partition group and, where the commit has them, the identity, schedule notes, a queue, records, a keyed lock and a
-//! semaphore.
+//! What the command of an earlier commit stored opens whole: held and free leases with their tokens, the last
+//! claim of a schedule, the size of a partition group and, where the commit has them, the identity, schedule
+//! notes, a queue, records, a keyed lock and a semaphore.
 
 mod clockless;
 mod servers;
@@ -41,8 +41,8 @@ fn request(port: u16, line: &str, body: &str) -> Result<String, Box<dyn std::err
     if head.contains(" 200 ") { Ok(body.to_owned()) } else { Err(answer.into()) }
 }
 
-/// Compares a store with its entry in the commit's `stored.json`. `is_queued` reads the store without Simba, and returns whether the
-/// lease `held` has a waiter.
+/// Compares a store with its entry in the commit's `stored.json`. `is_queued` reads the store without Simba,
+/// and returns whether the lease `held` has a waiter.
 async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncFn() -> bool) -> Done {
     // The harness shows it if the test fails.
     eprintln!("the store of commit {commit}");

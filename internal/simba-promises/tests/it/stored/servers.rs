@@ -1,5 +1,5 @@
-//! The same on servers. The tokens of etcd and ZooKeeper are numbers of their transactions, so what they hold is written again
-//! in transactions of the same numbers.
+//! The same on servers. The tokens of etcd and ZooKeeper are numbers of their transactions, so what they hold
+//! is written again in transactions of the same numbers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -46,7 +46,8 @@ pub(super) struct Guard {
     pub(super) ends: u64,
 }
 
-/// What the transaction of a renewal does with a guard: it hangs on this lease, or is taken from one to another.
+/// What the transaction of a renewal does with a guard: it hangs on this lease, or is taken from one to
+/// another.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Guarded {
     pub(super) from: u64,
@@ -91,8 +92,8 @@ impl World {
         self.tell_caller(call, told);
     }
 
-    /// A keep-alive, by whoever this member takes for the leader: the seconds that it gives the lease, none if it
-    /// does not know it. `None` if nobody answers.
+    /// A keep-alive, by whoever this member takes for the leader: the seconds that it gives the lease, none
+    /// if it does not know it. `None` if nobody answers.
     fn renew(&mut self, member: usize, session: SessionId) -> Option<i64> {
         let cluster = &mut self.cluster;
         let leader = cluster.members[member].follows?;
@@ -153,8 +154,8 @@ impl World {
         if guard.lease != guarded.from {
             return Err(guard.lease);
         }
-        // Its lease is renewed by a keep-alive of its own, and a transaction that comes late takes nothing of that
-        // back.
+        // Its lease is renewed by a keep-alive of its own, and a transaction that comes late takes nothing of
+        // that back.
         let ends = guard.ends;
         *guard = guarded.to;
         if guard.lease == guarded.from {

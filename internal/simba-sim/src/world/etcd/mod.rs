@@ -1,17 +1,18 @@
 //! etcd, as nodes see it: several members, one of which leads in a term of Raft.
 //!
-//! A transaction needs a majority, but a keep-alive does not: a member that believes to lead replies from its own
-//! account of leases. A leader that is cut off, or whose disk hangs, continues to do so. Meanwhile the others elect a
-//! new leader. It gives each lease its whole time again, and ends it by its own account. When the old leader wakes
-//! up, it ends all sessions that have expired by its old account. The leases of such a session stay its own until its
-//! guard expires, which is a lease that the old leader cannot know. See `guard.rs` of `simba-etcd`.
+//! A transaction needs a majority, but a keep-alive does not: a member that believes to lead replies from its
+//! own account of leases. A leader that is cut off, or whose disk hangs, continues to do so. Meanwhile the
+//! others elect a new leader. It gives each lease its whole time again, and ends it by its own account. When
+//! the old leader wakes up, it ends all sessions that have expired by its old account. The leases of such a
+//! session stay its own until its guard expires, which is a lease that the old leader cannot know. See
+//! `guard.rs` of `simba-etcd`.
 //!
 //! The reference store holds what the members have agreed on. Its sessions never expire by themselves here.
 //! `simba_backend::renewal`, the code that ships, turns replies into promises.
 //!
-//! The model is simpler than the real one. A transaction executes at the instant at which it reaches a member with a
-//! majority, and is lost otherwise. A client asks one member in a call, and the next one after a call without a
-//! reply. At most one member is cut off at a time.
+//! The model is simpler than the real one. A transaction executes at the instant at which it reaches a member
+//! with a majority, and is lost otherwise. A client asks one member in a call, and the next one after a call
+//! without a reply. At most one member is cut off at a time.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -119,7 +120,8 @@ pub(crate) struct Cluster {
     /// What the nodes believe of them: a session is renewed by one node.
     believed: BTreeMap<SessionId, Guard>,
     granted: u64,
-    /// Sessions that were ended before their time. For the reference store they live until nobody guards them.
+    /// Sessions that were ended before their time. For the reference store they live until nobody guards
+    /// them.
     ended: BTreeSet<SessionId>,
     /// By node: for sessions, and for what they own.
     connections: Vec<[Connection; 2]>,

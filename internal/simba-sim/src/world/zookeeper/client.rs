@@ -14,7 +14,8 @@ pub(super) struct Client {
     id: SessionId,
     line: Line,
     connected: bool,
-    /// When something was heard of a server at last, or asked of a new one. This and the others by the node's clock.
+    /// When something was heard of a server at last, or asked of a new one. This and the others by the node's
+    /// clock.
     heard: Duration,
     /// A beat is on its way.
     beats: bool,

@@ -1,15 +1,16 @@
 //! `ZooKeeper`, as nodes see it: several servers, one of which leads.
 //!
-//! A client talks to one server. The server passes writes on to the leader, which executes them if it has a majority.
-//! The server itself replies to pings. Only the leader ends sessions, in steps of a tick. It asks the followers each
-//! half tick which sessions they have heard. A follower without a leader serves its clients for some more ticks. A
-//! new leader gives each session its whole timeout again.
+//! A client talks to one server. The server passes writes on to the leader, which executes them if it has a
+//! majority. The server itself replies to pings. Only the leader ends sessions, in steps of a tick. It asks
+//! the followers each half tick which sessions they have heard. A follower without a leader serves its
+//! clients for some more ticks. A new leader gives each session its whole timeout again.
 //!
 //! The reference store holds what the servers have agreed on. Its sessions never expire by themselves here.
 //! `simba_backend::renewal`, the code that ships, turns replies into promises.
 //!
-//! The model is simpler than the real one. The leader executes a write at the instant at which it arrives. A reply
-//! names the session of its connection; the real client must ask for that. At most one server is cut off at a time.
+//! The model is simpler than the real one. The leader executes a write at the instant at which it arrives. A
+//! reply names the session of its connection; the real client must ask for that. At most one server is cut
+//! off at a time.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

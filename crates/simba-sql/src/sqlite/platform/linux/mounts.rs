@@ -1,7 +1,7 @@
 //! The kinds of file systems on Linux.
 //!
-//! The kernel has a number for each kind of file system. All file systems of programs (FUSE) have the same number, and some others have a
-//! number that no document names, so the list of mounts tells their types.
+//! The kernel has a number for each kind of file system. All file systems of programs (FUSE) have the same
+//! number, and some others have a number that no document names, so the list of mounts tells their types.
 
 use std::{
     fs,
@@ -38,8 +38,8 @@ const NETWORK: &[(u64, &str)] = &[
     (0x6163_6673, "ACFS"),
 ];
 
-/// Types whose files come from another host, or from the host of this virtual machine. Any other type counts as local, such as that of
-/// containers (`fuse.fuse-overlayfs`) or disks (`fuseblk`).
+/// Types whose files come from another host, or from the host of this virtual machine. Any other type counts
+/// as local, such as that of containers (`fuse.fuse-overlayfs`) or disks (`fuseblk`).
 const SHARED: &[&str] = &[
     // The directories that Docker Desktop shares with its virtual machine.
     "fakeowner",
@@ -154,8 +154,9 @@ fn mount_of(path: &Path) -> Option<Mount> {
     Some(Mount::Device(format!("{}:{}", major(device), minor(device))))
 }
 
-/// The type of a mounted file system, by the text of `/proc/self/mountinfo`. The id is the first word of a line, and the device the
-/// third. The type follows a dash, and any number of optional words may precede the dash. A blank in a path is `\040`.
+/// The type of a mounted file system, by the text of `/proc/self/mountinfo`. The id is the first word of a
+/// line, and the device the third. The type follows a dash, and any number of optional words may precede the
+/// dash. A blank in a path is `\040`.
 fn mounted_type<'t>(text: &'t str, mount: &Mount) -> Option<&'t str> {
     let line = text.lines().find(|line| {
         let mut words = line.split(' ');

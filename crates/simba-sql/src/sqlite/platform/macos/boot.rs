@@ -2,8 +2,8 @@
 
 use sysctl::{Ctl, Sysctl};
 
-/// XNU declares it read-only (`bsd/kern/kern_sysctl.c`). `kern.boottime` would not do: it moves when the wall clock is set, and the store
-/// would then take running sessions for those of an earlier boot.
+/// XNU declares it read-only (`bsd/kern/kern_sysctl.c`). `kern.boottime` would not do: it moves when the wall
+/// clock is set, and the store would then take running sessions for those of an earlier boot.
 const BOOT_ID: &str = "kern.bootsessionuuid";
 
 /// The ID of this boot, and whether it comes from the kernel.

@@ -172,7 +172,8 @@ impl Model {
     }
 }
 
-// Guarantee: On etcd and ZooKeeper a release notifies the first two waiters, and late or repeated events and reconnects lose no wake-up.
+// Guarantee: On etcd and ZooKeeper a release notifies the first two waiters, and late or repeated events and
+// reconnects lose no wake-up.
 #[test]
 fn the_first_two_waiters_are_notified_and_no_wake_up_is_lost() {
     let mut checked = 0;

@@ -1,4 +1,5 @@
-//! A job that runs at planned instants, each at most once among all copies. The nights of this example are a second long.
+//! A job that runs at planned instants, each at most once among all copies. The nights of this example are a
+//! second long.
 //!
 //! ```text
 //! cargo run -p simba-lease --example nightly_job --features sqlite -- sqlite:/tmp/example.db
