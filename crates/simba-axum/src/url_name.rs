@@ -27,10 +27,5 @@ pub(crate) fn encode(name: &str) -> String {
 
 /// Names are ASCII, so each byte may become a character.
 fn decode(text: &str) -> String {
-    let mut parts = text.split('%');
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |done, part| match part.get(..2).and_then(|hex| u8::from_str_radix(hex, 16).ok()) {
-        Some(byte) => format!("{done}{}{}", char::from(byte), &part[2..]),
-        None => format!("{done}%{part}"),
-    })
+    percent_encoding::percent_decode_str(text).map(char::from).collect()
 }

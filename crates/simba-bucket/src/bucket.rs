@@ -1,15 +1,12 @@
 //! Reads and writes the objects. The key `DIRECTORY/NAME` is the object `PREFIX/DIRECTORY/NAME.json`.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use object_store::{
     Error, GetOptions, ObjectMeta, ObjectStoreExt, PutMode, PutPayload, UpdateVersion,
     list::PaginatedListOptions, path::Path,
 };
+use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{
     Effect, Examination, Failure, FailureKind, Finding, Level, Schema, Survives, TokenPromise,
 };
@@ -74,7 +71,7 @@ impl Bucket {
     }
 
     fn listed(&self) -> MutexGuard<'_, BTreeMap<String, Option<Object>>> {
-        self.listed.lock().unwrap_or_else(PoisonError::into_inner)
+        self.listed.lock()
     }
 
     /// Makes a request. Returns `None` if the object is missing, or its condition is not met.

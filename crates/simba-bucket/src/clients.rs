@@ -1,13 +1,10 @@
 //! A client for each set of credentials. `object_store` alone fetches them in the middle of a request, and
 //! fails it if the fetch fails.
 
-use std::{
-    fmt::Debug,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use object_store::{CredentialProvider, ObjectStore, list::PaginatedListStore};
+use parking_lot::Mutex;
 use simba_store::credentials::{Credentials, Fetched, on_thread, unavailable};
 
 use crate::http::Http;
@@ -47,7 +44,7 @@ pub(crate) fn refreshed<C: Debug + Send + Sync + 'static, S: Client>(
     Credentials::new(move |is_refused: bool| {
         let (http, find, build, last) = (http.clone(), find.clone(), build.clone(), Arc::clone(&last));
         async move {
-            let last = || last.lock().unwrap_or_else(PoisonError::into_inner);
+            let last = || last.lock();
             let known: Option<Provider<C>> = last().take().filter(|_| !is_refused);
             let provider: Provider<C> = match known {
                 Some(known) => known,

@@ -7,7 +7,7 @@ use std::{
     net::IpAddr,
     path::PathBuf,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicI64, Ordering},
     },
     time::Duration,
@@ -19,6 +19,7 @@ use object_store::{
     ClientOptions,
     client::{HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService},
 };
+use parking_lot::{Mutex, MutexGuard};
 use reqwest::{Client, StatusCode, Url, header::DATE, redirect};
 use rustls::{ClientConfig, RootCertStore};
 use simba_backend::{Effect, Failure, FailureKind};
@@ -130,7 +131,7 @@ impl Http {
     }
 
     fn pool(&self) -> MutexGuard<'_, Pool> {
-        self.0.pool.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.pool.lock()
     }
 
     pub(crate) fn reconnect(&self) {

@@ -5,13 +5,11 @@
 
 use std::{
     fmt::{self, Write},
-    sync::{
-        Mutex, PoisonError,
-        mpsc::{Receiver, Sender, channel},
-    },
+    sync::mpsc::{Receiver, Sender, channel},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use tracing::{
     Event, Level, Metadata, Subscriber,
     field::{Field, Visit},
@@ -35,14 +33,14 @@ pub(crate) fn begin() {
 /// builder until they exit.
 pub(crate) fn follow<T>(build: impl FnOnce() -> T) -> T {
     let (in_use, finished) = channel();
-    CLIENTS.lock().unwrap_or_else(PoisonError::into_inner).push(finished);
+    CLIENTS.lock().push(finished);
     subscriber::with_default(Forward { _in_use: Some(in_use) }, build)
 }
 
 /// Waits until the events of closed clients have been logged. A short command would exit before its last
 /// warning.
 pub(crate) fn finish() {
-    for finished in CLIENTS.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
+    for finished in CLIENTS.lock().drain(..) {
         finished.recv_timeout(PATIENCE).ok();
     }
 }

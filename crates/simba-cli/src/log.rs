@@ -9,7 +9,7 @@ use std::{
     fmt::Display,
     io::{self, Write},
     sync::{
-        Mutex, OnceLock, PoisonError,
+        OnceLock,
         atomic::{AtomicU64, Ordering},
         mpsc::{Receiver, SyncSender, sync_channel},
     },
@@ -18,6 +18,7 @@ use std::{
 };
 
 use nix::sys::signal::{SigSet, Signal};
+use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::Serialize;
 use simba::{
@@ -169,7 +170,7 @@ static HELD: Mutex<Option<Vec<String>>> = Mutex::new(None);
 
 /// Keeps messages back until [`resume`]. They would damage a screen on the same terminal, and vanish with it.
 pub(crate) fn hold() {
-    HELD.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default();
+    HELD.lock().get_or_insert_default();
 }
 
 /// Prints the messages that were kept back.
@@ -178,11 +179,11 @@ pub(crate) fn resume() {
 }
 
 pub(crate) fn take_held() -> Vec<String> {
-    HELD.lock().unwrap_or_else(PoisonError::into_inner).take().unwrap_or_default()
+    HELD.lock().take().unwrap_or_default()
 }
 
 fn write(text: String) {
-    if let Some(held) = &mut *HELD.lock().unwrap_or_else(PoisonError::into_inner) {
+    if let Some(held) = &mut *HELD.lock() {
         if held.len() < QUEUE {
             held.push(text);
         } else {

@@ -6,8 +6,9 @@
 use std::{
     panic::{set_hook, take_hook},
     path::Path,
-    sync::{Mutex, PoisonError},
 };
+
+use parking_lot::Mutex;
 
 use crate::log;
 
@@ -21,7 +22,7 @@ pub(crate) fn report_in_one_line() {
         };
         let why = panic.payload_as_str().unwrap_or("no message");
         let text = format!("the library {library} failed with an internal error: {why}");
-        let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = last.lock();
         // A call that is retried fails in the same way.
         if *last != text {
             log::warn(&text);

@@ -8,8 +8,9 @@ use std::{
         ffi::OsStrExt,
         net::{SocketAddr, UnixDatagram},
     },
-    sync::{Mutex, PoisonError},
 };
+
+use parking_lot::Mutex;
 
 use crate::log;
 
@@ -44,7 +45,7 @@ pub(crate) fn trouble(what: Option<&str>) {
 }
 
 fn update(before: &str, change: impl FnOnce(&mut Status)) {
-    let mut status = STATUS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut status = STATUS.lock();
     change(&mut status);
     let trouble = status.trouble.as_ref().map_or_else(String::new, |trouble| format!("; {trouble}"));
     // A newline would begin another variable.

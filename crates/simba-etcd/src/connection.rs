@@ -3,12 +3,13 @@
 use std::{
     future::Future,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::{Address, Connector, Deadline, Link, Pool, SIGNS_OF_LIFE, Tls, unreadable, with_sources};
 use tokio::time::timeout_at;
@@ -67,7 +68,7 @@ impl Connector for EtcdConnector {
         let attempt = |index: usize| async move {
             let client = connect(&self.config, &addresses[index]).await?;
             let cluster = client.cluster();
-            let mut clusters = clusters.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut clusters = clusters.lock();
             clusters.push(cluster);
             if clusters.iter().filter(|other| **other == cluster).count() * 2 > addresses.len() {
                 self.members.cluster.store(cluster, Ordering::Relaxed);

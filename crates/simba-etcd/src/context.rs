@@ -5,9 +5,10 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
+use parking_lot::Mutex;
 use simba_backend::{FencingToken, Grant, LeaseName, Owner, Version};
 use simba_store::{Sampler, queue::Places};
 
@@ -48,26 +49,26 @@ impl Context {
     }
 
     pub(crate) fn families<T>(&self, act: impl FnOnce(&mut Families) -> T) -> T {
-        act(self.families.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default())
+        act(self.families.lock().get_or_insert_default())
     }
 
     pub(crate) fn uses_keyed_locks(&self) -> bool {
-        self.families.lock().unwrap_or_else(PoisonError::into_inner).is_some()
+        self.families.lock().is_some()
     }
 
     /// Reads or changes what is remembered of a session of this process.
     pub(crate) fn session<T>(&self, session: i64, act: impl FnOnce(&mut SessionMemory) -> T) -> T {
-        let mut own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut own = self.own.lock();
         make_room(&mut own, session);
         act(own.entry(session).or_default())
     }
 
     pub(crate) fn owner(&self, session: i64) -> Option<Arc<Owner>> {
-        self.owners.lock().unwrap_or_else(PoisonError::into_inner).get(&session).cloned()
+        self.owners.lock().get(&session).cloned()
     }
 
     pub(crate) fn set_owner(&self, session: i64, owner: Arc<Owner>) {
-        let mut owners = self.owners.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut owners = self.owners.lock();
         make_room(&mut owners, session);
         owners.insert(session, owner);
     }
@@ -273,7 +274,7 @@ mod tests {
         for id in 0..5_000 {
             context.session(id, |known| known.guard = guard(id));
             assert_eq!(context.session(id, |known| known.guard), guard(id));
-            assert!(context.own.lock().unwrap().len() <= REMEMBERED);
+            assert!(context.own.lock().len() <= REMEMBERED);
         }
     }
 }

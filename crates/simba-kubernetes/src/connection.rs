@@ -5,7 +5,7 @@ use std::{
     fmt,
     iter::successors,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -13,6 +13,7 @@ use std::{
 use http::{HeaderMap, Method, Request, Response, StatusCode, header};
 use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 use kube::{Client, Config, client::Body};
+use parking_lot::Mutex;
 use rustls::ClientConfig;
 use serde_json::Value;
 use simba_backend::{Effect, Failure, FailureKind};
@@ -73,7 +74,7 @@ impl Connector {
 
     fn connection_of(&self, login: &Login) -> Result<Connection, Failure> {
         let resets: u64 = self.resets.load(Ordering::Relaxed);
-        let mut known = login.client.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = login.client.lock();
         let client: Client = match known.take() {
             Some((before, client)) if before == resets => client,
             _ => transport::client(&login.config, &login.tls).map_err(unusable)?,

@@ -1,12 +1,9 @@
 //! Reads and writes the Leases.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use http::{Method, StatusCode};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use simba_backend::{Effect, Examination, Failure, FailureKind, Schema};
 use simba_observed::{Change, Content, Features, Listed, Object, ObjectStore, Revision};
@@ -44,7 +41,7 @@ impl Leases {
     /// A read in a missing namespace looks like one in an unused store. So after a read that has found
     /// nothing, ask once a minute.
     async fn check_namespace(&self, has_found: bool) -> Result<(), Failure> {
-        let exists = || self.exists.lock().unwrap_or_else(PoisonError::into_inner);
+        let exists = || self.exists.lock();
         if !has_found {
             if exists().is_some_and(|until| !until.left().is_zero()) {
                 return Ok(());

@@ -12,7 +12,7 @@ use crate::{
     call::{Call, Separate, Write, all, revision, separate},
     objects::{Holder, Lease, Stored, lease_key},
     observation::Observation,
-    owned::{Own, lock},
+    owned::Own,
     protocol::{ObservedSessions, Protocol},
 };
 
@@ -108,7 +108,7 @@ impl<S: ObjectStore> Protocol<S> {
             found = match call.write(&key, next, revision(found.as_ref())).await? {
                 Write::Done(stored) => match stored.body.token().filter(|_| stored.body.holder.is_some()) {
                     Some(token) => {
-                        lock(&self.node.observations).saw(name, None, self.now());
+                        self.node.observations.lock().saw(name, None, self.now());
                         let mut list = own.list();
                         list.gain(name, stored);
                         list.confirm(name);
@@ -133,11 +133,11 @@ impl<S: ObjectStore> Protocol<S> {
     ) -> Result<Option<Held>, Failure> {
         loop {
             let Some(stored) = found.as_ref() else {
-                return Ok(lock(&self.node.observations).awaits_restore(name, self.now()));
+                return Ok(self.node.observations.lock().awaits_restore(name, self.now()));
             };
             let holder = stored.body.holder.as_ref().filter(|holder| holder.session != own.id);
             if !name.is_keyed() {
-                lock(&self.node.observations).saw(name, holder.map(|_| &stored.body), self.now());
+                self.node.observations.lock().saw(name, holder.map(|_| &stored.body), self.now());
             }
             let Some(holder) = holder else { return Ok(None) };
             let observed: Option<Observation> = match seen.get(&holder.session) {
@@ -161,7 +161,7 @@ impl<S: ObjectStore> Protocol<S> {
     /// operator can raise it.
     async fn family_offset(&self, call: &Call<'_, S>, name: &LeaseName) -> Result<u64, Failure> {
         let Some(family) = name.family_record() else { return Ok(0) };
-        lock(&self.node.next_keyed_sweep).get_or_insert_default();
+        self.node.next_keyed_sweep.lock().get_or_insert_default();
         let offset = |found: Option<&Lease>| match found {
             Some(record) => (None, record.token),
             None => (Some(Lease { token: 1, ..Lease::default() }), 1),

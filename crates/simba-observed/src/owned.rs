@@ -10,19 +10,14 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Bound,
-    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{FencingToken, Grant, LeaseName, Owned, Owner, SessionId, Version, VersionStep};
 use tokio::sync::Notify;
 
 use crate::objects::{Lease, Note, Session, Stored};
-
-/// Each change leaves the data consistent, so a panic of another thread does not matter.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// A session of this node.
 #[derive(Debug)]
@@ -68,7 +63,7 @@ impl Own {
     }
 
     pub(crate) fn list(&self) -> MutexGuard<'_, List> {
-        lock(&self.list)
+        self.list.lock()
     }
 
     /// A session that its own node has not renewed for a lease duration is over, whether or not anybody has

@@ -2,10 +2,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, atomic::AtomicBool},
+    sync::{Arc, atomic::AtomicBool},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use simba_backend::{Failure, SessionId};
 
 use crate::{
@@ -13,7 +14,7 @@ use crate::{
     call::{Call, Separate, Write},
     objects::{Holder, Session, Stored, session_key},
     observation::{Observation, Observations, Read},
-    owned::{Own, lock},
+    owned::Own,
 };
 
 #[derive(Debug)]
@@ -65,20 +66,20 @@ impl<S: ObjectStore> Protocol<S> {
 
     /// Logs once that a call has left out an object. Its reply has no place for that.
     pub(crate) fn warn_of_skipped(&self, failure: &Failure) {
-        if lock(&self.node.warnings).insert(failure.message.clone()) {
+        if self.node.warnings.lock().insert(failure.message.clone()) {
             tracing::warn!("{failure}; until then nobody can acquire that lease, and listings omit it");
         }
     }
 
     /// A session of this node, if it is alive.
     pub(crate) fn own(&self, session: SessionId) -> Option<Arc<Own>> {
-        lock(&self.node.sessions).get(&session).filter(|own| own.is_alive(self.now())).cloned()
+        self.node.sessions.lock().get(&session).filter(|own| own.is_alive(self.now())).cloned()
     }
 
     /// Records a session object that has just been received.
     pub(crate) fn observe(&self, session: SessionId, stored: Stored<Session>, sent: Duration) -> Observation {
         let read = Read { sent, received: self.now(), unix_millis: self.node.host.unix_millis() };
-        lock(&self.node.observations).observe(session, stored, read)
+        self.node.observations.lock().observe(session, stored, read)
     }
 
     pub(crate) async fn read_session(

@@ -12,7 +12,7 @@ use crate::{
     ObjectStore,
     call::{Call, Write, all, revision},
     objects::{Session, Stamp, State, Stored, encode, session_key},
-    owned::{Own, lock},
+    owned::Own,
     protocol::Protocol,
 };
 
@@ -67,7 +67,7 @@ impl<S: ObjectStore> Protocol<S> {
         if !self.node.is_probed.load(Ordering::Relaxed) {
             stored = self.probe(call, &key, stored).await?;
         }
-        let mut sessions = lock(&self.node.sessions);
+        let mut sessions = self.node.sessions.lock();
         sessions.retain(|_, own| own.is_alive(sent));
         sessions.insert(session, Arc::new(Own::new(session, stored, sent)));
         Ok(Opened { session, granted: lease, remaining: lease })
@@ -150,7 +150,7 @@ impl<S: ObjectStore> Protocol<S> {
     }
 
     pub(crate) async fn close(&self, call: &Call<'_, S>, session: SessionId) -> Result<(), Failure> {
-        let Some(own) = lock(&self.node.sessions).remove(&session) else {
+        let Some(own) = self.node.sessions.lock().remove(&session) else {
             return self.end(call, session, call.read(&session_key(session)).await?).await.map(drop);
         };
         let names = own.list().close();

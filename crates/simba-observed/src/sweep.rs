@@ -9,7 +9,6 @@ use crate::{
     ObjectStore,
     call::{Call, all, separate},
     objects::{KEYED, Lease, SESSIONS, Session, Stored, lease_at, name_in},
-    owned::lock,
     protocol::{ObservedSessions, Protocol},
 };
 
@@ -37,9 +36,9 @@ impl<S: ObjectStore> Protocol<S> {
     /// Ignores failures, because any node's next sweep does the same work.
     pub(crate) async fn sweep_if_due(&self, call: &Call<'_, S>, lease: Duration) {
         let now: Duration = self.now();
-        let all_is_due: bool = is_due(&mut lock(&self.node.next_sweep), now, kept(lease));
+        let all_is_due: bool = is_due(&mut self.node.next_sweep.lock(), now, kept(lease));
         let keyed_is_due: bool =
-            lock(&self.node.next_keyed_sweep).as_mut().is_some_and(|next| is_due(next, now, lease / 2));
+            self.node.next_keyed_sweep.lock().as_mut().is_some_and(|next| is_due(next, now, lease / 2));
         if keyed_is_due || all_is_due && self.store.features().keyed_locks {
             self.sweep_keyed(call).await.ok();
         }

@@ -51,17 +51,7 @@ pub fn nearest<T: AsRef<str>>(given: &str, most: usize, of: impl IntoIterator<It
 /// How many letters one must change, add or remove to turn one text into the other (Levenshtein).
 #[must_use]
 pub fn distance(one: &str, other: &str) -> usize {
-    let other: Vec<char> = other.chars().collect();
-    let mut row: Vec<usize> = (0..=other.len()).collect();
-    for (i, letter) in one.chars().enumerate() {
-        let mut above_left = std::mem::replace(&mut row[0], i + 1);
-        for (j, other) in other.iter().enumerate() {
-            let changed = above_left + usize::from(letter != *other);
-            above_left = row[j + 1];
-            row[j + 1] = changed.min(row[j] + 1).min(above_left + 1);
-        }
-    }
-    row[other.len()]
+    strsim::levenshtein(one, other)
 }
 
 /// Whether two names differ by one slip of the fingers: a letter that is wrong, missing, too many, or swapped
@@ -75,16 +65,7 @@ pub fn distance(one: &str, other: &str) -> usize {
 /// ```
 #[must_use]
 pub fn is_slip(given: &str, meant: &str) -> bool {
-    let (given, meant): (Vec<char>, Vec<char>) = (given.chars().collect(), meant.chars().collect());
-    let same = given.iter().zip(&meant).take_while(|(one, other)| one == other).count();
-    let (given, meant) = (&given[same..], &meant[same..]);
-    let same = given.iter().rev().zip(meant.iter().rev()).take_while(|(one, other)| one == other).count();
-    match (&given[..given.len() - same], &meant[..meant.len() - same]) {
-        ([], []) => false,
-        ([], [_]) | ([_], [] | [_]) => true,
-        ([a, b], [c, d]) => (a, b) == (d, c),
-        _ => false,
-    }
+    strsim::osa_distance(given, meant) == 1
 }
 
 /// Returns the line number of an offset in a string, starting at 1, by binary search.

@@ -8,12 +8,13 @@ use std::{
     collections::{HashMap, HashSet},
     future::Future,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{
     Acquired, Effect, Failure, FailureKind, Finding, Grant, LeaseName, Level, Outcome, Released,
 };
@@ -270,7 +271,7 @@ pub(crate) struct BlockedWrites(Arc<Mutex<Option<String>>>);
 
 impl BlockedWrites {
     pub(crate) fn found(&self, text: Option<String>) {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.lock();
         if let Some(new) = text.as_ref().filter(|_| text != *last) {
             tracing::warn!("{new}");
         }
@@ -351,7 +352,7 @@ impl Searches {
 
     /// Those of the grants whose release was first blocked more than half a call limit ago.
     fn overdue<'a>(&self, grants: &'a [Grant], limit: Duration) -> impl Iterator<Item = &'a Grant> + use<'a> {
-        let mut periods = self.grace_periods.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut periods = self.grace_periods.lock();
         let (now, end) = (Deadline::after(Duration::ZERO).0, Deadline::after(limit / 2));
         // The engine repeats a release after each keep-alive, so these have succeeded.
         periods.retain(|_, end| now.saturating_duration_since(end.0) / 10 < limit);
@@ -360,7 +361,7 @@ impl Searches {
     }
 
     fn grants(&self) -> MutexGuard<'_, HashSet<Grant>> {
-        self.grants.lock().unwrap_or_else(PoisonError::into_inner)
+        self.grants.lock()
     }
 
     fn remember(&self, names: &[LeaseName], acquired: &Acquired) {
@@ -392,7 +393,7 @@ impl Searches {
     }
 
     fn is_due(&self) -> bool {
-        let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = self.next.lock();
         let is_due = next.is_none_or(|next| next.left().is_zero());
         if is_due {
             *next = Some(Deadline::after(INTERVAL));

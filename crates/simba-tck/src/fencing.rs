@@ -6,7 +6,7 @@
 //! ```
 //! use simba_backend::FencingToken;
 //! use simba_tck::fencing::{FencedResource, Written};
-//! use std::sync::Mutex;
+//! use parking_lot::Mutex;
 //!
 //! #[derive(Default)]
 //! struct Ledger(Mutex<(u64, String)>);

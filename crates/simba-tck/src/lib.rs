@@ -35,11 +35,9 @@
 //!
 //! The suite prints the cases that it leaves out because the backend does not claim their capability.
 
-use std::{
-    io::Write as _,
-    process::ExitCode,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{io::Write as _, process::ExitCode, sync::Arc};
+
+use parking_lot::Mutex;
 
 pub mod backend;
 pub mod fencing;
@@ -101,7 +99,7 @@ fn conclude(cases: impl Iterator<Item = Ready>, at_once: Option<usize>) -> ExitC
             let start = rig::now();
             let verdict = body();
             let word = if verdict.is_ok() { "ok" } else { "FAILED" };
-            times.lock().unwrap_or_else(PoisonError::into_inner).push((start.elapsed(), name, word));
+            times.lock().push((start.elapsed(), name, word));
             verdict.map_err(Into::into)
         })
     };
@@ -109,7 +107,7 @@ fn conclude(cases: impl Iterator<Item = Ready>, at_once: Option<usize>) -> ExitC
     let mut arguments = libtest_mimic::Arguments::from_args();
     arguments.test_threads = arguments.test_threads.or(at_once);
     let code = libtest_mimic::run(&arguments, trials).exit_code();
-    let mut times = times.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut times = times.lock();
     times.sort_unstable();
     for (took, name, word) in times.iter().rev().take(SLOWEST) {
         // Nobody may read the output, which is no fault of the suite.

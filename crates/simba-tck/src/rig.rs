@@ -5,11 +5,12 @@ use std::{
     cell::Cell,
     fmt::Debug,
     future::Future,
-    sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, LazyLock},
     thread,
     time::{Duration, Instant},
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{
     Acquired, DynBackend, Failure, FailureKind, FencingToken, Grant, Hint, HintSink, KeepAlive, LeaseName,
     NodeLabel, Outcome, Owned, Owner, Released, SessionId,
@@ -244,7 +245,7 @@ pub fn rush(open: impl Fn() -> Arc<dyn DynBackend> + Sync, nodes: u64, rounds: u
 }
 
 fn lock(hints: &Mutex<Vec<Hint>>) -> MutexGuard<'_, Vec<Hint>> {
-    hints.lock().unwrap_or_else(PoisonError::into_inner)
+    hints.lock()
 }
 
 /// Whether the engine retries after this failure.

@@ -3,10 +3,11 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
     time::Duration,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken,
     Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive,
@@ -17,7 +18,7 @@ use simba_store::{Deadline, Era, again_if_cut, queue::Places};
 
 use crate::{
     admin, config::ZooKeeperConfig, doctor, free_leases::FreeLeases, identity, layout::server_id, ledger,
-    mutex::lock, session::Session, shared::SharedConnection, tick::LastTick, versioned, watch,
+    session::Session, shared::SharedConnection, tick::LastTick, versioned, watch,
 };
 
 /// Leases on ZooKeeper. Clones share the connections, which belong to the runtime of the first call.
@@ -45,7 +46,7 @@ struct OwnSessions(Mutex<BTreeMap<SessionId, Arc<Session>>>);
 
 impl Drop for OwnSessions {
     fn drop(&mut self) {
-        for session in lock(&self.0).values() {
+        for session in self.0.lock().values() {
             session.end();
         }
     }
@@ -87,7 +88,7 @@ impl ZooKeeperBackend {
     }
 
     fn sessions(&self) -> MutexGuard<'_, BTreeMap<SessionId, Arc<Session>>> {
-        lock(&self.0.sessions.0)
+        self.0.sessions.0.lock()
     }
 
     fn session(&self, id: SessionId) -> Option<Arc<Session>> {

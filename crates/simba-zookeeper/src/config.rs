@@ -1,10 +1,8 @@
 //! The URL: the servers, and how to use them.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use simba_backend::Namespace;
 use simba_store::{
     Address, CertificateCheck, Deadline, Kind, Password, StoreUrl, Tls, TlsParameters, UrlError,

@@ -8,11 +8,12 @@ use std::{
     fmt,
     future::Future,
     pin::Pin,
-    sync::{Arc, Mutex},
+    sync::Arc,
     task::{Context, Waker},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use simba_backend::{Effect, FailureKind};
 use simba_store::Deadline;
 use tokio::sync::watch;
@@ -24,7 +25,6 @@ use zookeeper_client::{
 use crate::{
     config::ZooKeeperConfig,
     failure::{Fault, disconnected, timed_out, tls_failed},
-    mutex::lock,
     permissions::{self, Permissions},
     relay::{LastRefusal, TlsRelay},
     responsive::responsive,
@@ -457,11 +457,11 @@ impl Connection {
 
     /// The permissions for new nodes.
     fn permissions(&self) -> Permissions {
-        Arc::clone(&lock(&self.permissions))
+        Arc::clone(&self.permissions.lock())
     }
 
     fn set_permissions(&self, permissions: Permissions) {
-        *lock(&self.permissions) = permissions;
+        *self.permissions.lock() = permissions;
     }
 
     /// Carries out all steps or none. Returns the state of each node that was set, in their order.

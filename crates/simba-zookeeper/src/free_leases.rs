@@ -5,11 +5,12 @@
 //! can write at that version without a read. If the memory is old, the transaction fails as a whole, and the
 //! acquire reads after all. So the memory saves time, and decides nothing.
 
-use std::{collections::BTreeMap, sync::Mutex};
+use std::collections::BTreeMap;
 
+use parking_lot::Mutex;
 use simba_backend::LeaseName;
 
-use crate::{mutex::lock, records::LeaseState};
+use crate::records::LeaseState;
 
 #[derive(Debug)]
 struct Remembered {
@@ -38,7 +39,7 @@ impl FreeLeases {
         if name.is_keyed() {
             return;
         }
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         if all.len() >= MOST && !all.contains_key(name) {
             all.clear();
         }
@@ -47,24 +48,24 @@ impl FreeLeases {
 
     /// This process has it, and does not wait for it.
     pub(crate) fn won(&self, name: &LeaseName) {
-        lock(&self.0).remove(name);
+        self.0.lock().remove(name);
     }
 
     /// The watch reports that the lease is free, or that somebody has it.
     pub(crate) fn reported(&self, name: &LeaseName, is_free: bool) {
-        if let Some(lease) = lock(&self.0).get_mut(name) {
+        if let Some(lease) = self.0.lock().get_mut(name) {
             lease.is_free = is_free;
         }
     }
 
     /// The watch has ended, and its reports get old.
     pub(crate) fn watch_ended(&self) {
-        lock(&self.0).values_mut().for_each(|lease| lease.is_free = false);
+        self.0.lock().values_mut().for_each(|lease| lease.is_free = false);
     }
 
     /// The state of the node at which the lease can be acquired, if it is free. Returns it once.
     pub(crate) fn take(&self, name: &LeaseName) -> Option<LeaseState> {
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         let lease = all.get_mut(name).filter(|lease| lease.is_free)?;
         lease.is_free = false;
         Some(lease.node)

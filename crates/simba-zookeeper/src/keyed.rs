@@ -24,7 +24,6 @@ use zookeeper_client::Stat;
 use crate::{
     connection::{ANY, Connection, Op, Read},
     failure::{Fault, ROUNDS},
-    mutex::lock,
     owners::Owners,
     records::{LeaseState, read_era, write_era},
     session::{BATCH, Session, version},
@@ -35,7 +34,7 @@ impl Session {
     /// The steps that mark so many writes of `set` in the same transaction as the session's own. Without keys
     /// it needs none.
     pub(crate) fn own_changes(&self, count: usize) -> Vec<Op> {
-        let count = if lock(&self.families).is_empty() { 0 } else { count };
+        let count = if self.families.lock().is_empty() { 0 } else { count };
         self.sent_changes.fetch_add(i32::try_from(count).unwrap_or_default(), Relaxed);
         vec![Op::Set(self.layout.session(self.id), self.record.clone(), ANY); count]
     }
@@ -69,14 +68,14 @@ impl Session {
         record: &LeaseName,
         deadline: Deadline,
     ) -> Result<LeaseState, Fault> {
-        if let Some(known) = lock(&self.families).get(record) {
+        if let Some(known) = self.families.lock().get(record) {
             return Ok(*known);
         }
         let path = self.layout.lease(record);
         loop {
             let found = connection.read(&[Read::Stat(path.clone())], Effect::Unknown, deadline).await?;
             if let Some(state) = found.first().and_then(|found| found.stat.as_ref()).map(LeaseState::of) {
-                lock(&self.families).insert(record.clone(), state);
+                self.families.lock().insert(record.clone(), state);
                 return Ok(state);
             }
             connection.keyed_directories(deadline).await?;

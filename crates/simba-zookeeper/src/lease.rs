@@ -14,7 +14,6 @@ use tokio::sync::SemaphorePermit;
 use crate::{
     connection::{ANY, Connection, Op, Read},
     failure::{Fault, ROUNDS, timed_out},
-    mutex::lock,
     owners::{LeaseNodes, Owners},
     queue::{pass_first, remove_first},
     records::{LeaseState, token_of_held, waiting, write_era},
@@ -255,7 +254,7 @@ impl Session {
         let mut owners = Owners::new();
         let mut at = Version::default();
         for round in 0..ROUNDS {
-            let rivals = lock(&self.rivals).clone();
+            let rivals = self.rivals.lock().clone();
             // Without contention a name is probably new. The read follows in the same round trip, in case it
             // is not.
             let new = if round == 0 && rivals.is_empty() { self.as_new(&open) } else { Vec::new() };
@@ -310,7 +309,7 @@ impl Session {
             let found = connection.read(&reads, Effect::Unknown, deadline).await?;
             self.add_owners(&unknown, found.into_iter(), owners)?;
         }
-        *lock(&self.rivals) = rivals.into_iter().take(RIVALS).collect();
+        *self.rivals.lock() = rivals.into_iter().take(RIVALS).collect();
         let mut free = Vec::new();
         for nodes in leases {
             let Some(held) = &nodes.held else {
@@ -406,7 +405,7 @@ impl Session {
             let Fault::Node { at, .. } = fault else { return };
             // A family was raised.
             if let Some(Op::Check(..)) = ops.get(*at) {
-                lock(&self.families).clear();
+                self.families.lock().clear();
             }
             // The session has let a turn pass, and so has lost its place.
             if let Some(name) = places.get(at) {

@@ -67,7 +67,6 @@ mod keyed;
 mod layout;
 mod lease;
 mod ledger;
-mod mutex;
 mod names;
 mod owners;
 mod permissions;

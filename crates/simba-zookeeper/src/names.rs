@@ -3,16 +3,12 @@
 //! ZooKeeper returns all children of a node or none, in no order. Fetching and sorting them for each page
 //! makes a listing quadratic.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use simba_backend::{InspectQuery, LeaseName};
 use simba_store::Deadline;
 use zookeeper_client::Stat;
-
-use crate::mutex::lock;
 
 /// How long a listing may pause between two pages, and still continue with the names of its first page.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -38,7 +34,7 @@ impl Names {
     /// The names for a page that continues a listing. They may lack names that were created since its first
     /// page.
     pub(crate) fn continued(&self, query: &InspectQuery) -> Option<Sorted> {
-        let mut cache = lock(&self.0);
+        let mut cache = self.0.lock();
         cache.cursors.retain(|(_, until)| !until.left().is_zero());
         let at = cache.cursors.iter().position(|(last, _)| Some(last) == query.after.as_ref())?;
         cache.cursors.remove(at);
@@ -47,14 +43,14 @@ impl Names {
 
     /// The names, if none was created or deleted since they were read.
     pub(crate) fn current(&self, parent: Stat) -> Option<Sorted> {
-        let cache = lock(&self.0);
+        let cache = self.0.lock();
         (cache.parent == Some(parent)).then(|| Arc::clone(&cache.names))
     }
 
     /// Without the state of their parent, the names serve only one listing.
     pub(crate) fn keep(&self, parent: Option<Stat>, mut names: Vec<LeaseName>) -> Sorted {
         names.sort_unstable();
-        let (names, mut cache) = (Sorted::from(names), lock(&self.0));
+        let (names, mut cache) = (Sorted::from(names), self.0.lock());
         // A call that was overtaken must not give its older names to the later pages of another listing.
         if cache.parent.zip(parent).is_none_or(|(kept, read)| kept.pzxid > read.pzxid) {
             cache.cursors.clear();
@@ -72,7 +68,7 @@ impl Names {
         let limit = usize::try_from(query.limit.max(1)).unwrap_or(usize::MAX);
         let page: Vec<LeaseName> = rest.by_ref().take(limit).cloned().collect();
         let more = rest.next().is_some();
-        let mut cache = lock(&self.0);
+        let mut cache = self.0.lock();
         let is_kept = cache.cursors.len() < LISTINGS && Arc::ptr_eq(all, &cache.names);
         // A page of one name is a lookup, which nobody continues.
         if let Some(last) = page.last().filter(|_| more && is_kept && limit > 1) {

@@ -14,13 +14,9 @@
 //!   password there. So the relay keeps the port until the library has ended its session, and makes no more
 //!   connections.
 
-use std::{
-    io,
-    net::Ipv4Addr,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{io, net::Ipv4Addr, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::{Address, Tls, random};
 use tokio::{
@@ -43,11 +39,11 @@ pub(crate) struct LastRefusal(Arc<Mutex<Option<String>>>);
 
 impl LastRefusal {
     pub(crate) fn why(&self) -> Option<String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 
     fn set(&self, why: Option<String>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = why;
+        *self.0.lock() = why;
     }
 }
 

@@ -4,7 +4,7 @@
 //! sends all of them a four-letter word, and leaves out a minority that neither answers nor refuses. Its
 //! session fails over among the others only.
 
-use std::{sync::PoisonError, time::Duration};
+use std::time::Duration;
 
 use simba_store::{Address, Deadline, GRACE, gather};
 
@@ -19,7 +19,7 @@ pub(crate) async fn responsive(config: &ZooKeeperConfig, deadline: Deadline) -> 
     if all.len() < 2 {
         return all.clone();
     }
-    let last = || config.responsive.lock().unwrap_or_else(PoisonError::into_inner);
+    let last = || config.responsive.lock();
     if let Some((found, _)) = last().clone().filter(|(_, until)| !until.left().is_zero()) {
         return found;
     }

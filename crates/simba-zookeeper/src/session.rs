@@ -10,11 +10,12 @@ use std::{
     fmt,
     future::Future,
     pin::pin,
-    sync::{Arc, Mutex, MutexGuard, Weak, atomic::AtomicI32},
+    sync::{Arc, Weak, atomic::AtomicI32},
     task::{Context, Waker},
     time::Duration,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{
     Effect, Failure, FailureKind, FencingToken, LeaseName, Opened, Owner, Version,
     renewal::{Relay, Renewals},
@@ -30,7 +31,6 @@ use crate::{
     failure::{Fault, missing, timed_out},
     free_leases::FreeLeases,
     layout::{Layout, session_id},
-    mutex::lock,
     records::{LeaseState, SessionRecord},
     tick::LastTick,
     timeout_check::{AskAgain, GrantedNow, granted_now},
@@ -184,38 +184,38 @@ impl Session {
 
     /// The connection; `None` if the session is over.
     pub(crate) fn connection(&self) -> Option<Arc<Connection>> {
-        lock(&self.state).connection.clone()
+        self.state.lock().connection.clone()
     }
 
     pub(crate) fn time(&self) -> ServerTime {
-        lock(&self.state).time
+        self.state.lock().time
     }
 
     pub(crate) fn owned(&self) -> MutexGuard<'_, BTreeMap<LeaseName, OwnedLease>> {
-        lock(&self.owned)
+        self.owned.lock()
     }
 
     /// Counts a change of the session's leases by this process.
     pub(crate) fn count(&self, version: Version) {
-        *lock(&self.counted) = Some(version);
+        *self.counted.lock() = Some(version);
     }
 
     /// Forgets the owned leases if somebody else has changed them, because a token may have been raised.
     pub(crate) fn forget_unless_at(&self, version: Version) {
-        if lock(&self.counted).replace(version) != Some(version) {
+        if self.counted.lock().replace(version) != Some(version) {
             self.owned().clear();
         }
     }
 
     /// A few of the owned leases. Each call returns the next few.
     pub(crate) fn sample(&self) -> Vec<(LeaseName, OwnedLease)> {
-        lock(&self.state).sampler.sample(&self.owned())
+        self.state.lock().sampler.sample(&self.owned())
     }
 
     /// Ends every call of the session. Its connection tells the servers.
     pub(crate) fn end(&self) {
         self.places.forget(self.id);
-        if let Some(connection) = lock(&self.state).connection.take() {
+        if let Some(connection) = self.state.lock().connection.take() {
             connection.end();
         }
     }
@@ -224,7 +224,7 @@ impl Session {
     /// nobody else gets its leases.
     fn run_out(&self) {
         self.places.forget(self.id);
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let Some(connection) = state.connection.take() else { return };
         let until = state.renewed + self.granted;
         tokio::spawn(async move {
@@ -235,14 +235,14 @@ impl Session {
 
     /// Whether the session is over here and on the servers.
     pub(crate) fn is_gone(&self) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state.connection.is_none() && state.states.peek_state().is_terminated()
     }
 
     /// Ends the session, and waits until the servers have freed its leases.
     pub(crate) async fn close(&self, deadline: Deadline) -> Result<(), Failure> {
         self.end();
-        let mut states = lock(&self.state).states.clone();
+        let mut states = self.state.lock().states.clone();
         while !states.peek_state().is_terminated() {
             let changed = tokio::time::timeout_at(deadline.0, states.changed()).await;
             changed.map_err(|_| timed_out(&self.config, Effect::Unknown))?;
@@ -266,7 +266,7 @@ impl Session {
     /// answer may take so long that the beats that prove it are forgotten.
     pub(crate) fn promise(&self) -> Duration {
         let sent = since_boot();
-        lock(&self.state).renewals.promise(sent).min(self.granted)
+        self.state.lock().renewals.promise(sent).min(self.granted)
     }
 
     /// Counts a keep-alive that has succeeded, and returns what it has `promised`; `None` if the session is
@@ -280,7 +280,7 @@ impl Session {
     ) -> Result<Option<Duration>, Failure> {
         // Before the call waits for anything else.
         let time = set.first().map(ServerTime::of);
-        if self.is_doubtful() && lock(&self.state).ask_again.is_due() {
+        if self.is_doubtful() && self.state.lock().ask_again.is_due() {
             let asked = now();
             if !self.is_own(connection, deadline).await? {
                 self.end();
@@ -288,16 +288,16 @@ impl Session {
             }
             let took = now().saturating_duration_since(asked);
             match granted_now(&self.config, self.timeout, took, deadline).await {
-                GrantedNow::Same => lock(&self.state).renewals.is_own(),
+                GrantedNow::Same => self.state.lock().renewals.is_own(),
                 GrantedNow::Less => {
                     self.run_out();
                     return Ok(None);
                 }
                 // The doubt stays, and a later keep-alive asks again.
-                GrantedNow::Unknown => lock(&self.state).ask_again.later(),
+                GrantedNow::Unknown => self.state.lock().ask_again.later(),
             }
         }
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.connection.is_none() {
             return Ok(None);
         }
@@ -308,7 +308,7 @@ impl Session {
 
     /// Whether there is a new connection since the last check.
     fn is_doubtful(&self) -> bool {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let mut context = Context::from_waker(Waker::noop());
         while pin!(state.states.changed()).poll(&mut context).is_ready() {
             state.renewals.reconnected();
@@ -332,7 +332,7 @@ impl Session {
         let sent = since_boot();
         let alive = [Op::Check(self.layout.session(self.id), ANY)];
         match connection.commit(&alive, deadline).await {
-            Ok(_) => lock(&self.state).renewals.beat(sent, since_boot()),
+            Ok(_) => self.state.lock().renewals.beat(sent, since_boot()),
             Err(Fault::Over | Fault::Node { .. }) => self.end(),
             // The next beat follows.
             Err(Fault::Failed(_) | Fault::Unreadable(_)) => {}
@@ -341,7 +341,7 @@ impl Session {
 
     /// When the session ends unless it is renewed; `None` if it is over.
     fn ends_at(&self) -> Option<Instant> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state.connection.as_ref()?;
         Some(state.renewed + self.granted)
     }
@@ -353,7 +353,7 @@ async fn end_in_time(session: Weak<Session>) {
         let Some(ends_at) = session.upgrade().and_then(|session| session.ends_at()) else { return };
         tokio::time::sleep_until(ends_at).await;
         let Some(session) = session.upgrade() else { return };
-        let mut state = lock(&session.state);
+        let mut state = session.state.lock();
         if state.renewed + session.granted > now() {
             continue;
         }

@@ -9,11 +9,9 @@
 //! * **The longest session** has twenty ticks, unless `maxSessionTimeout` is set. A server that grants less
 //!   than was asked for shows it. If both fit the same tick, nobody has set them, and that tick counts.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use simba_backend::{Failure, renewal::Relay};
 use simba_store::Deadline;
 use tokio::{task::JoinSet, time::Instant};
@@ -23,7 +21,6 @@ use crate::{
     config::ZooKeeperConfig,
     connection::Connection,
     four_letter_words::{ask, settings, time},
-    mutex::lock,
     responsive::responsive,
 };
 
@@ -57,14 +54,14 @@ impl LastTick {
         config: &Arc<ZooKeeperConfig>,
         deadline: Deadline,
     ) -> Result<Tick, Failure> {
-        let last = *lock(&self.0);
+        let last = *self.0.lock();
         if let Some((at, tick)) = last
             && now().saturating_duration_since(at) < RECENT
         {
             return Ok(tick);
         }
         let tick = Tick::find(config, deadline).await?;
-        *lock(&self.0) = Some((now(), tick));
+        *self.0.lock() = Some((now(), tick));
         Ok(tick)
     }
 }

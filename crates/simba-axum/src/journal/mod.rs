@@ -4,11 +4,9 @@ mod digest;
 mod entry;
 mod terms;
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::VecDeque, sync::Arc};
 
+use parking_lot::{Mutex, MutexGuard};
 use simba::{
     PlannedInstant,
     clock::{BootClock, Clock},
@@ -57,7 +55,7 @@ impl Default for Journal {
 
 impl Journal {
     fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock()
     }
 
     pub(crate) fn add(&self, note: Note) {

@@ -9,11 +9,12 @@ use std::{
         unix::{net::UnixStream, process::CommandExt},
     },
     process::{Child, Stdio},
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     thread,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use rustix::{
     net::{SendFlags, send},
     process::{Pid, Signal, kill_process},
@@ -75,8 +76,8 @@ pub(crate) struct KillTiming {
 /// The guards of this process. A group member has one for each partition.
 static GUARDS: Mutex<BTreeSet<u32>> = Mutex::new(BTreeSet::new());
 
-fn guards() -> std::sync::MutexGuard<'static, BTreeSet<u32>> {
-    GUARDS.lock().unwrap_or_else(PoisonError::into_inner)
+fn guards() -> parking_lot::MutexGuard<'static, BTreeSet<u32>> {
+    GUARDS.lock()
 }
 
 /// Reaps the orphans that this process inherits. Must run on the main thread, which starts the guards and

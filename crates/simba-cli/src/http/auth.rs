@@ -1,10 +1,6 @@
 //! Authentication for the web UI and the JSON endpoints.
 
-use std::{
-    net::IpAddr,
-    path::Path,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{net::IpAddr, path::Path, sync::Arc};
 
 use axum::{
     Extension, Router,
@@ -14,6 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
+use parking_lot::Mutex;
 use simba_axum::Operator;
 use subtle::ConstantTimeEq;
 
@@ -100,7 +97,7 @@ impl Auth {
             }
             Self::Password(password) => {
                 if let Some((_, given)) = given(headers) {
-                    let mut throttle = password.throttle.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut throttle = password.throttle.lock();
                     match throttle
                         .attempt(from, boot_nanos(), || given.ct_eq(password.text.as_bytes()).into())
                     {

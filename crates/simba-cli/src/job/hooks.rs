@@ -3,15 +3,9 @@
 //! A hook runs beside the schedule and under no lease, so it delays no run and no handover. The hooks of one
 //! job run in order: a monitor must not hear of a failure after the success that followed it.
 
-use std::{
-    ffi::OsString,
-    fs,
-    os::unix::fs::PermissionsExt,
-    rc::Rc,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{ffi::OsString, fs, os::unix::fs::PermissionsExt, rc::Rc, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use simba::{
     Election,
     schedule::{Run, RunOutcome},
@@ -55,7 +49,7 @@ impl Hooks {
         let (queue, calls) = mpsc::channel(BACKLOG);
         let hooks = Self { job: Arc::clone(&job), calls };
         (hooks, move |run: &Run| {
-            let output = std::mem::take(&mut *last.lock().unwrap_or_else(PoisonError::into_inner));
+            let output = std::mem::take(&mut *last.lock());
             let (hook, command) = match run.outcome {
                 RunOutcome::Succeeded => ("on_success", &job.on_success),
                 _ => ("on_failure", &job.on_failure),

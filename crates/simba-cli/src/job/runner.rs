@@ -1,10 +1,6 @@
 //! Starts the schedule of a job, and runs its command when the schedule says so.
 
-use std::{
-    process::ExitCode,
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{process::ExitCode, sync::Arc, time::Duration};
 
 use simba::{Election, Interrupt, PlannedInstant, schedule::Tick};
 use tokio::sync::mpsc;
@@ -131,7 +127,7 @@ impl Runner {
         if self.job.history_stderr {
             tick.set_stderr(&tails.stderr.text());
         }
-        *self.last_output.lock().unwrap_or_else(PoisonError::into_inner) = tails.both.text();
+        *self.last_output.lock() = tails.both.text();
         if let Err(why) = self.result(outcome) {
             let lasted = Duration::from_nanos(boot_nanos().saturating_sub(begun));
             let text = format!("the run of {name:?} {what} {planned_at} {why}");

@@ -5,12 +5,13 @@
 
 use std::{
     io::{self, BufRead, BufReader, PipeReader, PipeWriter, Read, Write},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     thread,
     time::Duration,
 };
 
 use nix::sys::signal::{SigSet, Signal};
+use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::oneshot;
 
@@ -118,7 +119,7 @@ impl Capture {
         for closed in self.closed {
             drop(tokio::time::timeout(DRAIN, closed).await);
         }
-        std::mem::take(&mut self.tails.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.tails.lock())
     }
 }
 
@@ -132,7 +133,7 @@ struct Tap {
 impl Read for Tap {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.reader.read(buffer)?;
-        let mut tails = self.tails.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tails = self.tails.lock();
         tails.both.push(&buffer[..length]);
         if self.stream == Stream::Stderr {
             tails.stderr.push(&buffer[..length]);

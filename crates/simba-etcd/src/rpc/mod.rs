@@ -14,11 +14,12 @@ mod messages;
 use std::{
     collections::BTreeMap,
     pin::Pin,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     task::{Context, Poll},
 };
 
 use futures_core::Stream;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tonic::{
     Status, Streaming,
@@ -210,7 +211,7 @@ pub(crate) struct ProxyState {
 impl ProxyState {
     /// Whether the member had reported this term before. From now on it has.
     pub(crate) fn knows(&self, header: &ResponseHeader) -> bool {
-        let mut terms = self.terms.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut terms = self.terms.lock();
         terms.insert(header.member_id, header.raft_term) == Some(header.raft_term)
     }
 }

@@ -7,13 +7,9 @@
 //! | is killed, or drops its admission | the end of its connection |
 //! | is paused or cut off | the server, which closes the connection after a quiet second |
 
-use std::{
-    collections::HashMap,
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use simba_backend::{Admission, BoxFuture, Failure, LeaseName, Turnstile};
 use simba_store::{Stays, unreadable};
 
@@ -46,7 +42,7 @@ impl NamedLocks {
 
     /// Returns `None` if other names use all connections.
     fn connection_for(&self, name: &LeaseName) -> Option<LockConnection> {
-        let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut connections = self.connections.lock();
         if connections.len() == MOST_NAMES && !connections.contains_key(name) {
             let (_, unused) =
                 connections.extract_if(|_, connection| Arc::strong_count(connection) == 1).next()?;

@@ -11,10 +11,10 @@
 use std::{
     collections::{HashMap, HashSet},
     convert::Infallible,
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use simba_backend::{Acquired, Failure, FencingToken, Hint, HintSink, LeaseName, Outcome};
 use simba_store::{Deadline, again_if_cut};
 use tokio::{sync::mpsc, time::sleep};
@@ -61,7 +61,7 @@ impl Watches {
         limit: Duration,
     ) {
         let Acquired::Judged { outcomes, .. } = acquired else { return };
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|watch| {
+        self.0.lock().retain(|watch| {
             let until = Deadline::after(limit.max(LIMIT).saturating_mul(LIMITS_AWAITED));
             let mut awaited = names.iter().zip(outcomes).filter(|(name, _)| !once.contains(name));
             awaited.all(|(name, outcome)| {
@@ -81,7 +81,7 @@ impl Watches {
         sink: &HintSink,
     ) -> Result<Infallible, Failure> {
         let (sender, mut changes) = mpsc::unbounded_channel();
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(sender);
+        self.0.lock().push(sender);
         // Every candidate tries again, which tells this watch what is awaited.
         sink.send(Hint::Missed);
         // A poll is not worth the login of a spare connection.

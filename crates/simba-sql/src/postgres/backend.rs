@@ -2,12 +2,9 @@
 
 mod leases;
 
-use std::{
-    fmt,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{fmt, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Finding, Forced,
     Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName,

@@ -1,11 +1,8 @@
 //! The configuration of a store.
 
-use std::{
-    collections::BTreeSet,
-    path::PathBuf,
-    sync::{Mutex, PoisonError},
-};
+use std::{collections::BTreeSet, path::PathBuf};
 
+use parking_lot::Mutex;
 use simba_backend::{Failure, Namespace};
 use simba_store::{Address, Tls, credentials::PasswordSource};
 use tokio_postgres::config::{Config, SslMode};
@@ -85,7 +82,7 @@ impl PostgresConfig {
     pub(crate) fn warn_of_missing_ca(&self) {
         static WARNED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
         if let (Some(ca), None) = (&self.tls.files.ca, self.tls.in_effect().0.ca)
-            && WARNED.lock().unwrap_or_else(PoisonError::into_inner).insert(ca.clone())
+            && WARNED.lock().insert(ca.clone())
         {
             tracing::warn!(
                 "{}: the CA file {} does not exist, so the server's certificate is not verified; correct the path, and set \

@@ -11,12 +11,13 @@ use std::{
     future::poll_fn,
     net::IpAddr,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError, Weak,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use simba_backend::{Effect, Failure, FailureKind, SessionId};
 use simba_store::{Deadline, Hosts, Link, no_answer};
 use tokio::{
@@ -119,7 +120,7 @@ impl Logins {
         if let Some(password) = password.or_else(|| config.filed_password(host)) {
             server.password(password);
         }
-        let last = || self.negotiated[host].lock().unwrap_or_else(PoisonError::into_inner);
+        let last = || self.negotiated[host].lock();
         let way =
             Way { negotiated: *last(), if_refused: config.encrypts_if_refused, tls: config.tls_connector()? };
         let (client, wire, negotiated) =
@@ -184,7 +185,7 @@ impl OpenConnection {
                 match message {
                     AsyncMessage::Notification(notification) => {
                         // Sending fails only after the watch was dropped.
-                        let mut hears = hears.lock().unwrap_or_else(PoisonError::into_inner);
+                        let mut hears = hears.lock();
                         hears.retain(|sender| sender.send(notification.payload().to_owned()).is_ok());
                     }
                     AsyncMessage::Notice(notice) if lacks_the_standby(&notice) => break,
@@ -208,7 +209,7 @@ impl OpenConnection {
     pub(crate) fn listen(&self, limit: Duration) -> Option<Listening> {
         let (sender, heard) = mpsc::unbounded_channel::<String>();
         let listeners: Arc<Listeners> = self.listeners.upgrade()?;
-        let mut listeners = listeners.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut listeners = listeners.lock();
         listeners.retain(|earlier| !earlier.is_closed());
         listeners.push(sender);
         Some((self.client.within(limit), heard))

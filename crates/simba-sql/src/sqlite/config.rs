@@ -210,29 +210,11 @@ fn read_path(url: &str) -> Result<PathBuf, String> {
 
 /// Replaces each `%XX` by its byte. Other percent signs stay.
 fn decode(text: &str) -> PathBuf {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
-    let (mut path, mut rest) = (Vec::new(), text.as_bytes());
-    while let [first, behind @ ..] = rest {
-        rest = behind;
-        let escaped = match behind {
-            [high, low, ..] if *first == b'%' => digit(high).zip(digit(low)),
-            _ => None,
-        };
-        match escaped {
-            Some((high, low)) => {
-                path.push(high << 4 | low);
-                rest = &behind[2..];
-            }
-            None => path.push(*first),
-        }
-    }
-    OsString::from_vec(path).into()
+    OsString::from_vec(percent_encoding::percent_decode_str(text).collect()).into()
 }
 
 fn escape(bytes: &[u8], url: &mut String) {
-    for byte in bytes {
-        url.push_str(&format!("%{byte:02X}"));
-    }
+    url.extend(bytes.iter().copied().map(percent_encoding::percent_encode_byte));
 }
 
 /// The file that earlier versions took for the store: all behind the scheme, as it is written.

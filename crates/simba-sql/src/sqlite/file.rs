@@ -10,6 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use rusqlite::{Connection, ErrorCode, OpenFlags};
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 use simba_backend::Failure;
@@ -165,15 +166,10 @@ pub(crate) fn check_header(path: &Path) -> Result<(), Failure> {
 
 /// Opens the file with a further parameter of `SQLite`'s URIs.
 pub(crate) fn open_read_only(path: &Path, parameter: &str) -> rusqlite::Result<Connection> {
-    let mut uri = String::from("file:");
-    for &byte in path.as_os_str().as_bytes() {
-        if byte.is_ascii_alphanumeric() || b"/._-".contains(&byte) {
-            uri.push(char::from(byte));
-        } else {
-            uri.push_str(&format!("%{byte:02X}"));
-        }
-    }
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'_').remove(b'-');
+
+    let path = percent_encode(path.as_os_str().as_bytes(), RESERVED);
     let flags =
         OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    Connection::open_with_flags(format!("{uri}?mode=ro&{parameter}"), flags)
+    Connection::open_with_flags(format!("file:{path}?mode=ro&{parameter}"), flags)
 }

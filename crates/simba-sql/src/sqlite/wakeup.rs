@@ -14,10 +14,11 @@ use std::{
     io,
     net::Shutdown,
     os::unix::net::{SocketAddr, UnixDatagram},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Weak},
     thread,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{HintSink, SessionId, Turn};
 use simba_store::read_turn;
 
@@ -94,7 +95,7 @@ impl WakeupSockets {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(crate) fn listen(&self, sink: HintSink) -> Listening<'_> {

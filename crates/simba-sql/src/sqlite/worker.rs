@@ -5,11 +5,12 @@
 
 use std::{
     io, process,
-    sync::{Arc, Mutex, PoisonError, mpsc},
+    sync::{Arc, mpsc},
     thread,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use simba_backend::{Effect, Failure, FailureKind};
 use tokio::sync::oneshot;
 
@@ -66,7 +67,7 @@ impl Worker {
     }
 
     fn send(&self, call: Call) -> Result<(), Failure> {
-        let mut calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut calls = self.calls.lock();
         let sender = match calls.take() {
             Some(sender) => sender,
             // A later call may find a free process.

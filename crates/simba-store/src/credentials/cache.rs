@@ -15,10 +15,11 @@
 use std::{
     fmt,
     panic::{RefUnwindSafe, UnwindSafe},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use simba_backend::{BoxFuture, Effect, Failure, FailureKind, Roughly};
 use tokio::{
     sync::watch,
@@ -213,7 +214,7 @@ impl<T: Send + Sync + 'static> Credentials<T> {
 
     /// Also restarts the task if its runtime has shut down.
     fn start(&self) {
-        let mut task = self.task.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut task = self.task.lock();
         if task.is_empty() || task.try_join_next().is_some() {
             task.spawn(keep_fresh(Arc::clone(&self.fetch), self.state.clone()));
         }

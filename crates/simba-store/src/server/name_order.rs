@@ -1,11 +1,9 @@
 //! Keeps the calls for one name in order, on stores where a call takes several requests or requests overtake
 //! each other.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeSet;
 
+use parking_lot::Mutex;
 use simba_backend::LeaseName;
 use tokio::{sync::watch, time::timeout_at};
 
@@ -25,7 +23,7 @@ impl NameOrder {
     /// The names of the calls that run or wait.
     #[must_use]
     pub fn names(&self) -> BTreeSet<LeaseName> {
-        let calls = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let calls = self.0.lock();
         calls
             .iter()
             .filter(|(_, end)| end.has_changed().is_ok())
@@ -38,7 +36,7 @@ impl NameOrder {
     pub async fn enter(&self, names: BTreeSet<LeaseName>, deadline: Deadline) -> Option<NameGuard> {
         let (running, end) = watch::channel(());
         let earlier: Vec<watch::Receiver<()>> = {
-            let mut calls = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut calls = self.0.lock();
             calls.retain(|(_, end)| end.has_changed().is_ok());
             let overlapping = calls.iter().filter(|(others, _)| !others.is_disjoint(&names));
             let earlier = overlapping.map(|(_, end)| end.clone()).collect();

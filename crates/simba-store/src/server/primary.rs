@@ -4,10 +4,9 @@
 //! would then grant leases that the new primary has granted to others. So connections belong to an epoch,
 //! which ends when a new connection finds another primary. Every connection of an earlier epoch is replaced.
 
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::call::Deadline;
 
@@ -28,7 +27,7 @@ struct History {
 
 impl Primary {
     fn history(&self) -> MutexGuard<'_, History> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(crate) fn epoch(&self) -> u64 {

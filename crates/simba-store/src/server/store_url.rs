@@ -345,8 +345,7 @@ fn is_escaped(raw: &str) -> bool {
 
 /// Decodes `%XX`. A plus sign before the host stays one.
 fn decode(raw: &str) -> String {
-    let pair = format!("v={}", raw.replace('+', "%2B").replace('&', "%26"));
-    form_urlencoded::parse(pair.as_bytes()).next().map_or_else(String::new, |(_, value)| value.into_owned())
+    percent_encoding::percent_decode_str(raw).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]

@@ -1,10 +1,8 @@
 //! C17: queues.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use simba_backend::{Acquired, FencingToken, Grant, Hint, HintSink, LeaseName, Outcome, Turn};
 use tokio::task::JoinHandle;
 
@@ -54,7 +52,7 @@ impl Waiter {
         let sink = sink.with_turns(move |turn| {
             // Another client may share the store's connection.
             if turn.session == session {
-                heard.lock().unwrap_or_else(PoisonError::into_inner).push(turn);
+                heard.lock().push(turn);
             }
         });
         let store = Arc::clone(&node.store);
@@ -90,7 +88,7 @@ impl Waiter {
 
     async fn is_called(&self, after: Duration) -> Verdict {
         let turn = Turn { session: self.node.session, name: name("job"), after };
-        let called = || self.turns.lock().unwrap_or_else(PoisonError::into_inner).contains(&turn);
+        let called = || self.turns.lock().contains(&turn);
         ensure!(eventually(called).await, "{turn:?} does not come");
         Ok(())
     }
@@ -168,7 +166,7 @@ async fn who_has_left_or_tries_once_is_not_called(store: Shared) -> Verdict {
     let outcome = owner.acquire("job").await?;
     ensure!(matches!(outcome, Outcome::Won { .. }), "nobody waits, and the answer is {outcome:?}");
     for waiter in [&once, &leaves] {
-        let heard = waiter.turns.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let heard = waiter.turns.lock().clone();
         ensure!(heard.is_empty(), "nobody waits, and somebody is called: {heard:?}");
     }
     Ok(())
@@ -222,7 +220,7 @@ async fn is_passed_once(store: &Shared) -> Result<bool, String> {
     let is_late: bool = released.elapsed() >= Turn::LASTS * 3;
     next.node.release("job", token).await?;
     last.is_called(Duration::ZERO).await?;
-    let heard = last.turns.lock().unwrap_or_else(PoisonError::into_inner).len();
+    let heard = last.turns.lock().len();
     ensure!(heard == 1 || is_late, "the last one was called {heard} times, and it had one turn");
     last.wins().await?;
     for node in [&sleeps.node, &last.node] {
@@ -262,7 +260,7 @@ async fn let_a_turn_pass(store: &Shared) {
 async fn many_silent_sessions_do_not_stop_who_waits(store: Shared) -> Verdict {
     let (_owner, _silent, last) = stalled(&store).await?;
     for _ in 0..=SILENT {
-        last.turns.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        last.turns.lock().clear();
         if let Outcome::Won { .. } = last.asks().await? {
             return Ok(());
         }
@@ -289,7 +287,7 @@ async fn a_late_release_calls_nobody(store: Shared) -> Verdict {
     let grants: [Grant; 2] = [Grant { name: name("job"), token }, other];
     owner.store.release(owner.session, &grants, LIMIT).await.map_err(|e| format!("release: {e}"))?;
     let_a_turn_pass(&store).await;
-    next.turns.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    next.turns.lock().clear();
     first.node.release("job", present).await?;
     next.is_called(Duration::ZERO).await
 }

@@ -1,11 +1,8 @@
 //! Text that must return unchanged, and the end of a watch: C9, C12.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use simba_backend::{Hint, HintSink, InspectQuery, Inspection, LeaseName, NodeLabel, Owner};
 
 use super::{Case, LEASE, LIMIT, Node, Shared, case, eventually, name};
@@ -171,11 +168,11 @@ pub(super) type Heard = Arc<Mutex<Vec<Hint>>>;
 
 pub(super) fn sink(heard: &Heard) -> HintSink {
     let heard = Arc::clone(heard);
-    HintSink::new(move |hint| heard.lock().unwrap_or_else(PoisonError::into_inner).push(hint))
+    HintSink::new(move |hint| heard.lock().push(hint))
 }
 
 pub(super) fn taken(heard: &Heard) -> Vec<Hint> {
-    std::mem::take(&mut heard.lock().unwrap_or_else(PoisonError::into_inner))
+    std::mem::take(&mut heard.lock())
 }
 
 /// Releases until the watch is heard of: it may begin a moment after it was asked for.

@@ -9,8 +9,9 @@
 //!
 //! All that follows sees only Simba's own form. So one store has one name, however it is written.
 
-use std::{env, fmt::Write};
+use std::env;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use simba_backend::trim_url;
 
 use super::driver_url::without_driver;
@@ -181,16 +182,9 @@ fn hosts_alone(text: &str) -> Option<Servers> {
 
 /// Writes each character as `%XX` that could mean something in a URL.
 fn escaped(text: &str) -> String {
-    let mut whole = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            whole.push(char::from(byte));
-        } else {
-            // A string takes everything.
-            write!(whole, "%{byte:02X}").ok();
-        }
-    }
-    whole
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+    utf8_percent_encode(text, RESERVED).to_string()
 }
 
 #[cfg(test)]

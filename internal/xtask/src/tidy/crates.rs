@@ -22,7 +22,7 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "simba-schedule",
         ours: &["simba-backend", "simba-core"],
-        outside: &["croner", "jiff", "thiserror"],
+        outside: &["strsim", "croner", "jiff", "thiserror"],
     },
     Allowed {
         name: "simba-macros",
@@ -34,6 +34,8 @@ const TABLE: &[Allowed] = &[
         name: "simba-store",
         ours: &["simba-backend"],
         outside: &[
+            "percent-encoding",
+            "parking_lot",
             "getrandom",
             "nix",
             "rustix",
@@ -53,6 +55,8 @@ const TABLE: &[Allowed] = &[
         name: "simba-sql",
         ours: &["simba-backend", "simba-store"],
         outside: &[
+            "percent-encoding",
+            "parking_lot",
             "nix",
             "sysctl",
             "rusqlite",
@@ -78,22 +82,23 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "simba-etcd",
         ours: &["simba-backend", "simba-store"],
-        outside: &["tonic", "tonic-prost", "prost", "futures-core", "tokio"],
+        outside: &["parking_lot", "tonic", "tonic-prost", "prost", "futures-core", "tokio"],
     },
     Allowed {
         name: "simba-zookeeper",
         ours: &["simba-backend", "simba-store"],
-        outside: &["zookeeper-client", "thiserror", "tokio"],
+        outside: &["parking_lot", "zookeeper-client", "thiserror", "tokio"],
     },
     Allowed {
         name: "simba-observed",
         ours: &["simba-backend", "simba-store"],
-        outside: &["futures-util", "serde", "serde_json", "tokio", "tracing"],
+        outside: &["parking_lot", "futures-util", "serde", "serde_json", "tokio", "tracing"],
     },
     Allowed {
         name: "simba-kubernetes",
         ours: &["simba-backend", "simba-observed", "simba-store"],
         outside: &[
+            "parking_lot",
             "form_urlencoded",
             "futures-util",
             "http",
@@ -115,6 +120,7 @@ const TABLE: &[Allowed] = &[
         name: "simba-bucket",
         ours: &["simba-backend", "simba-observed", "simba-store"],
         outside: &[
+            "parking_lot",
             "async-trait",
             "http-body-util",
             "jiff",
@@ -126,7 +132,11 @@ const TABLE: &[Allowed] = &[
             "tracing",
         ],
     },
-    Allowed { name: "simba-tck", ours: &["simba-backend"], outside: &["libtest-mimic", "tokio"] },
+    Allowed {
+        name: "simba-tck",
+        ours: &["simba-backend"],
+        outside: &["parking_lot", "libtest-mimic", "tokio"],
+    },
     Allowed {
         name: "simba-lease",
         ours: &[
@@ -144,6 +154,7 @@ const TABLE: &[Allowed] = &[
             "simba-zookeeper",
         ],
         outside: &[
+            "percent-encoding",
             "tokio",
             "tokio-util",
             "foldhash",
@@ -166,7 +177,17 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "simba-axum",
         ours: &["simba-lease"],
-        outside: &["axum", "futures-core", "getrandom", "jiff", "serde", "serde_json", "tokio"],
+        outside: &[
+            "percent-encoding",
+            "parking_lot",
+            "axum",
+            "futures-core",
+            "getrandom",
+            "jiff",
+            "serde",
+            "serde_json",
+            "tokio",
+        ],
     },
     Allowed { name: "simba-commit", ours: &[], outside: &[] },
     // The command uses the public libraries alone, and so proves that they are enough; and the fencing kit,
@@ -175,6 +196,7 @@ const TABLE: &[Allowed] = &[
         name: "simba-cli",
         ours: &["simba-axum", "simba-commit", "simba-lease", "simba-tck"],
         outside: &[
+            "parking_lot",
             "axum",
             "base64",
             "clap",

@@ -1,10 +1,7 @@
 //! Chooses and runs the statement for one part of an acquire or a release: for one name, for many, or for
 //! keyed locks.
 
-use std::{
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Acquired, Failure, Grant, LeaseName, Released, SessionId};
 use simba_store::again_if_cut;
@@ -96,7 +93,7 @@ impl PostgresBackend {
     /// it is now. A connection keeps its plans, and one for an empty table takes minutes for thousands of
     /// names. But short locks make thousands of calls a second.
     fn has_plan(&self) -> bool {
-        let mut planned = self.0.planned.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut planned = self.0.planned.lock();
         let has_plan = planned.is_some_and(|planned| planned.elapsed() < PLAN_LASTS);
         if !has_plan {
             *planned = Some(self.0.connector.logins.link.line.used());

@@ -3,12 +3,9 @@
 //! After a call without a reply, the store may have a place that is missing here, or the reverse. The next
 //! acquire finds out, or the session misses its turn and so leaves the queue.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, time::Duration};
 
+use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{LeaseName, Turn};
 use tokio::sync::watch;
 
@@ -93,7 +90,7 @@ struct State {
 
 impl Places {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// `None` if the session has not joined this queue, and is not about to.

@@ -6,13 +6,9 @@ mod cryptography;
 mod legacy;
 mod verifier;
 
-use std::{
-    error::Error,
-    fmt, io,
-    path::Path,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{error::Error, fmt, io, path::Path, sync::Arc};
 
+use parking_lot::Mutex;
 use rustls::{
     ClientConfig, RootCertStore,
     client::danger::ServerCertVerifier,
@@ -92,7 +88,7 @@ impl Tls {
     #[must_use]
     pub fn in_effect(&self) -> (TlsFiles, CertificateCheck) {
         let Some(fallback) = self.fallback else { return (self.files.clone(), self.check) };
-        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let last = self.last.lock().clone();
         let needs_ca =
             fallback != CertificateCheck::Nothing || last.as_ref().is_some_and(|last| !last.cas.is_empty());
         let needs_identity = last.is_some_and(|last| last.identity.is_some());
@@ -109,7 +105,7 @@ impl Tls {
     /// The files have never been usable, or the settings would accept every certificate of a public CA.
     pub fn load(&self) -> Result<Arc<LoadedTls>, Failure> {
         let read = self.read();
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         match read {
             Ok(read) => Ok(Arc::clone(last.insert(Arc::new(read)))),
             Err(why) => last.clone().ok_or_else(|| Failure::new(FailureKind::Unsuitable, Effect::None, why)),
