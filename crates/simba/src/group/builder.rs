@@ -9,7 +9,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::{
     assignment::{Assignment, GroupTask, Partition},
     gate::Gate,
-    member::{Member, Start},
+    member::{Member, MemberSettings, Start},
     membership::Membership,
     stalls::Stalls,
 };
@@ -28,11 +28,11 @@ use crate::{
 #[derive(Debug)]
 #[must_use = "a group is not joined until its work is given"]
 pub struct Group {
-    pub(super) client: Simba,
-    pub(super) name: LeaseName,
-    pub(super) partitions: u32,
-    pub(super) grace: Duration,
-    pub(super) moves: usize,
+    client: Simba,
+    name: LeaseName,
+    partitions: u32,
+    grace: Duration,
+    moves: usize,
     interrupt: Interrupt,
     on_error: OnError,
     progress_timeout: Option<Duration>,
@@ -150,7 +150,9 @@ impl Group {
             OnError::Stop => OnError::StepDown,
             other => other,
         };
-        let (gate, stalls) = (Gate::default(), progress_timeout.map(Stalls::new));
+
+        let gate = Gate::default();
+        let stalls = progress_timeout.map(Stalls::new);
         let context = Arc::new((state, work, gate.clone(), stalls.clone()));
         let run = move |index, term: Term, context: Arc<(S, F, Gate, Option<Stalls>)>| async move {
             let (state, work, gate, stalls) = &*context;
@@ -164,17 +166,24 @@ impl Group {
                 other => other,
             }
         };
-        let (client, group) = (self.client.clone(), self.name.clone());
+
+        let client = self.client.clone();
+        let group = self.name.clone();
         let start: Start = Box::new(move |index| {
             let mut election = client.election(&partition_name(group.as_str(), index))?;
             election.progress_timeout = progress_timeout;
             let election = election.interrupt(interrupt).on_error(on_error);
             election.run_while_leader(Arc::clone(&context), move |term, context| run(index, term, context))
         });
+
         let (assignment, told) = watch::channel(Assignment::default());
-        let (stop, left) = (membership.stop.clone(), membership.left.clone());
+        let stop = membership.stop.clone();
+        let left = membership.left.clone();
         let joined = Joined { shared, name: self.name.clone(), _left: left.clone().drop_guard() };
-        let member = Member::new(self, start, gate, stalls, assignment, membership);
+
+        let Self { client, name: group, grace, moves, .. } = self;
+        let settings = MemberSettings { client, group, partitions, grace, moves };
+        let member = Member::new(settings, start, gate, stalls, assignment, membership);
         executor.spawn(Task::work(async move {
             member.run().await;
             drop(joined);

@@ -18,9 +18,7 @@ use std::{
 };
 use tokio::sync::watch;
 
-use super::{
-    assignment::Assignment, builder::Group, gate::Gate, membership::Membership, stalls::Stalls, view::View,
-};
+use super::{assignment::Assignment, gate::Gate, membership::Membership, stalls::Stalls, view::View};
 use crate::{
     client::{Inspector, Simba},
     count,
@@ -33,6 +31,15 @@ use crate::{
 
 /// Starts the election of a partition.
 pub(super) type Start = Box<dyn Fn(u32) -> Result<Election, Error> + Send + Sync>;
+
+/// The options of a group that its member needs.
+pub(super) struct MemberSettings {
+    pub(super) client: Simba,
+    pub(super) group: LeaseName,
+    pub(super) partitions: u32,
+    pub(super) grace: Duration,
+    pub(super) moves: usize,
+}
 
 pub(super) struct Member {
     client: Simba,
@@ -77,14 +84,14 @@ impl Idle {
 
 impl Member {
     pub(super) fn new(
-        group: Group,
+        settings: MemberSettings,
         start: Start,
         gate: Gate,
         stalls: Option<Stalls>,
         assignment: watch::Sender<Assignment>,
         membership: Arc<Membership>,
     ) -> Self {
-        let Group { client, name: group, partitions, grace, moves, .. } = group;
+        let MemberSettings { client, group, partitions, grace, moves } = settings;
         let inspector = client.inspect_unchecked();
         let roster = Roster::new(grace, client.timing().renew());
         Self {
