@@ -84,12 +84,7 @@ impl BucketConfig {
         }
     }
 
-    /// Separates these leases from those of other namespaces below the same prefix.
-    #[must_use]
-    pub fn namespace(mut self, namespace: Namespace) -> Self {
-        self.namespace = Some(namespace);
-        self
-    }
+    simba_store::config_setters!(namespace);
 
     /// What all keys begin with.
     pub(crate) fn root(&self) -> String {

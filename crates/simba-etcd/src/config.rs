@@ -90,17 +90,7 @@ impl EtcdConfig {
         Ok(())
     }
 
-    /// Takes the password from this source instead of the URL.
-    pub fn password_source(mut self, source: PasswordSource) -> Self {
-        self.password_source = source;
-        self
-    }
-
-    /// Separates the leases from those of other namespaces on the same cluster.
-    pub fn namespace(mut self, namespace: Namespace) -> Self {
-        self.namespace = Some(namespace);
-        self
-    }
+    simba_store::config_setters!(password_source, namespace);
 
     /// The namespace, if there is one.
     #[must_use]

@@ -75,12 +75,7 @@ impl KubernetesConfig {
         )
     }
 
-    /// Separates these leases from those of other Simba namespaces in the same Kubernetes namespace.
-    #[must_use]
-    pub fn namespace(mut self, namespace: Namespace) -> Self {
-        self.namespace = Some(namespace);
-        self
-    }
+    simba_store::config_setters!(namespace);
 }
 
 #[cfg(test)]

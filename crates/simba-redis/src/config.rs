@@ -48,27 +48,11 @@ pub struct RedisConfig {
 }
 
 impl RedisConfig {
-    /// Takes the password from this source instead of the URL.
-    pub fn password_source(mut self, source: PasswordSource) -> Self {
-        self.password_source = source;
-        self
-    }
-
-    /// Separates the leases from those of other namespaces on the same server.
-    pub fn namespace(mut self, namespace: Namespace) -> Self {
-        self.namespace = Some(namespace);
-        self
-    }
+    simba_store::config_setters!(password_source, namespace, broadcast);
 
     /// Sets how the store chooses tokens.
     pub const fn tokens(mut self, tokens: Tokens) -> Self {
         self.tokens = tokens;
-        self
-    }
-
-    /// Sets whether waiting clients are notified of releases.
-    pub const fn broadcast(mut self, broadcast: bool) -> Self {
-        self.broadcast = broadcast;
         self
     }
 

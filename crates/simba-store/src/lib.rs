@@ -10,6 +10,7 @@ pub mod platform;
 mod random;
 #[cfg(feature = "server")]
 mod server;
+mod setters;
 mod tokens;
 
 pub use notify::{CallAddress, Listener, read_turn};

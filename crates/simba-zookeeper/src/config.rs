@@ -113,23 +113,7 @@ impl ZooKeeperConfig {
         Ok(())
     }
 
-    /// Takes the password from this source instead of the URL.
-    pub fn password_source(mut self, source: PasswordSource) -> Self {
-        self.password_source = source;
-        self
-    }
-
-    /// Separates the leases from those of other namespaces on the same servers.
-    pub fn namespace(mut self, namespace: Namespace) -> Self {
-        self.namespace = Some(namespace);
-        self
-    }
-
-    /// Whether to create missing parent znodes. The default is `true`.
-    pub const fn create(mut self, create: bool) -> Self {
-        self.create = create;
-        self
-    }
+    simba_store::config_setters!(password_source, namespace, create);
 
     /// Whether waiting nodes are notified of releases. Otherwise they poll.
     pub const fn broadcast(mut self, broadcast: bool) -> Self {

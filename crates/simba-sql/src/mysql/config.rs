@@ -32,30 +32,7 @@ pub struct MysqlConfig {
 }
 
 impl MysqlConfig {
-    /// Takes the password from this source instead of the URL.
-    pub fn password_source(mut self, source: PasswordSource) -> Self {
-        self.password_source = source;
-        self
-    }
-
-    /// Separates the leases from those of other namespaces in the same tables.
-    pub fn namespace(mut self, namespace: Namespace) -> Self {
-        self.namespace = Some(namespace);
-        self
-    }
-
-    /// Sets whether the first session creates missing tables. By default it does.
-    pub const fn create(mut self, create: bool) -> Self {
-        self.create = create;
-        self
-    }
-
-    /// Sets whether the store terminates the connection of a fenced transaction whose term is over, if it
-    /// blocks the next owner or a release. By default it does. Otherwise it only names the connection.
-    pub const fn terminate(mut self, terminate: bool) -> Self {
-        self.terminate = terminate;
-        self
-    }
+    simba_store::config_setters!(password_source, namespace, create, terminate);
 
     /// This configuration with a password from its source.
     pub(crate) fn with_password(&self, fetched: Option<String>) -> Self {

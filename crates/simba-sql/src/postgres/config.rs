@@ -42,36 +42,7 @@ pub struct PostgresConfig {
 }
 
 impl PostgresConfig {
-    /// Takes the password from this source instead of the URL.
-    pub fn password_source(mut self, source: PasswordSource) -> Self {
-        self.password_source = source;
-        self
-    }
-
-    /// Separates the leases from those of other namespaces in the same tables.
-    pub fn namespace(mut self, namespace: Namespace) -> Self {
-        self.namespace = Some(namespace);
-        self
-    }
-
-    /// Sets whether the first session creates missing tables. By default it does.
-    pub const fn create(mut self, create: bool) -> Self {
-        self.create = create;
-        self
-    }
-
-    /// Sets whether the store terminates the connection of a fenced transaction whose term is over, if it
-    /// blocks the next owner or a release. By default it does. Otherwise it only names the connection.
-    pub const fn terminate(mut self, terminate: bool) -> Self {
-        self.terminate = terminate;
-        self
-    }
-
-    /// Sets whether waiting clients are notified of releases.
-    pub const fn broadcast(mut self, broadcast: bool) -> Self {
-        self.broadcast = broadcast;
-        self
-    }
+    simba_store::config_setters!(password_source, namespace, create, terminate, broadcast);
 
     pub(crate) fn encrypts(&self) -> bool {
         self.server.get_ssl_mode() != SslMode::Disable

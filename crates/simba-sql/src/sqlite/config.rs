@@ -103,17 +103,7 @@ impl SqliteConfig {
         url
     }
 
-    /// Separates the leases from those of other namespaces in the same file.
-    pub fn namespace(mut self, namespace: Namespace) -> Self {
-        self.namespace = Some(namespace);
-        self
-    }
-
-    /// Sets whether the store creates a missing file and missing tables. By default it does.
-    pub const fn create(mut self, create: bool) -> Self {
-        self.create = create;
-        self
-    }
+    simba_store::config_setters!(namespace, create);
 
     /// Sets when the store shares its file with an application. By default it always does.
     pub const fn sharing(mut self, sharing: Sharing) -> Self {
