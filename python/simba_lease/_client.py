@@ -98,7 +98,7 @@ class BaseClient(ABC):
         self._schedules: dict[str, tuple[_native.Schedule, Work, bool]] = {}
 
     def _session(self) -> Session:
-        return this_process().session(self, self._connect, self._arguments["connect_timeout"] is not None)
+        return this_process().session(self, self._connect, self._settings.has_connect_timeout)
 
     def schedule(
         self,

@@ -5,7 +5,6 @@ from __future__ import annotations
 import inspect
 import os
 import warnings
-from collections.abc import Callable
 from typing import Any, Protocol, TypeAlias
 
 from . import _native
@@ -27,21 +26,6 @@ class _ParsedUrl(Protocol):
 StoreUrl: TypeAlias = str | _SqlAlchemyUrl | _Secret | _ParsedUrl
 """A string, a `URL` of SQLAlchemy, or a URL or secret of Pydantic."""
 
-_SESSION = "SIMBA_SESSION__"
-_VARIABLES: dict[str, tuple[str, Callable[[str], object]]] = {
-    "SIMBA_PASSWORD_COMMAND": ("password_command", str),
-    "SIMBA_STORE_ID": ("store_id", str),
-    "SIMBA_NAMESPACE": ("namespace", str),
-    "SIMBA_NODE": ("node", str),
-    "SIMBA_CONNECT_TIMEOUT": ("connect_timeout", _native.parse_duration),
-    f"{_SESSION}LEASE_DURATION": ("lease", _native.parse_duration),
-    f"{_SESSION}RENEW_INTERVAL": ("renew", _native.parse_duration),
-    f"{_SESSION}DRIFT": ("drift", float),
-    f"{_SESSION}MARGIN": ("margin", _native.parse_duration),
-    f"{_SESSION}RETRY_JITTER": ("retry_jitter", _native.parse_duration),
-    f"{_SESSION}MIN_BACKOFF": ("min_backoff", _native.parse_duration),
-}
-
 
 def read_settings(url: StoreUrl | None, env: bool, arguments: dict[str, Any]) -> _native.Settings:
     file = arguments["url_file"]
@@ -61,10 +45,8 @@ def read_settings(url: StoreUrl | None, env: bool, arguments: dict[str, Any]) ->
             raise TypeError("password= takes a plain function that returns the password")
         if arguments["password_command"] is not None:
             raise ValueError("both password= and password_command= are given; remove one of them")
-    if env:
-        _add_environment(arguments)
     try:
-        settings = _native.Settings(_text(url), arguments)
+        settings = _native.Settings(_text(url), arguments, env)
     except TypeError as error:
         # The native module wraps the exception of a wrong argument.
         raise error.__cause__ or error from None
@@ -96,18 +78,3 @@ def _text(url: Any) -> str:
         message = "the store URL has the password ***, as str() of a SQLAlchemy URL does; pass the URL object"
         warnings.warn(message, RuntimeWarning, stacklevel=4)
     return url
-
-
-def _add_environment(arguments: dict[str, Any]) -> None:
-    """An argument wins. An empty environment variable counts as unset."""
-    for variable, text in os.environ.items():
-        if text and variable in _VARIABLES:
-            name, parse = _VARIABLES[variable]
-            try:
-                if arguments[name] is None:
-                    arguments[name] = parse(text)
-            except ValueError as error:
-                raise ValueError(f"{variable}: {error}") from None
-        elif text and variable.startswith(_SESSION):
-            known = ", ".join(name for name in _VARIABLES if name.startswith(_SESSION))
-            raise ValueError(f"{variable} is not a session setting; use one of {known}")

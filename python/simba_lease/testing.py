@@ -47,7 +47,7 @@ class Cluster:
         It keeps its schedules, its node and its address. If it is open, it is closed first, so attach it
         before you start it.
         """
-        kept: dict[str, Any] = {name: client._arguments[name] for name in ("node", "advertise")}
+        kept: dict[str, Any] = {"node": client._settings.node, "advertise": client._arguments["advertise"]}
         connection = self._connections[client] = _native.MemoryStore(self._store)
 
         def connect() -> _native.Client:

@@ -9,7 +9,9 @@ use std::{
 };
 
 use pyo3::prelude::*;
-use simba::{Builder, Drift, Inspector, NodeLabel, Simba, StoreId, StoreOptions, Timing, TimingBuilder};
+use simba::{
+    Builder, ClientSettings, Drift, Inspector, SettingsReader, Simba, StoreOptions, Timing, TimingBuilder,
+};
 use tokio::runtime::Runtime;
 
 use crate::{
@@ -45,24 +47,52 @@ struct Arguments {
 }
 
 impl Arguments {
-    fn timing(&self) -> PyResult<Timing> {
+    /// Adds the environment variables if `env` is set. An argument wins, also over a variable that is wrong.
+    fn read(&self, env: bool) -> PyResult<ClientSettings> {
         type Setter = fn(TimingBuilder, Duration) -> TimingBuilder;
-        let durations: [(Option<Seconds>, Setter); 6] = [
-            (self.lease, TimingBuilder::lease),
-            (self.renew, TimingBuilder::renew),
-            (self.margin, TimingBuilder::margin),
-            (self.retry_jitter, TimingBuilder::retry_jitter),
-            (self.min_backoff, TimingBuilder::min_backoff),
-            (self.spread, TimingBuilder::spread),
+        let durations: [(&str, Option<Seconds>, Setter); 6] = [
+            ("session.lease_duration", self.lease, TimingBuilder::lease),
+            ("session.renew_interval", self.renew, TimingBuilder::renew),
+            ("session.margin", self.margin, TimingBuilder::margin),
+            ("session.retry_jitter", self.retry_jitter, TimingBuilder::retry_jitter),
+            ("session.min_backoff", self.min_backoff, TimingBuilder::min_backoff),
+            ("session.spread", self.spread, TimingBuilder::spread),
         ];
-        let mut timing = Timing::builder();
-        for (value, set) in durations {
-            timing = value.map_or(timing, |value| set(timing, value.0));
+        let texts = [
+            ("store_id", &self.store_id),
+            ("node", &self.node),
+            ("namespace", &self.namespace),
+            ("password_command", &self.password_command),
+        ];
+
+        let mut reader = if env { SettingsReader::default().env() } else { SettingsReader::default() };
+        for (key, text) in texts {
+            if let Some(text) = text {
+                reader = reader.value(key, text, key);
+            }
         }
-        if let Some(drift) = self.drift {
-            timing = timing.drift(Drift::try_from(drift).map_err(invalid)?);
+
+        // Python also accepts a drift such as `1e-2`.
+        let float_drift =
+            std::env::var("SIMBA_SESSION__DRIFT").ok().and_then(|text| text.trim().parse().ok());
+        let drift = self.drift.or(float_drift.filter(|_| env));
+
+        // Numbers need no parsing, and are set afterwards.
+        let numbers = (durations.iter().filter_map(|(key, value, _)| value.and(Some(*key))))
+            .chain(drift.and(Some("session.drift")))
+            .chain(self.connect_timeout.and(Some("connect_timeout")));
+        let mut settings = numbers.fold(reader, SettingsReader::without).read().map_err(invalid)?;
+
+        for (_, value, set) in durations {
+            settings.timing = value.map_or(settings.timing, |value| set(settings.timing, value.0));
         }
-        timing.build().map_err(invalid)
+        if let Some(drift) = drift {
+            settings.timing = settings.timing.drift(Drift::try_from(drift).map_err(invalid)?);
+        }
+        if let Some(timeout) = self.connect_timeout {
+            settings.connect_timeout = Some(timeout.0);
+        }
+        Ok(settings)
     }
 }
 
@@ -72,34 +102,44 @@ pub(crate) struct Settings {
     url: String,
     options: StoreOptions,
     timing: Timing,
-    store_id: Option<StoreId>,
+    client: ClientSettings,
     arguments: Arguments,
 }
 
 #[pymethods]
 impl Settings {
     #[new]
-    fn new(url: &str, arguments: Arguments) -> PyResult<Self> {
+    fn new(url: &str, arguments: Arguments, env: bool) -> PyResult<Self> {
         // It parses the URL, and opens nothing.
         simba::store_schema(url).map_err(of_client)?;
-        let mut options = store_options(arguments.share_sqlite_file).create(arguments.create);
-        if let Some(namespace) = &arguments.namespace {
-            options = options.namespace(namespace.parse().map_err(invalid)?);
-        }
+        let url = simba::usual_url(url).map_err(of_client)?;
+
+        let client = arguments.read(env)?;
+        let timing = client.timing.build().map_err(invalid)?;
+
+        let options = client.store_options().create(arguments.create);
+        let mut options = with_sqlite_sharing(options, arguments.share_sqlite_file);
         if let Some(file) = arguments.url_file.clone() {
             options = options.renewed_url(move || first_line(&file));
         }
-        options = arguments.password_command.iter().fold(options, StoreOptions::password_command);
-        arguments.node.as_deref().map(NodeLabel::new).transpose().map_err(invalid)?;
-        let store_id = arguments.store_id.as_deref().map(str::parse).transpose().map_err(invalid)?;
-        let url = simba::usual_url(url).map_err(of_client)?;
-        Ok(Self { url, options, timing: arguments.timing()?, store_id, arguments })
+
+        Ok(Self { url, options, timing, client, arguments })
     }
 
     /// The lease duration in seconds.
     #[getter]
     fn lease(&self) -> f64 {
         self.timing.lease().as_secs_f64()
+    }
+
+    #[getter]
+    fn node(&self) -> Option<&str> {
+        self.client.node.as_ref().map(|node| node.as_str())
+    }
+
+    #[getter]
+    fn has_connect_timeout(&self) -> bool {
+        self.client.connect_timeout.is_some()
     }
 
     #[getter]
@@ -129,19 +169,15 @@ impl Settings {
 
 impl Settings {
     pub(crate) fn build(&self, mut builder: Builder) -> PyResult<Client> {
-        let Arguments { node, advertise, drainable, connect_timeout, .. } = &self.arguments;
-        if let Some(node) = node {
-            builder = builder.node(node);
-        }
+        let Arguments { advertise, drainable, .. } = &self.arguments;
+        builder = self.client.identify(builder);
         if let Some(address) = advertise {
             builder = builder.advertise(address);
         }
         if let Some(drainable) = drainable {
             builder = builder.drainable(*drainable);
         }
-        if let Some(id) = self.store_id {
-            builder = builder.store_id(id);
-        }
+
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).thread_name("simba-work").enable_time().build()?;
         let executor = Arc::new(Executor(Some(runtime)));
@@ -151,7 +187,7 @@ impl Settings {
         Ok(Client {
             simba: Local::new(simba),
             executor: Local::new(executor),
-            connect_timeout: *connect_timeout,
+            connect_timeout: self.client.connect_timeout.map(Seconds),
         })
     }
 }
@@ -170,26 +206,16 @@ pub(crate) fn read_url(file: PathBuf) -> PyResult<String> {
         .map_err(|error| invalid(format!("cannot read the store URL in {}: {error}", file.display())))
 }
 
-/// Parses a duration as the CLI does, and returns its seconds.
-#[pyfunction]
-pub(crate) fn parse_duration(text: &str) -> PyResult<f64> {
-    Ok(simba_schedule::text::duration(text).map_err(invalid)?.as_secs_f64())
-}
-
 /// Python's `sqlite3` is a second copy of SQLite in this process.
 #[cfg(feature = "sqlite")]
-fn store_options(share_sqlite_file: bool) -> StoreOptions {
+fn with_sqlite_sharing(options: StoreOptions, share_sqlite_file: bool) -> StoreOptions {
     use simba::sqlite::Sharing;
-    StoreOptions::default().sqlite_sharing(if share_sqlite_file {
-        Sharing::OtherProcesses
-    } else {
-        Sharing::Never
-    })
+    options.sqlite_sharing(if share_sqlite_file { Sharing::OtherProcesses } else { Sharing::Never })
 }
 
 #[cfg(not(feature = "sqlite"))]
-fn store_options(_share_sqlite_file: bool) -> StoreOptions {
-    StoreOptions::default()
+fn with_sqlite_sharing(options: StoreOptions, _share_sqlite_file: bool) -> StoreOptions {
+    options
 }
 
 /// Runs the library's side of elections, schedules and groups. The last of them may drop it on its own

@@ -22,7 +22,7 @@ mod work;
 mod _native {
     #[pymodule_export]
     use crate::{
-        client::{Client, Settings, parse_duration, read_url},
+        client::{Client, Settings, read_url},
         fence::Statements,
         jobs::Jobs,
         lock::{Held, Lock},

@@ -68,9 +68,7 @@ pub(crate) async fn connect(
         );
     }
     let mut builder = store::client(settings)?.node(settings.node.as_str()).timing(settings.timing);
-    if let Some(id) = settings.store_id {
-        builder = builder.store_id(id);
-    }
+    builder = settings.client.identify(builder);
     if let Some(address) = address {
         builder = builder.advertise(address);
     }

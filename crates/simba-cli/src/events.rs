@@ -1,5 +1,5 @@
-//! Which events of the client become messages, and how often. Most texts are those of the web UI's
-//! [journal](Note::from_event).
+//! Which events of the client become messages, and how often. Most texts are the library's
+//! [descriptions](Event::describe).
 
 use std::{
     collections::HashMap,
@@ -10,7 +10,6 @@ use simba::{
     Event, LeaseName,
     backend::{Failure, FailureKind},
 };
-use simba_axum::overview::Note;
 
 use crate::{duration::show, log, sd_notify};
 
@@ -146,10 +145,12 @@ impl Reporter {
     }
 }
 
-/// Prints the journal's text for an event, after the name of its lease.
+/// Prints the description of an event, after the name of its lease.
 fn print(event: &Event, log: fn(String)) {
-    if let Some(Note { lease, text, .. }) = Note::from_event(event) {
-        log(lease.map_or_else(String::new, |lease| format!("{lease:?}: ")) + &text);
+    let description = event.describe();
+    match &description.lease {
+        Some(lease) => log(format!("{:?}: {description}", lease.as_str())),
+        None => log(description.to_string()),
     }
 }
 

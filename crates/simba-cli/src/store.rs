@@ -34,7 +34,7 @@ pub(crate) enum Open {
 /// Fails if the store is not the one that `store_id` names. Clients and inspectors check that themselves, and
 /// continually.
 pub(crate) fn check_id(settings: &Settings, must_answer: bool) -> Result<(), Exit> {
-    let Some(id) = settings.store_id else { return Ok(()) };
+    let Some(id) = settings.client.store_id else { return Ok(()) };
     let inspector = inspector(settings)?;
     match block_on(async { Ok(inspector.identity().await?) }) {
         Err(_) if !must_answer => Ok(()),
@@ -64,7 +64,7 @@ fn options(settings: &Settings, how: Open) -> Result<StoreOptions, Exit> {
     let missing = file_at(&settings.url).filter(|file| matches!(file.try_exists(), Ok(false)));
     if let Some(file) = missing.filter(|_| how != Open::Check) {
         let absent = Identity::new(format!("sqlite:{}", file.display()), IdentityState::Absent);
-        absent.check(settings.store_id).map_err(|failure| Exit::from(&failure))?;
+        absent.check(settings.client.store_id).map_err(|failure| Exit::from(&failure))?;
     }
     if how == Open::Create
         && settings.url_is_default
@@ -83,7 +83,7 @@ fn options(settings: &Settings, how: Open) -> Result<StoreOptions, Exit> {
 pub(crate) fn inspector(settings: &Settings) -> Result<Inspector, Exit> {
     let inspector = Inspector::new(open_unchecked(settings, Open::Existing)?).limit(settings.connect_timeout);
     let inspector = inspector.compare_hosts(settings.url.contains(','));
-    Ok(match settings.store_id {
+    Ok(match settings.client.store_id {
         Some(id) => inspector.store_id(id),
         None => inspector,
     })

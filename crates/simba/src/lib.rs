@@ -35,6 +35,25 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
+//! # The types that most programs need
+//!
+//! | type | what it is for |
+//! |---|---|
+//! | [`Simba`] | the client: connect once, and clone it |
+//! | [`Builder`] | a client with other settings than the defaults |
+//! | [`Timing`] | the lease duration and the renew interval |
+//! | [`Lock`] | a mutex across nodes, for a name or [for a key](Simba::keyed_lock) |
+//! | [`Semaphore`] | a limit on concurrent work across nodes |
+//! | [`ElectionBuilder`] | work that runs on one node at a time |
+//! | [`Election`] | the handle that stops such work |
+//! | [`Schedule`](schedule::Schedule) | work that runs once for each scheduled time |
+//! | [`When`](schedule::When) | the interval or cron expression of a schedule |
+//! | [`Term`] | tells your work whether it still owns the lease |
+//! | [`FencingToken`] | lets your database reject a former owner |
+//! | [`Error`] | why a call failed; locks have [`LockError`] |
+//!
+//! The other types are options and results of these, or serve monitoring and custom stores.
+//!
 //! # Concepts
 //! * A [client](Simba) has one **session** on the store. One keep-alive (a heartbeat) renews it, however many
 //!   leases the client holds. The client runs on a dedicated thread, so your code cannot delay a keep-alive,
@@ -112,11 +131,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! # More than elections
-//! * A [`Lock`] is a distributed mutex: a lease that one task holds for as long as it needs it.
-//! * A [`Semaphore`] limits how many tasks work concurrently, across all nodes.
-//! * A [`schedule`] runs work on an interval or a cron expression, each run on one node.
-//! * A partition [`group`] distributes partitions of work across all nodes.
+//! To spread partitions of work over all nodes, use a partition [`group`].
 //!
 //! # Settings and records in JSON
 //! With the feature `serde`, [`Timing`], [`Snapshot`] and [`LeaseRecord`] implement its traits, and so do the
@@ -207,7 +222,6 @@ pub mod semaphore;
 #[cfg(feature = "jobs")]
 mod toml_entry;
 
-#[cfg(feature = "jobs")]
 mod settings;
 
 #[cfg(feature = "jobs")]
@@ -219,7 +233,7 @@ pub use client::{
     Builder, Inspector, ServerStore, Simba, Snapshot, StoreOptions, open_store, plain_url, register_store,
     store_schema, usual_url,
 };
-pub use driver::{EndedTerm, Event, Events, Loss};
+pub use driver::{EndedTerm, Event, EventDescription, Events, Loss, Severity};
 pub use election::{
     Election, ElectionBuilder, Flow, Interrupt, Leader, Leadership, LeadershipWatch, Listener, OnError,
     Revoked, Term, TermEvent, Terms, WorkOutput,
@@ -230,7 +244,8 @@ pub use fence::{FencedCell, Stale};
 pub use lock::{Acquire, AcquireAll, InTheWay, Lock, LockAll, LockError, LockTerm, LockTerms};
 pub use semaphore::{AcquirePermit, Permit, Semaphore};
 #[cfg(feature = "jobs")]
-pub use settings::{SessionSettings, SettingsError};
+pub use settings::SessionSettings;
+pub use settings::{ClientSettings, SettingsError, SettingsReader};
 #[cfg(feature = "jobs")]
 pub use toml_entry::TomlEntry;
 pub use wait::Completion;

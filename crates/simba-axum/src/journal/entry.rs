@@ -62,10 +62,6 @@ impl Note {
         Self { token: Some(token.to_string()), ..self }
     }
 
-    pub(crate) fn because(self, reason: &'static str) -> Self {
-        Self { reason: Some(reason), ..self }
-    }
-
     /// Whether this is the end of a term.
     pub(crate) fn is_end(&self) -> bool {
         self.event == "revoked"

@@ -15,7 +15,7 @@ use crate::{
 
 pub(crate) fn show(settings: &Settings, format: Format) -> Result<ExitCode, Exit> {
     let found = find_store(settings);
-    if let Ok(Err(failure)) = found.as_ref().map(|found| found.check(settings.store_id)) {
+    if let Ok(Err(failure)) = found.as_ref().map(|found| found.check(settings.client.store_id)) {
         log::warn(failure.message);
     }
     match format {

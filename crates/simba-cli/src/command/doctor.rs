@@ -22,7 +22,8 @@ use crate::{
 };
 
 pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> Result<ExitCode, Exit> {
-    let unborn = store::file_at(&settings.url).filter(|file| settings.store_id.is_none() && is_unborn(file));
+    let unborn =
+        store::file_at(&settings.url).filter(|file| settings.client.store_id.is_none() && is_unborn(file));
     let (examined, found) = block_on(async {
         if let Some(file) = unborn {
             return Ok((rehearse(&file, settings).await, None));
@@ -30,18 +31,19 @@ pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> 
         let store = store::open_unchecked(settings, Open::Existing)?;
         let mut examined = store.examine(settings.connect_timeout).await;
         // Missing tables may be a sign of the wrong store.
-        let found = match (examined.worst(), settings.store_id) {
+        let found = match (examined.worst(), settings.client.store_id) {
             (Level::Fail, None) => None,
             _ => store.identify(None, settings.connect_timeout).await.ok(),
         };
         let unread = || {
             settings
+                .client
                 .store_id
                 .map(|_| Finding::fail("cannot read the store ID to compare it with store_id", ""))
         };
-        examined
-            .findings
-            .extend(found.as_ref().map_or_else(unread, |found| identity::finding(found, settings.store_id)));
+        examined.findings.extend(
+            found.as_ref().map_or_else(unread, |found| identity::finding(found, settings.client.store_id)),
+        );
         // A session would create missing tables.
         if examined.worst() != Level::Fail
             && !matches!(store.check_schema(settings.connect_timeout).await, Ok(SchemaState::Missing))

@@ -90,7 +90,7 @@ fn unconfirmed(process: u32, name: &str) -> String {
 
 pub(crate) fn step_down(settings: &Settings, args: &StepDownArgs, format: Format) -> Result<ExitCode, Exit> {
     store::check_id(settings, false)?;
-    let wanted = Wanted::new(&args.name, &settings.url, settings.namespace.as_ref());
+    let wanted = Wanted::new(&args.name, &settings.url, settings.client.namespace.as_ref());
     let mut answers = ask(control::step_down(&wanted, args.cooldown, args.timeout))?;
     let mut holder = None;
     let mut unread = String::new();

@@ -13,7 +13,7 @@ use crate::{
 /// Whether the default store does not exist yet. Then no lease is held, and reading creates nothing. With a
 /// `store_id` it must exist.
 pub(super) fn store_is_missing(settings: &Settings) -> bool {
-    let may_be_missing = settings.url_is_default && settings.store_id.is_none();
+    let may_be_missing = settings.url_is_default && settings.client.store_id.is_none();
     may_be_missing && store::file_at(&settings.url).is_some_and(|path| !path.exists())
 }
 

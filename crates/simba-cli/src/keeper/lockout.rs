@@ -14,8 +14,11 @@ impl Lockout {
     pub(super) fn of(mut events: Events, settings: &Settings) -> Self {
         let (exit, lockout) = watch::channel(None);
         let reload = settings.url_file.as_ref().map(|file| format!("rereads {file:?} before each retry"));
-        let reload = reload
-            .or(settings.password_command.as_ref().map(|_| "keeps running the password command".to_owned()));
+        let reload = reload.or(settings
+            .client
+            .password_command
+            .as_ref()
+            .map(|_| "keeps running the password command".to_owned()));
         tokio::spawn(async move {
             while let Some(event) = events.next().await {
                 match (event, &reload) {

@@ -167,12 +167,12 @@ impl Plan {
         } else {
             settings.url_is_of_this_process().then(String::new)
         };
-        let namespace = settings.namespace.as_ref().map_or_else(String::new, ToString::to_string);
+        let namespace = settings.client.namespace.as_ref().map_or_else(String::new, ToString::to_string);
         env.extend([
             ("SIMBA_NODE", Some(client.node().to_string())),
             ("SIMBA_NAMESPACE", Some(namespace)),
             ("SIMBA_URL", url),
-            (PASSWORD_COMMAND, settings.password_command.clone().filter(|_| self.keep_url)),
+            (PASSWORD_COMMAND, settings.client.password_command.clone().filter(|_| self.keep_url)),
             (sd_notify::SOCKET, None),
             (PAGE_PASSWORD, None),
         ]);

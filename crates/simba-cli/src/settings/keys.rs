@@ -47,3 +47,18 @@ pub(super) const KEYS: &[Key] = &[
     key("session.min_backoff", "SIMBA_SESSION__MIN_BACKOFF", "", |_| &None),
     key("listen.password", PAGE_PASSWORD, "", |_| &None),
 ];
+
+#[cfg(test)]
+mod tests {
+    use simba::ClientSettings;
+
+    use super::*;
+
+    #[test]
+    fn each_setting_of_the_library_is_read_from_the_same_variable() {
+        for name in ClientSettings::keys() {
+            let key = KEYS.iter().find(|key| key.name == name).expect(&name);
+            assert_eq!(key.env, ClientSettings::variable(&name));
+        }
+    }
+}

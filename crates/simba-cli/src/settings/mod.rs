@@ -13,14 +13,12 @@ use std::{
 };
 
 use simba::{
-    NodeLabel, SessionSettings, StoreId, StoreOptions, Timing, TimingError,
-    backend::{Namespace, trim_url},
-    sqlite::SqliteConfig,
+    ClientSettings, NodeLabel, StoreOptions, Timing, TimingError, backend::trim_url, sqlite::SqliteConfig,
 };
 
 use crate::{
     args::Global,
-    duration::{self, Exactly},
+    duration::Exactly,
     exit::{CONFIG, Exit, USAGE},
     log,
     secret::hide_in_url,
@@ -57,13 +55,11 @@ pub(crate) struct Settings {
     pub(crate) url: String,
     /// Whether the user named no store.
     pub(crate) url_is_default: bool,
-    /// The only store to use.
-    pub(crate) store_id: Option<StoreId>,
+    /// The settings that the library reads. The CLI adds its defaults in the fields below.
+    pub(crate) client: ClientSettings,
     /// The file with the URL, if it can be read again.
     pub(crate) url_file: Option<PathBuf>,
-    pub(crate) password_command: Option<String>,
     pub(crate) node: NodeLabel,
-    pub(crate) namespace: Option<Namespace>,
     pub(crate) timing: Timing,
     pub(crate) connect_timeout: Duration,
     /// The password for the page.
@@ -96,23 +92,17 @@ impl Settings {
     /// A wrong value counts as a missing one until the end, so that the user gets all faults at once.
     fn from_sources(mut sources: Sources) -> Result<Self, Exit> {
         let (url, url_origin) = find_url(&mut sources).unwrap_or_default();
-        let store_id = sources.parse("store_id", str::parse::<StoreId>);
-        let node = sources.parse("node", NodeLabel::new).unwrap_or_else(host);
-        let namespace = sources.parse("namespace", Namespace::new);
-        let connect_timeout =
-            sources.parse("connect_timeout", duration::parse).unwrap_or(Duration::from_secs(5));
-        let timing = find_timing(&mut sources).unwrap_or_default();
-        let page_password = sources.get("listen.password").map(|found| found.text.clone());
-        let password_command =
-            sources.get("password_command").map(|found| found.text.clone()).filter(|text| !text.is_empty());
+        let (client, timing) = read_client(&mut sources);
+        let options = client.store_options();
         if let Some(origin) = &url_origin {
-            check_url(
-                &url,
-                origin,
-                store_options(namespace.as_ref(), password_command.as_deref()),
-                &mut sources,
-            );
+            check_url(&url, origin, options, &mut sources);
         }
+
+        let ClientSettings { store_id, namespace, password_command, .. } = &client;
+        let node = client.node.clone().unwrap_or_else(host);
+        let connect_timeout = client.connect_timeout.unwrap_or(Duration::from_secs(5));
+        let page_password = sources.get("listen.password").map(|found| found.text.clone());
+
         let text = |key, value: String| {
             let origin =
                 if key == "url" { url_origin.as_ref() } else { sources.get(key).map(|found| &found.origin) };
@@ -143,18 +133,18 @@ impl Settings {
             // A command may contain a secret.
             text("password_command", password_command.as_ref().map_or("-", |_| "***").to_owned()),
         ];
+
         // A pipe can be read once.
         let url_file = sources.get("url_file").and_then(|found| place_of(found).ok());
         let url_file = url_file.filter(|path| path.is_file());
+
         sources.finish()?;
         Ok(Self {
             url,
             url_is_default: url_origin.is_none(),
-            store_id,
+            client,
             url_file,
-            password_command,
             node,
-            namespace,
             timing,
             connect_timeout,
             page_password,
@@ -185,17 +175,12 @@ impl Settings {
 
     /// How to open the store.
     pub(crate) fn store_options(&self) -> StoreOptions {
-        let options = store_options(self.namespace.as_ref(), self.password_command.as_deref());
+        let options = self.client.store_options();
         match self.url_file.clone() {
             Some(path) => options.renewed_url(move || read_url(&path).map_err(io::Error::other)),
             None => options,
         }
     }
-}
-
-fn store_options(namespace: Option<&Namespace>, password_command: Option<&str>) -> StoreOptions {
-    let options = namespace.cloned().into_iter().fold(StoreOptions::default(), StoreOptions::namespace);
-    password_command.into_iter().fold(options, StoreOptions::password_command)
 }
 
 /// The store's URL, and its origin if the user named it.
@@ -249,22 +234,28 @@ fn check_url(url: &str, origin: &str, options: StoreOptions, sources: &mut Sourc
     }
 }
 
-fn find_timing(sources: &mut Sources) -> Option<Timing> {
-    let (mut builder, mut is_valid) = (Timing::builder(), true);
-    for key in SessionSettings::KEYS {
-        let name = format!("session.{key}");
-        match sources.parse(&name, |text| SessionSettings::set(builder, key, text)) {
-            Some(set) => builder = set,
-            None => is_valid &= sources.get(&name).is_none(),
-        }
+/// Parses the settings that the library knows. After a fault, defaults stand in.
+fn read_client(sources: &mut Sources) -> (ClientSettings, Timing) {
+    let mut client = ClientSettings::default();
+    let mut has_wrong_timing = false;
+    for key in ClientSettings::keys() {
+        let parsed = sources.parse(&key, |text| client.set(&key, text));
+        has_wrong_timing |= key.starts_with("session.") && parsed.is_none() && sources.get(&key).is_some();
     }
-    let code = |error: &TimingError| match error {
-        TimingError::OutOfRange { .. } => USAGE,
-        TimingError::TwoRenewals { .. } | TimingError::NoValidity { .. } => CONFIG,
-    };
+
     // The default that stands in for a wrong value may contradict the other values.
-    let built = is_valid.then(|| builder.build())?;
-    built.map_err(|error| sources.fail(Exit::new(code(&error), error.to_string()))).ok()
+    let timing = client.timing.build();
+    if let Err(error) = &timing
+        && !has_wrong_timing
+    {
+        let code = match error {
+            TimingError::OutOfRange { .. } => USAGE,
+            TimingError::TwoRenewals { .. } | TimingError::NoValidity { .. } => CONFIG,
+        };
+        sources.fail(Exit::new(code, error.to_string()));
+    }
+
+    (client, timing.unwrap_or_default())
 }
 
 /// The name of this host, as the store has it.

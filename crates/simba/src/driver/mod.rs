@@ -11,7 +11,8 @@
 
 mod account;
 mod direct_calls;
-mod event_name;
+mod event_description;
+mod event_table;
 mod events;
 mod gather;
 mod hints;
@@ -37,6 +38,7 @@ mod timeout;
 mod waits;
 mod wake;
 
+pub use event_description::{EventDescription, Severity};
 pub(crate) use events::Entry;
 pub use events::{Event, Events};
 pub(crate) use identity::new_store_id;

@@ -154,6 +154,7 @@ const TABLE: &[Allowed] = &[
             "simba-zookeeper",
         ],
         outside: &[
+            "jiff",
             "percent-encoding",
             "tokio",
             "tokio-util",

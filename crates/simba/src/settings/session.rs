@@ -1,13 +1,12 @@
 //! The timing of a client from the settings of the command: the table `[session]` of a file, and variables.
 
-use simba_core::{Drift, Timing, TimingBuilder};
-use simba_schedule::text::{duration, nearest};
-use std::collections::BTreeMap;
+use simba_core::{Timing, TimingBuilder};
 
+use super::{
+    reader::{SESSION_PREFIX, SettingsError, SettingsReader, environment},
+    values::{SESSION_KEYS, set_timing},
+};
 use crate::toml_entry::TomlEntry;
-
-/// The start of a variable's name.
-const PREFIX: &str = "SIMBA_SESSION__";
 
 /// Reads a [`Timing`] from the same settings that the `simba` command uses, so that services and commands can
 /// share a file. If a key is set twice, the last setting wins.
@@ -31,38 +30,11 @@ const PREFIX: &str = "SIMBA_SESSION__";
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, Default)]
-pub struct SessionSettings {
-    found: BTreeMap<&'static str, Found>,
-    /// Faults of texts and variables that could not be read.
-    unread: Vec<String>,
-}
-
-/// A value as it was written, and where.
-#[derive(Clone, Debug)]
-struct Found {
-    text: String,
-    origin: String,
-}
-
-/// All errors in the settings, one per line, each with its source.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{}", .faults.join("\n"))]
-pub struct SettingsError {
-    faults: Vec<String>,
-}
-
-impl SettingsError {
-    /// Returns each error with its source.
-    #[must_use]
-    pub fn faults(&self) -> &[String] {
-        &self.faults
-    }
-}
+pub struct SessionSettings(SettingsReader);
 
 impl SessionSettings {
     /// The keys of the table `[session]`. `docs/reference/configuration.md` explains them.
-    pub const KEYS: [&'static str; 6] =
-        ["lease_duration", "renew_interval", "margin", "retry_jitter", "min_backoff", "drift"];
+    pub const KEYS: [&'static str; 6] = SESSION_KEYS;
 
     /// Returns empty settings, which stand for the default timing.
     #[must_use]
@@ -74,16 +46,19 @@ impl SessionSettings {
     /// error messages.
     #[must_use]
     pub fn toml(mut self, text: &str, source: &str) -> Self {
-        let all = TomlEntry::parse(text, source).map_err(|fault| self.unread.push(fault)).unwrap_or_default();
+        let all =
+            TomlEntry::parse(text, source).map_err(|fault| self.0.faults.push(fault)).unwrap_or_default();
         let Some(session) = all.iter().find(|entry| entry.key == "session") else { return self };
         let Some(settings) = session.table() else {
-            self.unread.push(format!("{}: \"session\" must be a table: [session]", session.origin));
+            self.0.faults.push(format!("{}: \"session\" must be a table: [session]", session.origin));
             return self;
         };
         for entry @ TomlEntry { key, origin, .. } in settings {
             match entry.text() {
-                Some(text) => self.add(key, text.to_owned(), origin.clone()),
-                None => self.unread.push(format!("{origin}: {key:?} must be a quoted string, like \"15s\"")),
+                Some(text) => self.0.add_session(key, text, origin),
+                None => {
+                    self.0.faults.push(format!("{origin}: {key:?} must be a quoted string, like \"15s\""))
+                }
             }
         }
         self
@@ -98,29 +73,8 @@ impl SessionSettings {
 
     /// Like [`env`](Self::env), for the given environment variables.
     #[must_use]
-    pub fn variables(mut self, all: impl IntoIterator<Item = (String, String)>) -> Self {
-        for (name, value) in all {
-            if let Some(key) = name.strip_prefix(PREFIX)
-                && !value.is_empty()
-            {
-                self.add(&key.to_ascii_lowercase(), value, name.clone());
-            }
-        }
-        self
-    }
-
-    fn add(&mut self, key: &str, text: String, origin: String) {
-        if let Some(known) = Self::KEYS.into_iter().find(|known| *known == key) {
-            self.found.insert(known, Found { text, origin });
-            return;
-        }
-        // `lease` is the name of the flag.
-        let begins = Self::KEYS.into_iter().find(|known| !key.is_empty() && known.starts_with(key));
-        let advice = match begins.or_else(|| nearest(key, 3, Self::KEYS)) {
-            Some(near) => format!("did you mean {near:?}?"),
-            None => format!("use one of {}", Self::KEYS.join(", ")),
-        };
-        self.unread.push(format!("{origin}: {key:?} is not a session setting; {advice}"));
+    pub fn variables(self, all: impl IntoIterator<Item = (String, String)>) -> Self {
+        Self(self.0.variables(all.into_iter().filter(|(name, _)| name.starts_with(SESSION_PREFIX))))
     }
 
     /// Returns the timing. Unset keys have their defaults.
@@ -128,18 +82,7 @@ impl SessionSettings {
     /// # Errors
     /// All errors in the settings, or else why the values conflict.
     pub fn timing(&self) -> Result<Timing, SettingsError> {
-        let mut faults = self.unread.clone();
-        let mut timing = Timing::builder();
-        for (key, Found { text, origin }) in &self.found {
-            match Self::set(timing, key, text) {
-                Ok(set) => timing = set,
-                Err(why) => faults.push(format!("{origin}: {why}")),
-            }
-        }
-        if !faults.is_empty() {
-            return Err(SettingsError { faults });
-        }
-        timing.build().map_err(|error| SettingsError { faults: vec![error.to_string()] })
+        self.0.read()?.timing.build().map_err(|error| SettingsError { faults: vec![error.to_string()] })
     }
 
     /// Sets one of the [`KEYS`](Self::KEYS) in a builder, from its value as text. For programs that load
@@ -148,23 +91,8 @@ impl SessionSettings {
     /// # Errors
     /// What is wrong with the key or the value, and what to write.
     pub fn set(timing: TimingBuilder, key: &str, text: &str) -> Result<TimingBuilder, String> {
-        match key {
-            "lease_duration" => Ok(timing.lease(duration(text)?)),
-            "renew_interval" => Ok(timing.renew(duration(text)?)),
-            "margin" => Ok(timing.margin(duration(text)?)),
-            "retry_jitter" => Ok(timing.retry_jitter(duration(text)?)),
-            "min_backoff" => Ok(timing.min_backoff(duration(text)?)),
-            "drift" => Ok(timing.drift(text.parse::<Drift>().map_err(|error| error.to_string())?)),
-            _ => Err(format!("{key:?} is not a session setting; use one of {}", Self::KEYS.join(", "))),
-        }
+        set_timing(timing, key, text)
     }
-}
-
-/// The variables of this process. A name that is no text is no setting. A value that is none is a fault of
-/// its setting.
-pub(crate) fn environment() -> impl Iterator<Item = (String, String)> {
-    std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.to_string_lossy().into_owned())))
 }
 
 #[cfg(test)]
