@@ -20,10 +20,17 @@ if [[ $SIMBA_URL == redis:* ]]; then
     simba tokens forget forgotten --yes --url "$SIMBA_URL?tokens=clock"
 fi
 
-# A schedule whose last run failed, a paused one whose last run was triggered, and a retired one.
-"$program" every nightly --every 10s --node old-1 --history-stderr -c 'printf "disk full" >&2; exit 3' &
+# A changed schedule, which has an installation time. Its last run failed both attempts.
+"$program" every nightly --every 365d -- true &
+await '"leader":{' jobs nightly
+simba trigger nightly --wait
+kill $! && wait $! || true
+"$program" every nightly --every 10s --retries 1 --retry-delay 100ms --node old-1 --history-stderr \
+    -c 'printf "disk full" >&2; exit 3' &
 await '"result":"failed"' jobs nightly
 kill $! && wait $! || true
+
+# A paused schedule whose last run was triggered, and a retired one.
 "$program" every report --cron '0 3 * * 1-5' --tz Europe/Berlin -- true &
 await '"leader":{' jobs report
 simba trigger report --wait

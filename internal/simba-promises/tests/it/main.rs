@@ -8,7 +8,8 @@
 //! |---|---|
 //! | `data/COMMIT/flags.txt` | the commands and flags that it added |
 //! | `data/COMMIT/command.txt`, `command-redis.txt` | transcripts of what it added: exit codes, JSON fields, settings, HTTP endpoints, metrics |
-//! | a dump of each store in `data/COMMIT` | what its command wrote under `populate.sh`. On ZooKeeper, begin above the zxids of earlier dumps |
+//! | `data/COMMIT/jobs.toml` | a jobs file with the keys that it added, which its transcript runs |
+//! | a dump of each store in `data/COMMIT` | what its command wrote under `populate.sh`. On ZooKeeper, begin above zxid 100 |
 //! | `data/COMMIT/stored.json` | what it reports about each of these stores, and the highest resource version on Kubernetes |
 //! | a module in `programs` | programs that use the Rust API that it added |
 //! | `data/COMMIT/python.txt` | the output of `tests/python/interface.py` with its Python package |

@@ -1,5 +1,5 @@
 //! A shell in a temporary directory, in which `simba` is a given program. It also has the commands in
-//! `tests/bin`.
+//! `tests/bin`, and the directory `data` as `$DATA`.
 
 use std::{
     fs::{self, File},
@@ -58,6 +58,7 @@ impl Shell {
                 "PATH",
                 format!("{}:{}:{path}", self.path("bin").display(), old::path("tests/bin").display()),
             )
+            .env("DATA", old::path("data"))
             .env("HOME", self.directory.path())
             .env("TMPDIR", self.directory.path())
             // What a drain of one test asks is not the processes of another.

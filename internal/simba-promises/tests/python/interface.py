@@ -13,7 +13,7 @@ from pathlib import Path
 import simba_lease
 
 # Programs get these objects from Simba, and do not construct them.
-RETURNED = {"Lock", "Permit", "Term", "Worker"}
+RETURNED = {"AsyncLock", "Lock", "Permit", "Term", "Worker"}
 # The other members that begin with an underscore are private.
 PROTOCOLS = {"__enter__", "__exit__", "__aenter__", "__aexit__"}
 

@@ -63,6 +63,9 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
         has_records(&inspector, expected).await?;
         keeps_the_semaphore(&simba).await?;
     }
+    if stored.get("retried").is_some() {
+        has_attempts_and_installation(&inspector, stored).await?;
+    }
     if let Some(token) = stored["keyed"].as_u64().and_then(FencingToken::new) {
         keeps_the_keyed_lock(&simba, token).await?;
     }
@@ -109,6 +112,13 @@ async fn has_leases(inspector: &Inspector, stored: &Value) -> Done {
         (name, format!("{}/{}", held.owner.node, held.owner.pid))
     });
     assert_eq!(holders.collect::<Value>(), stored["holders"]);
+
+    // Kubernetes selects these by the labels that were stored with them.
+    for prefix in ["nightly.", "nightly.p:", "api.s:", "simba.node:"] {
+        let listed = inspector.leases(prefix).await?;
+        let expected = leases.iter().filter(|lease| lease.name.as_str().starts_with(prefix));
+        assert_eq!(listed.len(), expected.count(), "{prefix}: {listed:?}");
+    }
     Ok(())
 }
 
@@ -142,6 +152,18 @@ async fn has_records(inspector: &Inspector, expected: &Value) -> Done {
     assert!(!inspector.is_schedule("retired").await?);
     let held = inspector.who("held").await?.ok_or("the lease is lost")?;
     assert_eq!(inspector.address(&held).await?.as_deref(), Some("http://old-1.example"));
+    Ok(())
+}
+
+/// `nightly` got another schedule, and then failed a run and its retry.
+async fn has_attempts_and_installation(inspector: &Inspector, stored: &Value) -> Done {
+    let history = inspector.history("nightly").await?;
+    let retried: Value = history.runs.iter().map(|run| run.retried).collect();
+    assert_eq!(retried, stored["retried"]);
+    assert_eq!(history.failures, stored["failures"]);
+
+    let installed = history.plan.and_then(|plan| plan.installed).ok_or("the installation time is lost")?;
+    assert_eq!(installed.as_millis(), stored["installed_ms"]);
     Ok(())
 }
 

@@ -104,13 +104,10 @@ fn root(commit: &str) -> &str {
     if commit == commits()[0] { "simba" } else { commit }
 }
 
-/// The dumps of all commits, each below its root.
-fn dumps(name: &str) -> String {
+/// The dump of a commit, below its root.
+fn dump(commit: &str, name: &str) -> String {
     // The first `simba` of a line is the start of its key.
-    let moved = |commit: &String| -> String {
-        data(commit, name).lines().map(|line| line.replacen("simba", root(commit), 1) + "\n").collect()
-    };
-    commits().iter().map(moved).collect()
+    data(commit, name).lines().map(|line| line.replacen("simba", root(commit), 1) + "\n").collect()
 }
 
 /// A line of what etcd or ZooKeeper hold.
@@ -151,7 +148,7 @@ pub(super) fn call_etcd(
 #[tokio::test]
 async fn etcd_opens_whole() -> Done {
     let server = Etcd::start();
-    let text = dumps("etcd.txt");
+    let text: String = commits().iter().map(|commit| dump(commit, "etcd.txt")).collect();
     let records = records(&text);
     let lease = |hex: &str| i64::from_str_radix(hex, 16).expect("a lease");
     for session in sessions(&records) {
@@ -182,22 +179,28 @@ async fn etcd_opens_whole() -> Done {
     Ok(())
 }
 
-#[tokio::test]
-async fn zookeeper_opens_whole() -> Done {
-    let server = ZooKeeper::start();
+async fn connect(server: &ZooKeeper) -> Result<Client, zookeeper_client::Error> {
     let address = server.addr().to_string();
-    let connect =
-        async || Client::connector().with_session_timeout(Duration::from_secs(3_600)).connect(&address).await;
+    Client::connector().with_session_timeout(Duration::from_secs(3_600)).connect(&address).await
+}
+
+/// Writes one dump, and returns the sessions that own its ephemeral nodes. Opening a session takes a zxid, so
+/// a dump must begin above their number.
+async fn restore(
+    server: &ZooKeeper,
+    client: &Client,
+    recorded: &str,
+) -> Result<Vec<Client>, Box<dyn std::error::Error>> {
     // A live session takes the place of each recorded one.
-    let recorded = dumps("zookeeper.txt");
-    let (mut text, mut owners) = (recorded.clone(), BTreeMap::new());
-    for session in sessions(&records(&recorded)) {
-        let client = connect().await?;
-        let id = format!("{:016x}", client.session_id().0);
+    let mut text = recorded.to_owned();
+    let mut owners = BTreeMap::new();
+    for session in sessions(&records(recorded)) {
+        let owner = connect(server).await?;
+        let id = format!("{:016x}", owner.session_id().0);
         text = text.replace(session, &id);
-        owners.insert(id, client);
+        owners.insert(id, owner);
     }
-    let client = connect().await?;
+
     let all = Acls::anyone_all();
     client.create("/other", b"", &CreateMode::Persistent.with_acls(all)).await?;
     let mut last = client.set_data("/other", b"", None).await?.mzxid;
@@ -205,7 +208,7 @@ async fn zookeeper_opens_whole() -> Done {
         while last + 1 < same[0].number {
             last = client.set_data("/other", b"", None).await?.mzxid;
         }
-        let writer = same.iter().find_map(|record| record.with).map_or(&client, |id| &owners[id]);
+        let writer = same.iter().find_map(|record| record.with).map_or(client, |id| &owners[id]);
         let mut transaction = writer.new_multi_writer();
         for record in same {
             let mode = if record.with.is_some() { CreateMode::Ephemeral } else { CreateMode::Persistent };
@@ -215,7 +218,16 @@ async fn zookeeper_opens_whole() -> Done {
         last = writer.check_stat(same[0].key).await?.ok_or("it was made")?.mzxid;
         assert!(last == same[0].number || same[0].number == 1, "somebody else writes too");
     }
+    Ok(owners.into_values().collect())
+}
+
+#[tokio::test]
+async fn zookeeper_opens_whole() -> Done {
     for commit in commits() {
+        let server = ZooKeeper::start();
+        let client = connect(&server).await?;
+        let _owners = restore(&server, &client, &dump(&commit, "zookeeper.txt")).await?;
+
         let root = root(&commit);
         let queue = format!("/{root}/lease/held");
         let is_queued = async || !client.list_children(&queue).await.expect("the queue").is_empty();
