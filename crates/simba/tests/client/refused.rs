@@ -39,7 +39,8 @@ fn compile(program: &Path) -> String {
         .arg(format!("simba={}", library(directory, "libsimba").display()))
         .arg("--out-dir")
         .arg(env!("CARGO_TARGET_TMPDIR"))
-        .arg(program)
+        // The messages quote this path, and must be the same on Windows.
+        .arg(program.display().to_string().replace('\\', "/"))
         // The messages are others where unstable options are allowed.
         .env_remove("RUSTC_BOOTSTRAP")
         .output()
