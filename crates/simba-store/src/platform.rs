@@ -1,9 +1,26 @@
 //! What differs between operating systems, for the client and all stores.
 
-use std::{fs::Metadata, process::Command};
+use std::{
+    fs::Metadata,
+    process::{self, Command},
+    sync::OnceLock,
+};
 
 /// The environment variable that names the user's home directory.
 pub const HOME: &str = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
+
+static FIRST_PROCESS: OnceLock<u32> = OnceLock::new();
+
+/// Lets [`is_forked`] recognize the children of this process. A language binding calls it when it is loaded.
+pub fn expect_forks() {
+    FIRST_PROCESS.get_or_init(process::id);
+}
+
+/// Whether this process was forked, without `exec`, from one that called [`expect_forks`].
+#[must_use]
+pub fn is_forked() -> bool {
+    FIRST_PROCESS.get().is_some_and(|first| *first != process::id())
+}
 
 /// Reads the clock of deadlines and of leases in SQLite, in nanoseconds. It never steps back, and on Linux,
 /// macOS and Windows it counts the time for which the host sleeps. On Unix, all processes of a host read the

@@ -213,7 +213,15 @@ fn is_certificate(der: &CertificateDer<'_>) -> bool {
 }
 
 fn system_cas() -> Vec<CertificateDer<'static>> {
-    rustls_native_certs::load_native_certs().certs.into_iter().filter(is_certificate).collect()
+    let is_overridden = ["SSL_CERT_FILE", "SSL_CERT_DIR"].iter().any(|name| std::env::var_os(name).is_some());
+    let found = if cfg!(target_os = "macos") && crate::platform::is_forked() && !is_overridden {
+        // The keychain needs the Security framework, which can crash after a fork.
+        rustls_native_certs::load_certs_from_paths(Some(Path::new("/etc/ssl/cert.pem")), None)
+    } else {
+        rustls_native_certs::load_native_certs()
+    };
+
+    found.certs.into_iter().filter(is_certificate).collect()
 }
 
 /// Joins a certificate and its key. rustls compares the two only for X.509 version 3, and refuses other
