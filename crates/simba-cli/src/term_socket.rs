@@ -100,9 +100,7 @@ impl TermSocket {
             clients.find(Poll::is_ready).unwrap_or(Poll::Pending)
         });
         let Ok((stream, is_progress)) = client.await else { return };
-        // Root may have started the command as another user.
-        let own = geteuid().as_raw();
-        if is_progress && stream.peer_cred().is_ok_and(|peer| own == 0 || [0, own].contains(&peer.uid())) {
+        if is_progress && may_report_progress(&stream) {
             term.progress();
         }
         // The client may be gone.
@@ -110,6 +108,17 @@ impl TermSocket {
             let left = if asked_to_end() { Duration::ZERO } else { term.remaining() };
             drop(stream.try_write(format!("{}\n", left.as_millis()).as_bytes()));
         }
+    }
+}
+
+fn may_report_progress(client: &tokio::net::UnixStream) -> bool {
+    let own = geteuid().as_raw();
+    match client.peer_cred() {
+        // Root may have started the command as another user.
+        Ok(peer) => own == 0 || [0, own].contains(&peer.uid()),
+        // macOS does not name a client that has closed its end. But it has only the file, whose directory
+        // admits no other user.
+        Err(_) => cfg!(target_os = "macos"),
     }
 }
 

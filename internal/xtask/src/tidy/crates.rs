@@ -224,7 +224,7 @@ const TABLE: &[Allowed] = &[
     // The binding has no rules of its own, so it cannot reach the engine.
     Allowed {
         name: "simba-python",
-        ours: &["simba-lease", "simba-schedule", "simba-sql"],
+        ours: &["simba-lease", "simba-schedule", "simba-sql", "simba-store"],
         outside: &["forkguard", "pyo3", "tokio", "tracing"],
     },
     // simba-store says when a renewal is late.
