@@ -5,11 +5,14 @@
 //! claim.
 
 use alloc::{string::String, vec::Vec};
-use core::time::Duration;
+use core::{fmt, time::Duration};
 
-use simba_backend::{FencingToken, NodeLabel, PlannedInstant};
+use simba_backend::{FencingToken, LeaseName, NodeLabel, PlannedInstant};
 
-use crate::last_run::{LastRun, RunEnd};
+use crate::{
+    calendar::Calendar,
+    last_run::{LastRun, RunEnd},
+};
 
 /// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -33,6 +36,8 @@ pub enum RunOutcome {
     /// A pause skipped these scheduled times.
     // Programs may cast an outcome to its number, so `Ended` keeps its own. Serde needs it last.
     Paused = 8,
+    /// An operator cancelled it. That is not a failure.
+    Cancelled = 9,
     /// It is over, and its result is unknown.
     #[cfg_attr(feature = "serde", serde(other))]
     Ended = 7,
@@ -51,6 +56,7 @@ impl RunOutcome {
             Self::Missed => "missed",
             Self::Abandoned => "abandoned",
             Self::Paused => "paused",
+            Self::Cancelled => "cancelled",
             Self::Ended => "ended",
         }
     }
@@ -74,7 +80,8 @@ impl RunOutcome {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct Run {
-    /// The scheduled time. For a manual run, and for a schedule with a fixed delay, it is about the start.
+    /// The scheduled time. For a schedule with a fixed delay it is about the start. So it is for a manual
+    /// run, unless that was triggered for a past time.
     #[cfg_attr(feature = "serde", serde(rename = "scheduled_ms"))]
     pub scheduled: PlannedInstant,
     /// The start, if it was recorded.
@@ -110,6 +117,9 @@ pub struct Run {
     pub stderr: Option<String>,
     /// How many scheduled times were [skipped](RunOutcome::is_skipped) from this one on, up to 1,000.
     pub missed: u32,
+    /// What else an operator should know about the run, whatever its outcome.
+    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
+    pub note: Option<String>,
 }
 
 impl Run {
@@ -131,6 +141,7 @@ impl Run {
             error: None,
             stderr: None,
             missed: 0,
+            note: None,
         }
     }
 
@@ -144,7 +155,8 @@ impl Run {
             None => (RunOutcome::Running, None),
         };
         let mut run = Self::new(last.at, token, outcome);
-        (run.manual, run.exit_code) = (last.by_hand, exit_code);
+        run.manual = last.by_hand;
+        run.exit_code = exit_code;
         run
     }
 
@@ -215,6 +227,10 @@ pub struct RecordedPlan {
     pub timeout: Option<Duration>,
     /// How often an interrupted run restarts at most.
     pub max_restarts: Option<u32>,
+    /// The node of that leader.
+    pub node: Option<NodeLabel>,
+    /// A short hash of the job's definition on that node, if it has given one.
+    pub definition: Option<String>,
 }
 
 impl RecordedPlan {
@@ -230,6 +246,37 @@ impl RecordedPlan {
             initial_delay: None,
             timeout: None,
             max_restarts: None,
+            node: None,
+            definition: None,
+        }
+    }
+}
+
+/// A run that is due, but waits for its turn. It has not been claimed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Waiting {
+    /// When the wait began.
+    #[cfg_attr(feature = "serde", serde(rename = "since_ms"))]
+    pub since: PlannedInstant,
+    /// The lock or semaphore that it waits for. `None` if its node runs as many jobs as it may.
+    pub lock: Option<LeaseName>,
+}
+
+impl Waiting {
+    /// A wait that began at this time.
+    #[must_use]
+    pub const fn new(since: PlannedInstant, lock: Option<LeaseName>) -> Self {
+        Self { since, lock }
+    }
+}
+
+impl fmt::Display for Waiting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.lock {
+            Some(lock) => write!(f, "waiting for the lock \"{lock}\""),
+            None => f.write_str("waiting for other jobs of its node (max_running)"),
         }
     }
 }
@@ -271,11 +318,23 @@ pub struct History {
     /// The expression that hosts last had beside or before that of the plan, and when it was installed.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
     other_pattern: Option<(String, Option<PlannedInstant>)>,
+    /// Missed times that begin up to this one were reported while a hung run blocked them.
+    #[cfg_attr(feature = "serde", serde(rename = "blocked_ms", skip_serializing_if = "Option::is_none"))]
+    pub blocked: Option<PlannedInstant>,
+    /// The run that waits, and the token of its term.
+    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
+    waiting: Option<(FencingToken, Waiting)>,
+    /// The nodes on which an operator has switched the job off, newest first, and when each got it back.
+    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Vec::is_empty"))]
+    switched_off: Vec<(NodeLabel, Option<PlannedInstant>)>,
 }
 
 impl History {
     /// The number of entries that are kept.
     pub const KEPT: usize = 20;
+
+    /// The number of nodes that are remembered as switched off. Their labels must leave room for the runs.
+    const SWITCHES: usize = 32;
 
     /// The history of a schedule that is retired after the term with this token.
     #[must_use]
@@ -291,7 +350,9 @@ impl History {
             Some(before) => self.other_pattern = Some((before.pattern, before.installed)),
             None => {}
         }
-        (self.plan, self.retired) = (Some(plan), None);
+
+        self.plan = Some(plan);
+        self.retired = None;
     }
 
     /// Records that a standby has had another expression than the leader since `started`.
@@ -324,18 +385,74 @@ impl History {
         }
     }
 
+    /// The run that waits for its turn.
+    #[must_use]
+    pub fn waiting(&self) -> Option<&Waiting> {
+        self.waiting.as_ref().map(|(_, waiting)| waiting)
+    }
+
+    /// Records that a run of the term with this token waits, or waits no more. A former leader changes
+    /// nothing.
+    pub fn set_waiting(&mut self, token: FencingToken, waiting: Option<Waiting>) {
+        if self.plan.as_ref().is_some_and(|plan| plan.token == token) {
+            self.waiting = waiting.map(|waiting| (token, waiting));
+        }
+    }
+
+    /// Records that the job is switched off on a node, or was `until` some time.
+    pub fn switch_off(&mut self, node: &NodeLabel, until: Option<PlannedInstant>) {
+        self.switched_off.retain(|(known, _)| known != node);
+        self.switched_off.insert(0, (node.clone(), until));
+        self.switched_off.truncate(Self::SWITCHES);
+    }
+
+    /// Whether the job is switched off on this node.
+    #[must_use]
+    pub fn is_switched_off(&self, node: &NodeLabel) -> bool {
+        self.switched_off.iter().any(|(known, until)| known == node && until.is_none())
+    }
+
+    /// Until when the job was switched off both on a new leader's node and on that of the last leader. No
+    /// time up to then is caught up. If either of them had the job, its run is still owed.
+    #[must_use]
+    pub fn switched_off_until(&self, node: &NodeLabel) -> Option<PlannedInstant> {
+        let until = |node: &NodeLabel| {
+            let (_, until) = self.switched_off.iter().find(|(known, _)| known == node)?;
+            Some(until.unwrap_or(PlannedInstant::MAX))
+        };
+
+        let last_leader = self.plan.as_ref().and_then(|plan| plan.node.as_ref());
+        until(node).min(until(last_leader.unwrap_or(node)))
+    }
+
+    /// The latest scheduled time that has run, if it is a time of this calendar.
+    #[must_use]
+    pub fn last_run_of(&self, calendar: &impl Calendar) -> Option<PlannedInstant> {
+        let scheduled = self.runs.iter().filter(|run| !run.manual && !run.outcome.is_skipped());
+        let last = scheduled.map(|run| run.scheduled).max()?;
+        calendar.last_until(last).filter(|time| *time == last)
+    }
+
     /// Adds a run, or replaces what is known about it. Numbers its attempt.
     pub fn record(&mut self, mut run: Run) {
         let Some(at) = self.runs.iter().position(|known| known.is(&run)) else { return self.insert(run) };
         let known = &self.runs[at];
-        (run.attempt, run.retries) = (known.attempt, known.retries);
+        run.attempt = known.attempt;
+        run.retries = known.retries;
         if run.outcome == RunOutcome::Running && known.outcome != RunOutcome::Running {
             return;
         }
+
         // A leader may report the end after its successor has counted the run as interrupted.
+        let was_miscounted =
+            known.has_failed() && matches!(run.outcome, RunOutcome::Succeeded | RunOutcome::Cancelled);
+        if was_miscounted && Some(known.ended()) > self.last_success {
+            self.failures = self.failures.saturating_sub(1);
+        }
         if run.outcome != known.outcome && !(run.outcome.is_failure() && known.outcome.is_failure()) {
             self.summarize(&run, at);
         }
+
         self.runs[at] = run;
         self.trim();
     }
@@ -369,7 +486,9 @@ impl History {
             .iter()
             .all(|later| matches!(later.outcome, RunOutcome::Running | RunOutcome::Paused));
         if run.outcome == RunOutcome::Succeeded && is_latest {
-            (self.last_success, self.failing_since, self.failures) = (Some(run.ended()), None, 0);
+            self.last_success = Some(run.ended());
+            self.failing_since = None;
+            self.failures = 0;
         } else if run.outcome == RunOutcome::Succeeded {
             self.last_success = self.last_success.max(Some(run.ended()));
         } else if is_latest && (run.has_failed() || run.outcome == RunOutcome::Missed) {
@@ -381,6 +500,8 @@ impl History {
     /// Adds what no leader has written: the run of the [last claim](Run::of_claim), and the interruption of
     /// each run whose term is over. `lasts` says whether the term with a token may still be valid.
     pub fn settle(&mut self, claimed: Option<Run>, lasts: impl Fn(FencingToken) -> bool) {
+        self.waiting.take_if(|(token, _)| !lasts(*token));
+
         let is_over = |run: &Run| run.outcome == RunOutcome::Running && !lasts(run.token);
         let mut claimed = claimed.filter(|claimed| !self.is_ahead_of(claimed));
         if let Some(claim) = &claimed
@@ -395,6 +516,7 @@ impl History {
             }
             claimed = None;
         }
+
         // Oldest first. The claim's run is newer than all of them.
         for run in self.runs.clone().into_iter().rev().filter(is_over) {
             self.record(Run { outcome: RunOutcome::Interrupted, ..run });

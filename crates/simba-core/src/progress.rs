@@ -34,6 +34,11 @@ impl Engine {
         self.plan_progress_check(self.now, election, timeout.max(SHORTEST));
     }
 
+    /// Removes the progress timeouts of an election.
+    pub fn clear_progress_timeout(&mut self, election: ElectionId) {
+        self.progress.0.retain(|(_, checked), _| *checked != election);
+    }
+
     fn plan_progress_check(&mut self, at: Instant, election: ElectionId, timeout: Duration) {
         let shortest = self.progress.0.entry((at, election)).or_insert(timeout);
         *shortest = timeout.min(*shortest);

@@ -42,7 +42,7 @@ use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion,
 
 pub use crate::calendar::Calendar;
 pub use crate::{
-    history::{History, RecordedPlan, Run, RunOutcome},
+    history::{History, RecordedPlan, Run, RunOutcome, Waiting},
     last_run::{LastRun, RunEnd},
     pause::Pause,
     retry::Retries,
@@ -150,6 +150,8 @@ pub struct Agenda<C> {
     /// The instant that the caller waits for. It counts as missed only if the wait ends too
     /// [late](Self::LATE).
     awaited: Option<PlannedInstant>,
+    /// An instant that stays due however late it gets, because its run waits for its turn.
+    kept: Option<PlannedInstant>,
     counted: Option<Counted>,
     superseded: Option<Claim>,
     pause: KnownPause,
@@ -194,17 +196,17 @@ impl<C: Calendar> Agenda<C> {
 
     /// Creates the agenda of a term that finds this record.
     pub fn new(calendar: C, policy: Policy, token: FencingToken, last: Option<Claim>) -> Self {
-        let (base, unfinished, awaited, superseded) = (None, None, None, None);
         let mut agenda = Self {
             calendar,
             policy,
             token,
-            base,
+            base: None,
             passed: None,
-            unfinished,
-            awaited,
+            unfinished: None,
+            awaited: None,
+            kept: None,
             counted: None,
-            superseded,
+            superseded: None,
             pause: KnownPause::default(),
             installed: None,
         };
@@ -231,6 +233,30 @@ impl<C: Calendar> Agenda<C> {
             self.installed = PlannedInstant::from_millis(time.as_millis().saturating_sub(1));
         }
         self.installed
+    }
+
+    /// Moves the installation so that a job whose time has moved runs once, and returns it. The `former`
+    /// expression ran last for `last_run`. A time nearer to that run is the same run, and is skipped. A time
+    /// nearer to the former expression's next run takes its place, even if it was before the installation.
+    pub fn follow_move(&mut self, former: &C, last_run: PlannedInstant) -> Option<PlannedInstant> {
+        let just_before = |millis: u64| PlannedInstant::from_millis(millis.saturating_sub(1));
+        let Some(next_run) = former.next_after(last_run) else { return self.installed };
+
+        // No run is lost if this calendar has another time by then.
+        let is_last_chance = |time: &PlannedInstant| self.calendar.next_after(*time) > Some(next_run);
+        if let Some(time) = self.skipped_by_installation().filter(is_last_chance) {
+            self.installed = just_before(time.as_millis());
+        }
+
+        let halfway = last_run.as_millis().midpoint(next_run.as_millis());
+        self.installed = self.installed.max(just_before(halfway));
+        self.installed
+    }
+
+    /// Keeps a scheduled time from counting as missed because its run had to wait. Times that have passed
+    /// since collapse into one run, unless the policy is [`Missed::UpTo`].
+    pub const fn keep_due(&mut self, planned: PlannedInstant) {
+        self.kept = Some(planned);
     }
 
     /// The instant that marks the beginning of a schedule. It lies within a second, which tells it from
@@ -263,6 +289,7 @@ impl<C: Calendar> Agenda<C> {
             return Step::Superseded(claim);
         }
         let Some(claimed) = self.base else { return Step::Begin(Self::beginning(now)) };
+
         self.passed = self.passed.filter(|passed| passed.last <= now);
         // A clock that was ahead must neither prolong the pause nor postpone the installation.
         self.installed = self.installed.map(|installed| installed.min(now));
@@ -271,6 +298,7 @@ impl<C: Calendar> Agenda<C> {
             self.awaited = self.calendar.next_after(claimed.max(now));
             return self.awaited.map_or(Step::Never, Step::Wait);
         }
+
         let claimed = self.due_after(claimed);
         let (base, passed) =
             self.passed.map_or((claimed, 0), |passed| (passed.last.max(claimed), passed.count));
@@ -279,6 +307,7 @@ impl<C: Calendar> Agenda<C> {
         {
             return Step::Claim { planned, missed: 0 };
         }
+
         let next = self.calendar.next_after(base);
         // The mark of a beginning may lie a millisecond ahead, although no clock is wrong.
         if base.as_millis() > now.as_millis() + 1 {
@@ -290,15 +319,19 @@ impl<C: Calendar> Agenda<C> {
             self.awaited = Some(first);
             return Step::Wait(first);
         }
+
         // Whatever the calendar returns, due instants lie after the base.
         let last = self.calendar.last_until(now).map_or(first, |last| last.max(first));
         let late = Duration::from_millis(now.as_millis() - first.as_millis());
-        let awaited = self.awaited == Some(first) && late <= Self::LATE;
+        let is_kept = self.kept.is_some_and(|kept| (first..=last).contains(&kept));
+        let awaited = self.awaited == Some(first) && late <= Self::LATE && !is_kept;
         if awaited && (first == last || self.policy.missed == Missed::Skip) {
             return Step::Claim { planned: first, missed: passed };
         }
+
         let chosen = match self.policy.missed {
             Missed::Once => Some(last),
+            Missed::Skip | Missed::YoungerThan(_) if is_kept => Some(last),
             Missed::Skip => None,
             Missed::UpTo(most) => Some(self.back(first, last, most)),
             Missed::YoungerThan(age) => {
