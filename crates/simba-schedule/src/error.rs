@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simba_backend::Exactly;
+use simba_backend::{Exactly, LeaseName};
 
 /// A schedule that cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -55,4 +55,22 @@ pub enum ScheduleError {
         /// A time zone with a similar name.
         near: Option<Box<str>>,
     },
+    /// An option is out of range, or does not fit the others.
+    #[error("{why}")]
+    Option {
+        /// The option.
+        key: &'static str,
+        /// What is wrong, and what to do.
+        why: Box<str>,
+    },
+    /// The lock of a job has the name of a job.
+    #[error(
+        "the lock \"{0}\" is named like a job, whose leader holds that name all the time; rename the lock"
+    )]
+    LockIsJob(LeaseName),
+    /// There is no started schedule that a new definition could replace.
+    #[error(
+        "cannot replace \"{0}\": the election is not a running async schedule of that name and client; start the schedule instead"
+    )]
+    NotReplaceable(LeaseName),
 }

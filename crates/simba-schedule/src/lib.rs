@@ -11,6 +11,7 @@ mod duration;
 mod error;
 #[cfg(feature = "cron")]
 mod fields;
+mod options;
 #[cfg(feature = "text")]
 pub mod settings;
 #[cfg(feature = "text")]
@@ -18,4 +19,5 @@ pub mod text;
 mod when;
 
 pub use error::ScheduleError;
+pub use options::{Field, ScheduleOptions};
 pub use when::When;

@@ -2,32 +2,17 @@
 
 use std::time::Duration;
 
+use simba_backend::LeaseName;
 use simba_core::{
     group::{MOST_PARTITIONS, NameTooLong},
     schedule::Missed,
 };
 
+pub use crate::options::SCHEDULED;
 use crate::{
-    When,
+    Field, ScheduleError, ScheduleOptions, When,
     text::{duration, missed, nearest},
 };
-
-/// The settings of a schedule.
-pub const SCHEDULED: &[&str] = &[
-    "enabled",
-    "every",
-    "at",
-    "cron",
-    "tz",
-    "delay",
-    "missed",
-    "at_least_once",
-    "jitter",
-    "initial_delay",
-    "max_restarts",
-    "retries",
-    "retry_delay",
-];
 
 /// The settings of a partition group.
 pub const PARTITIONED: &[&str] = &["enabled", "partitions", "grace", "moves_at_once"];
@@ -184,8 +169,17 @@ impl Scheduled {
     /// # Errors
     /// All faults at once.
     pub fn read(said: &[Said<'_>]) -> Result<Self, Vec<Fault>> {
+        Self::read_with_options(said).map(|(scheduled, _)| scheduled)
+    }
+
+    /// Like [`read`](Self::read), and also returns all options.
+    ///
+    /// # Errors
+    /// All faults at once.
+    pub fn read_with_options(said: &[Said<'_>]) -> Result<(Self, ScheduleOptions), Vec<Fault>> {
         let mut reader = Reader::new(said, SCHEDULED);
         let enabled = reader.read("enabled", yes_or_no).unwrap_or(true);
+
         reader.needs("at", "every");
         reader.needs("tz", "cron");
         let when = reader.when();
@@ -199,20 +193,45 @@ impl Scheduled {
                 }
             }
         }
-        let missed = reader.read("missed", missed).unwrap_or_default();
-        let at_least_once = reader.read("at_least_once", yes_or_no).unwrap_or(false);
-        reader.read("max_restarts", any_count);
-        reader.needs("max_restarts", "at_least_once");
-        reader.read("retries", any_count);
-        reader.read("retry_delay", duration);
-        let jitter = reader.read("jitter", duration).unwrap_or_default();
-        let initial_delay = reader.read("initial_delay", duration);
-        let read = when.map(|when| Self { enabled, when, missed, at_least_once, jitter, initial_delay });
-        reader.end(read)
+
+        let options = reader.options();
+        let scheduled = when.map(|when| Self {
+            enabled,
+            when,
+            missed: options.missed,
+            at_least_once: options.at_least_once,
+            jitter: options.jitter.unwrap_or_default(),
+            initial_delay: options.initial_delay,
+        });
+        Ok((reader.end(scheduled)?, options))
     }
 }
 
 impl Reader<'_> {
+    fn options(&mut self) -> ScheduleOptions {
+        let earlier_faults = self.faults.len();
+        let mut options = ScheduleOptions::default();
+        for key in SCHEDULED {
+            match options.field(key) {
+                Some(Field::Missed(field)) => *field = self.read(key, missed).unwrap_or_default(),
+                Some(Field::Flag(field)) => *field = self.read(key, yes_or_no).unwrap_or_default(),
+                Some(Field::Count(field)) => *field = self.read(key, any_count),
+                Some(Field::Duration(field)) => *field = self.read(key, duration),
+                Some(Field::Name(field)) => *field = self.read(key, LeaseName::new),
+                None => {}
+            }
+        }
+
+        // A value that was just refused is not reported as missing too.
+        if self.faults.len() == earlier_faults
+            && let Err(ScheduleError::Option { key, why }) = options.check()
+        {
+            self.fault(self.find(key).map(|(at, _)| at), why.into());
+        }
+        self.needs("max_restarts", "at_least_once");
+        options
+    }
+
     fn when(&mut self) -> Option<When> {
         let said: Vec<&str> = WHEN.iter().copied().filter(|key| self.find(key).is_some()).collect();
         match said.as_slice() {
@@ -318,6 +337,7 @@ pub fn fault_of(key: &str, value: &str) -> Option<String> {
         "every" | "cron" | "delay" | "partitions" => &[],
         "tz" => &[("cron", "0 0 * * *")],
         "max_restarts" => &[("every", "8760h"), ("at_least_once", "true")],
+        "slots" => &[("every", "8760h"), ("lock", "a")],
         "grace" | "moves_at_once" => &[("partitions", "1")],
         _ => &[("every", "8760h")],
     };
@@ -378,6 +398,9 @@ mod tests {
             (&[("delay", "5m"), ("at_least_once", "true")], Some(1), "never misses"),
             (&[("every", "5m"), ("enabled", "yes")], Some(1), "must be true or false"),
             (&[("every", "5m"), ("jiter", "1s")], Some(1), "did you mean \"jitter\""),
+            (&[("every", "5m"), ("slots", "2")], Some(1), "without \"lock\""),
+            (&[("every", "5m"), ("lock", "db"), ("slots", "0")], Some(2), "cannot have 0 slots"),
+            (&[("every", "5m"), ("timeout", "0s")], Some(1), "no time"),
             (&[("cron", "0 3 31 2 *")], Some(0), "never runs"),
             (&[("cron", "0 3 * * *"), ("tz", "Europe/Berln")], Some(1), "Europe/Berlin"),
             (&[("cron", "0 99 * * *"), ("tz", "Europe/Berln")], Some(0), "99"),
@@ -410,7 +433,7 @@ mod tests {
     #[test]
     fn a_value_is_judged_without_its_job() {
         for key in SCHEDULED.iter().chain(PARTITIONED) {
-            assert!(fault_of(key, "nonsense").is_some(), "{key}");
+            assert!(fault_of(key, "no sense").is_some(), "{key}");
         }
         for (key, value) in [
             ("enabled", "false"),

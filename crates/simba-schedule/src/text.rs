@@ -1,5 +1,6 @@
 //! Values as people write them.
 
+use simba_backend::PlannedInstant;
 use simba_core::schedule::Missed;
 
 pub use crate::duration::duration;
@@ -77,4 +78,28 @@ pub fn is_slip(given: &str, meant: &str) -> bool {
 pub fn line_numbers(text: &str) -> impl Fn(usize) -> usize + use<> {
     let ends: Vec<usize> = text.match_indices('\n').map(|(at, _)| at).collect();
     move |at| ends.partition_point(|end| *end < at) + 1
+}
+
+/// Reads a time with its offset from UTC, as `simba history` prints it.
+///
+/// ```
+/// use simba_schedule::text::time;
+///
+/// assert_eq!(time("2026-12-23T03:00:00+01:00")?, time("2026-12-23 02:00Z")?);
+/// assert!(time("2026-12-23T03:00").is_err());
+/// # Ok::<(), String>(())
+/// ```
+///
+/// # Errors
+/// What is wrong, and what to do.
+pub fn time(text: &str) -> Result<PlannedInstant, String> {
+    let parsed = text.trim().parse::<jiff::Timestamp>().ok();
+    let millis = parsed.and_then(|time| u64::try_from(time.as_millisecond()).ok());
+
+    millis.and_then(PlannedInstant::from_millis).ok_or_else(|| {
+        format!(
+            "{text:?} is not a time since 1970 with an offset; write it like 2026-12-23T03:00:00+01:00, or \
+             2026-12-23T02:00Z for UTC"
+        )
+    })
 }

@@ -294,7 +294,10 @@ impl Reader<'_> {
 
 fn key_of(entry: &TomlEntry, parent: &TomlEntry) -> Result<&'static str, String> {
     let given = entry.key.as_str();
-    let known = || SCHEDULED.iter().chain(KEYS).map(|key| (*key, *key)).chain(ALIASES);
+    // The guard enforces the time limit of a command, whose key is `max_run`.
+    let known = || {
+        SCHEDULED.iter().filter(|key| **key != "timeout").chain(KEYS).map(|key| (*key, *key)).chain(ALIASES)
+    };
     known().find_map(|(name, key)| (name == given).then_some(key)).ok_or_else(|| {
         // What other schedulers call these keys.
         let meant = match given {
