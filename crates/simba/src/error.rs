@@ -136,6 +136,9 @@ pub enum Error {
         /// The reason.
         why: Box<str>,
     },
+    /// A schedule cannot run with its options.
+    #[error(transparent)]
+    Schedule(simba_schedule::ScheduleError),
 }
 
 impl From<NoRecords> for Error {

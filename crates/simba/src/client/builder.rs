@@ -330,6 +330,8 @@ impl Builder {
 /// Build metadata in a node's version, by which operators tell it from an older build of the same number that
 /// ignores pauses.
 pub(crate) const READS_PAUSES: &str = "+records";
+/// The same for a build that ignores cancellations, and requests to run a past time.
+pub(crate) const READS_CANCELS: &str = ".cancel";
 
 /// This process, as the store and other nodes see it.
 pub(crate) fn process(node: NodeLabel) -> Owner {
@@ -337,7 +339,7 @@ pub(crate) fn process(node: NodeLabel) -> Owner {
         node,
         host: host_name(),
         pid: std::process::id(),
-        version: [env!("CARGO_PKG_VERSION"), READS_PAUSES].concat(),
+        version: [env!("CARGO_PKG_VERSION"), READS_PAUSES, READS_CANCELS].concat(),
     }
 }
 

@@ -20,7 +20,7 @@ mod usual_url;
 
 pub(crate) use address::or_none;
 pub use builder::Builder;
-pub(crate) use builder::{READS_PAUSES, process};
+pub(crate) use builder::{READS_CANCELS, READS_PAUSES, process};
 pub use handle::{Simba, Snapshot};
 pub use inspect::Inspector;
 pub use servers::{ServerStore, register_store};

@@ -39,6 +39,7 @@ pub(crate) enum Input {
     },
     Resume(LateId),
     ProgressTimeout(LateId, Duration),
+    ClearProgressTimeout(LateId),
     Lock {
         id: RequestId,
         demand: Demand,

@@ -3,7 +3,7 @@
 use simba_backend::{Failure, FencingToken, LeaseName, NodeLabel};
 use simba_core::{Engine, Instant, SessionStatus, Timing};
 use std::{
-    any::Any,
+    any::{Any, TypeId},
     collections::HashMap,
     fmt,
     future::Future,
@@ -62,8 +62,8 @@ pub(crate) struct Shared {
     pub(crate) locks: Locks,
     /// The waiting tasks of each semaphore, whose type belongs to a higher layer.
     pub(crate) semaphores: Mutex<HashMap<SemaphoreKey, Weak<dyn Any + Send + Sync>>>,
-    /// What this client remembers of each schedule that it has started, whose type belongs to a higher layer.
-    pub(crate) schedules: Mutex<HashMap<LeaseName, Arc<dyn Any + Send + Sync>>>,
+    /// What higher layers keep once per client; see [`extension`](Self::extension).
+    pub(super) extensions: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
     /// The number of slots that some semaphores had when this client last read it. It only saves a read.
     pub(crate) slot_counts: Mutex<HashMap<LeaseName, u32>>,
     /// The reply channels of the reads that have not gone out yet, by what they read.
@@ -99,6 +99,13 @@ impl Shared {
         if !self.process.is_forked() {
             drop(self.inputs.send(input));
         }
+    }
+
+    /// Returns this client's one value of a type from a higher layer. The value must not own the client.
+    pub(crate) fn extension<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
+        let mut all = lock(&self.extensions);
+        let value = all.entry(TypeId::of::<T>()).or_insert_with(|| Arc::new(T::default()));
+        Arc::clone(value).downcast().unwrap_or_default()
     }
 
     /// Hands over an input from the driver's own thread, which no child has.

@@ -124,7 +124,7 @@ impl Driver {
             at_close: Mutex::default(),
             locks: Locks::default(),
             semaphores: Mutex::default(),
-            schedules: Mutex::default(),
+            extensions: Mutex::default(),
             slot_counts: Mutex::default(),
             waiting_reads: Arc::default(),
             standbys: Mutex::default(),
@@ -349,6 +349,11 @@ impl Driver {
             Input::ProgressTimeout(id, timeout) => {
                 if let Some(&id) = id.get() {
                     self.engine(|engine, _| engine.set_progress_timeout(id, timeout));
+                }
+            }
+            Input::ClearProgressTimeout(id) => {
+                if let Some(&id) = id.get() {
+                    self.engine(|engine, _| engine.clear_progress_timeout(id));
                 }
             }
             Input::Lock { id, demand, mailbox } => self.shared.lock_steps().join(id, demand, mailbox),

@@ -175,7 +175,7 @@ impl Contender {
     }
 
     /// Complete with the end of the election at the latest.
-    pub(super) fn step_down(&self, cooldown: Duration) -> Completion {
+    pub(crate) fn step_down(&self, cooldown: Duration) -> Completion {
         let stepped_down = self.over.child_token();
         let done = stepped_down.clone().drop_guard();
         self.shared.send(Input::StepDown { id: Arc::clone(&self.id), cooldown, done });

@@ -20,6 +20,9 @@ const GRACE: Duration = Duration::from_secs(60);
 /// Without a timeout, a run may take this long, or twice as long as the longest recent success.
 const USUAL_RUN: Duration = Duration::from_secs(3_600);
 
+/// No shorter run counts as hung, however quick the job usually is: a busy host stalls for seconds.
+pub(crate) const SHORTEST_HANG: Duration = Duration::from_secs(15);
+
 /// After this many long runs in a row the state is [`State::Overrunning`].
 const OVERRUNS: usize = 3;
 
@@ -42,6 +45,9 @@ pub enum State {
     Running = 4,
     /// It waits for its next run.
     Ok,
+    /// A run is due, and [waits](History::waiting) for its lock or for other jobs of its node. This takes
+    /// precedence over `Ok` only.
+    Waiting = 7,
 }
 
 impl State {
@@ -54,6 +60,7 @@ impl State {
         Self::Overrunning,
         Self::Running,
         Self::Ok,
+        Self::Waiting,
     ];
 
     /// The state's name in JSON and in metrics.
@@ -67,6 +74,7 @@ impl State {
             Self::Overrunning => "overrunning",
             Self::Running => "running",
             Self::Ok => "ok",
+            Self::Waiting => "waiting",
         }
     }
 
@@ -92,6 +100,9 @@ pub struct Status {
     pub state: State,
     /// Whether a run is in progress, in any state.
     pub is_running: bool,
+    /// Whether that run seems to hang. Either it has made the schedule [overdue](State::Overdue), or it has
+    /// blocked two scheduled times, and has lasted 15 seconds and twice as long as any recent success.
+    pub is_hung: bool,
     /// How many runs in a row have failed, timed out or were interrupted.
     pub failures: u32,
     /// How long a successful run is overdue, even if a run is in progress. Jitter and a pause do not count.
@@ -145,17 +156,29 @@ impl Facts<'_> {
             None if overdue > GRACE => State::Overdue,
             _ if self.overruns() => State::Overrunning,
             Some(_) => State::Running,
+            None if self.history.waiting().is_some() => State::Waiting,
             None => State::Ok,
         };
         Status {
             state,
             is_running: running.is_some(),
+            is_hung: running.is_some_and(|run| !run.awaits_retry() && now >= self.hangs_at(run)),
             failures: *failures,
             overdue,
             next: self.next(now),
             last_success: *last_success,
             last_failure: runs.iter().find(|run| run.has_failed()).map(end),
         }
+    }
+
+    /// The time from which a run in progress [counts as hung](Status::is_hung).
+    pub(crate) fn hangs_at(self, run: &Run) -> PlannedInstant {
+        let after = |duration| later(start(run), duration).unwrap_or(PlannedInstant::MAX);
+        let overdue = after(self.longest_run() + GRACE);
+        let unusual = after(self.longest_success().saturating_mul(2).max(SHORTEST_HANG));
+
+        let second_blocked = self.when.and_then(|when| when.next_after(when.next_after(start(run))?));
+        second_blocked.map_or(overdue, |blocked| blocked.max(unusual).min(overdue))
     }
 
     fn overruns(self) -> bool {
@@ -174,10 +197,11 @@ impl Facts<'_> {
         let History { plan, runs, last_success, failing_since, .. } = self.history;
         let when = self.when?;
         // An older leader records only its last run, and perhaps not the result. Unknown runs count as
-        // successes.
+        // successes, and a cancelled run is not owed any more.
         let is_unrecorded = |run: &Run| plan.as_ref().is_none_or(|plan| run.token > plan.token);
         let assumed = runs.iter().find_map(|run| match run.outcome {
             RunOutcome::Ended => Some(end(run)),
+            RunOutcome::Cancelled if !run.manual => Some(end(run)),
             _ if is_unrecorded(run) => {
                 PlannedInstant::from_millis(run.scheduled.as_millis().saturating_sub(1))
             }
@@ -185,7 +209,8 @@ impl Facts<'_> {
         });
         let settled = assumed.max(*last_success);
         let resumed = self.pause.and_then(Pause::end);
-        let from = settled.max(self.since()).max(resumed)?;
+        let installed = plan.as_ref().and_then(|plan| plan.installed);
+        let from = settled.max(self.since()).max(installed).max(resumed)?;
         let expected = match when.delay() {
             Some(delay) if Some(from) == self.since() => later(from, self.initial_delay().unwrap_or(delay)),
             Some(delay) => later(from, delay),
@@ -242,11 +267,15 @@ impl Facts<'_> {
         next.map_or(spread, |next| spread.min(between(time, next)))
     }
 
-    fn longest_run(self) -> Duration {
+    fn longest_success(self) -> Duration {
         let successes = self.history.runs.iter().filter(|run| run.outcome == RunOutcome::Succeeded);
-        let longest = successes.filter_map(|run| run.duration).max().unwrap_or_default();
+        successes.filter_map(|run| run.duration).max().unwrap_or_default()
+    }
+
+    fn longest_run(self) -> Duration {
+        let usual = USUAL_RUN.max(self.longest_success().saturating_mul(2));
         let timeout = self.history.plan.as_ref().and_then(|plan| plan.timeout);
-        timeout.unwrap_or(USUAL_RUN.max(longest.saturating_mul(2))).min(Duration::MAX - GRACE)
+        timeout.unwrap_or(usual).min(Duration::MAX - GRACE)
     }
 }
 

@@ -51,7 +51,7 @@
 //! | `missed` | `once`, `skip`, `last=3` or `younger=10m`: [`Missed`](crate::schedule::Missed) |
 //! | `at_least_once` | [`Schedule::at_least_once`](crate::schedule::Schedule::at_least_once) |
 //! | `max_restarts`, with `at_least_once` | [`Schedule::max_restarts`](crate::schedule::Schedule::max_restarts) |
-//! | `jitter`, `initial_delay`, `retries`, `retry_delay` | as in [`Schedule`](crate::schedule::Schedule) |
+//! | `jitter`, `retries`, `timeout`, `lock` and the other [options](crate::schedule::ScheduleOptions) | as in [`Schedule`](crate::schedule::Schedule) |
 //! | `enabled` | `false`: this node does not run the job |
 //!
 //! # Settings of a partitioned job

@@ -37,7 +37,7 @@ impl Simba {
             if names[..place].contains(&name) {
                 faults.push(format!("two jobs are named {name:?}; rename one"));
             }
-            match self.prepare(job, settings) {
+            match self.prepare(job, &names, settings) {
                 Ok(Some(start)) => ready.push((name, start)),
                 Ok(None) => {}
                 Err(wrong) => faults.extend(wrong),
@@ -60,6 +60,7 @@ impl Simba {
     fn prepare<S: 'static>(
         &self,
         job: Job<S>,
+        names: &[&str],
         settings: &JobSettings,
     ) -> Result<Option<Ready<S>>, Vec<String>> {
         let Job { name, attribute, start } = job;
@@ -67,21 +68,10 @@ impl Simba {
         let refused = |error: Error| vec![format!("job {name:?}: {error}")];
         match start {
             Start::Schedule(start) => {
-                let (read, pairs) = (settings.read(Scheduled::read)?, &settings.pairs);
-                let mut schedule = self.schedule(name, read.when).map_err(refused)?.missed(read.missed);
-                if read.at_least_once {
-                    schedule = schedule.at_least_once();
-                }
-                if let Some(restarts) = Scheduled::max_restarts(pairs) {
-                    schedule = schedule.max_restarts(restarts);
-                }
-                if let Some(delay) = read.initial_delay {
-                    schedule = schedule.initial_delay(delay);
-                }
-                if let Some(delay) = Scheduled::retry_delay(pairs) {
-                    schedule = schedule.retry_delay(delay);
-                }
-                schedule = schedule.jitter(read.jitter).retries(Scheduled::retries(pairs).unwrap_or(0));
+                let (read, options) = settings.read(Scheduled::read_with_options)?;
+                options.check_lock(names.iter().copied()).map_err(Error::Schedule).map_err(refused)?;
+                let schedule = self.schedule(name, read.when).map_err(refused)?.options(options);
+
                 Ok(read.enabled.then(|| -> Ready<S> {
                     Box::new(move |state, jobs| {
                         jobs.schedules.insert(name, start(schedule, state)?);

@@ -1,6 +1,7 @@
 //! Settings of jobs from a file, from variables and from the program, beside their attributes.
 
 use simba_schedule::{
+    Field, ScheduleOptions,
     settings::{Fault, PARTITIONED, SCHEDULED, fault_of, is_said_anew},
     text::{is_slip, nearest},
 };
@@ -27,8 +28,11 @@ fn is_misspelled(variable: &str) -> bool {
         let end = words[end..].join("_").to_ascii_lowercase();
         end == key || key.len() > 3 && is_slip(&end, key)
     };
+
+    // Programs may have a variable such as `SIMBA_JOB_TIMEOUT` from before these became keys.
+    let older_keys = SCHEDULED.iter().take_while(|key| **key != "progress_timeout");
     !is_of_a_service(variable)
-        && (rest.contains("__") || SCHEDULED.iter().chain(PARTITIONED).any(|key| ends_with(key)))
+        && (rest.contains("__") || older_keys.chain(PARTITIONED).any(|key| ends_with(key)))
 }
 
 /// Settings that override the attributes of jobs. If a key is set twice, the last setting wins.
@@ -89,13 +93,17 @@ fn is_of_a_service(variable: &str) -> bool {
 
 /// A value of a file as text, or the type that this key needs.
 fn text_of(key: &str, value: &Value) -> Result<String, &'static str> {
-    let is_number = matches!(key, "partitions" | "moves_at_once" | "max_restarts" | "retries");
+    let mut options = ScheduleOptions::default();
+    let field = options.field(key);
+    let is_number = matches!(field, Some(Field::Count(_))) || matches!(key, "partitions" | "moves_at_once");
+    let is_flag = matches!(field, Some(Field::Flag(_))) || key == "enabled";
+
     match value {
         Value::String(text) => Ok(text.clone()),
         Value::Boolean(value) => Ok(value.to_string()),
         Value::Integer(number) if is_number => Ok(number.clone()),
         _ if is_number => Err("a whole number"),
-        _ if matches!(key, "enabled" | "at_least_once") => Err("true or false"),
+        _ if is_flag => Err("true or false"),
         _ => Err("a quoted string, like \"15s\""),
     }
 }
@@ -291,7 +299,7 @@ type Pair<'a> = (&'a str, &'a str);
 
 /// The settings of one job, each with its source.
 pub(super) struct SettingsOfJob<'a> {
-    pub(super) pairs: Vec<Pair<'a>>,
+    pairs: Vec<Pair<'a>>,
     origins: Vec<String>,
     name: &'static str,
 }

@@ -1,21 +1,26 @@
 //! Starting a schedule.
 
-use simba_backend::{LeaseName, Repeat};
+use simba_backend::LeaseName;
 use simba_core::schedule::{Missed, Run};
-use simba_schedule::When;
+use simba_schedule::{ScheduleError, ScheduleOptions, When};
 use std::{
     fmt,
     future::{Future, ready},
     num::NonZeroU32,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, OnceLock},
     time::Duration,
 };
+use tokio_util::sync::CancellationToken;
 
 use super::{
-    companion::Companion,
+    definition,
     journal::Journal,
+    memory::Memory,
+    metrics_source::MetricsSource,
+    plan::{Context, Extras, Plan},
+    queue::Member,
     request::Requests,
-    runner::{Options, Plan},
+    started::Started,
     tick::Tick,
     work::{Check, OnOutcome, Work},
 };
@@ -34,7 +39,8 @@ pub struct Schedule {
     name: LeaseName,
     when: When,
     interrupt: Interrupt,
-    options: Options,
+    options: ScheduleOptions,
+    extras: Extras,
 }
 
 impl Simba {
@@ -48,17 +54,30 @@ impl Simba {
     /// [`Error::Name`], [`Error::Closed`], [`Error::Forked`].
     pub fn schedule(&self, name: &str, when: When) -> Result<Schedule, Error> {
         self.shared().check()?;
-        let name = LeaseName::new(name)?;
-        let (interrupt, options) = Default::default();
-        Ok(Schedule { client: self.clone(), name, when, interrupt, options })
+
+        Ok(Schedule {
+            client: self.clone(),
+            name: LeaseName::new(name)?,
+            when,
+            interrupt: Interrupt::default(),
+            options: ScheduleOptions::default(),
+            extras: Extras::default(),
+        })
     }
 }
 
 impl Schedule {
+    /// Sets all options at once, such as those from a settings file. It overwrites earlier calls of their
+    /// methods.
+    pub fn options(mut self, options: ScheduleOptions) -> Self {
+        self.options = options;
+        self
+    }
+
     /// Sets what happens to scheduled times that passed without a run. The default is [`Missed::Once`]. It
     /// has no effect with [`When::after`], which misses nothing.
     pub const fn missed(mut self, missed: Missed) -> Self {
-        self.options.policy.missed = missed;
+        self.options.missed = missed;
         self
     }
 
@@ -71,7 +90,7 @@ impl Schedule {
     ///
     /// It has no effect with [`When::after`].
     pub const fn at_least_once(mut self) -> Self {
-        self.options.policy.repeat = Repeat::Unfinished;
+        self.options.at_least_once = true;
         self
     }
 
@@ -92,37 +111,73 @@ impl Schedule {
     /// after the next scheduled time, and a pause cancels those of a scheduled run. If the term ends between
     /// two attempts, the run counts as interrupted.
     pub const fn retries(mut self, retries: u32) -> Self {
-        self.options.retries.limit = retries;
+        self.options.retries = Some(retries);
         self
     }
 
     /// Sets the time from a failed attempt to its [retry](Self::retries). The default is 10 seconds.
     pub const fn retry_delay(mut self, delay: Duration) -> Self {
-        self.options.retries.delay = delay;
+        self.options.retry_delay = Some(delay);
         self
     }
 
-    /// Calls `report` with the final outcome of each run. It is called between the runs, so it must not
+    /// Calls `report` with the final outcome of each run. The schedule waits for it, so it must not
     /// block.
     ///
     /// | outcome | reported by |
     /// |---|---|
-    /// | succeeded, failed, timed out | the node that ran it, after the last attempt |
+    /// | succeeded, failed, timed out, cancelled | the node that ran it, after the last attempt |
     /// | interrupted | the next leader, unless it restarts the run |
     /// | abandoned, missed | the leader that finds it |
+    /// | missed, because an async run [hangs](super::Status::is_hung) | its node, once, while it hangs |
     /// | failed, without a start | each node whose [`check`](Self::check) fails, once per scheduled time; another node may still run it |
     ///
     /// Times that a pause skips are not reported. A crash can lose a report. While the history cannot be
     /// written, several leaders may report the same interrupted or missed run.
     pub fn on_outcome(mut self, report: impl Fn(&Run) + Send + Sync + 'static) -> Self {
-        self.options.on_outcome = Some(OnOutcome(Box::new(report)));
+        self.extras.on_outcome = Some(OnOutcome(Box::new(report)));
+        self
+    }
+
+    /// Limits how long each attempt may take, not counting the wait for its turn. Simba then
+    /// [stops](Tick::stopped) the work. The attempt has timed out, even if the work returns a success later.
+    pub const fn timeout(mut self, timeout: Duration) -> Self {
+        self.options.timeout = Some(timeout);
+        self
+    }
+
+    /// Makes each attempt hold this [lock](Simba::lock), so that jobs which share it never overlap, on any
+    /// node. No schedule may have the lock's name.
+    ///
+    /// A run waits for the lock before it is claimed, and does not count as missed for that. Scheduled times
+    /// that pass meanwhile collapse into one run. The waiting runs of one client start in the order of their
+    /// scheduled times. If the lock is lost, the run is interrupted.
+    ///
+    /// # Errors
+    /// [`Error::Name`].
+    pub fn lock(mut self, name: &str) -> Result<Self, Error> {
+        self.options.lock = Some(LeaseName::new(name)?);
+        Ok(self)
+    }
+
+    /// Makes the [lock](Self::lock) a [semaphore](Simba::semaphore), so that this many jobs run at a time.
+    pub const fn slots(mut self, slots: u32) -> Self {
+        self.options.slots = Some(slots);
+        self
+    }
+
+    /// Describes the job by a text that should be equal on all nodes, such as its command and settings.
+    /// Operators [see the standbys](super::ScheduleRecord::other_definitions) whose text differs from the
+    /// leader's. The store gets only 16 bits of a hash, too few to identify a password in the text.
+    pub fn definition(mut self, text: impl AsRef<[u8]>) -> Self {
+        self.extras.definition_hash = Some(definition::hash(text.as_ref()));
         self
     }
 
     /// Tells operators how long a run may take. The work must enforce that itself, and can report it with
     /// [`Tick::set_timed_out`].
     pub const fn record_timeout(mut self, timeout: Duration) -> Self {
-        self.options.timeout = Some(timeout);
+        self.extras.recorded_timeout = Some(timeout);
         self
     }
 
@@ -133,7 +188,7 @@ impl Schedule {
     /// is missed. So with [`Missed::Skip`] keep the jitter short: such a scheduled time is lost, and so is
     /// the next one if the run is still in progress by then.
     pub const fn jitter(mut self, jitter: Duration) -> Self {
-        self.options.jitter = jitter;
+        self.options.jitter = Some(jitter);
         self
     }
 
@@ -156,7 +211,7 @@ impl Schedule {
         mut self,
         check: impl Fn() -> Result<(), E> + Send + Sync + 'static,
     ) -> Self {
-        self.options.check = Check::new(check);
+        self.extras.check = Check::new(check);
         self
     }
 
@@ -164,7 +219,7 @@ impl Schedule {
     /// this often, counted from its start. The run then counts as interrupted. See
     /// [`ElectionBuilder::progress_timeout`].
     pub const fn progress_timeout(mut self, timeout: Duration) -> Self {
-        self.options.progress.timeout = Some(timeout);
+        self.options.progress_timeout = Some(timeout);
         self
     }
 
@@ -190,7 +245,8 @@ impl Schedule {
     /// [`Election::abort_on_drop`]. It stops automatically only when there are no more scheduled times.
     ///
     /// # Errors
-    /// [`Error::AlreadyStarted`], [`Error::Closed`], [`Error::Forked`], [`Error::NoRuntime`].
+    /// [`Error::AlreadyStarted`], [`Error::Closed`], [`Error::Forked`], [`Error::NoRuntime`],
+    /// [`Error::Schedule`].
     pub fn run<S, F, Fut>(self, state: S, work: F) -> Result<Election, Error>
     where
         S: Clone + Send + Sync + 'static,
@@ -199,14 +255,46 @@ impl Schedule {
         Fut::Output: WorkOutput,
     {
         let work = Work::new(move |tick| work(tick, state.clone()));
-        self.start(work, |election, plan| election.run_while_leader(plan, |term, plan| plan.lead(term)))
+        self.start(work, false, |election, started| {
+            election.run_while_leader(started, |term, started| started.lead(term))
+        })
+    }
+
+    /// Like [`run`](Self::run), for work without state.
+    ///
+    /// ```
+    /// use simba::schedule::{Tick, When};
+    /// use std::time::Duration;
+    ///
+    /// async fn send_digest(tick: Tick) {
+    ///     println!("the digest for {:?}", tick.planned());
+    /// }
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let digest = simba.schedule("digest", When::every(Duration::from_secs(3_600))?)?.run_fn(send_digest)?;
+    /// # simba.close().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`run`](Self::run).
+    pub fn run_fn<F, Fut>(self, work: F) -> Result<Election, Error>
+    where
+        F: Fn(Tick) -> Fut + Send + Sync + 'static,
+        Fut: Future + Send + 'static,
+        Fut::Output: WorkOutput,
+    {
+        self.run((), move |tick, ()| work(tick))
     }
 
     /// Like [`run`](Self::run), for work that blocks. The schedule has a dedicated thread, and the caller
     /// needs no runtime.
     ///
-    /// Simba cannot interrupt the work: check [`Tick::term`] before each step. The client releases the lease
-    /// only after the work has returned, but not later than the deadline.
+    /// Simba cannot interrupt the work: check [`Tick::term`] and [`Tick::stop_reason`] before each step. The
+    /// client releases the lease only after the work has returned, but not later than the deadline.
     ///
     /// # Errors
     /// As for [`run`](Self::run), and [`Error::System`] if the system refuses a thread.
@@ -218,28 +306,91 @@ impl Schedule {
     {
         // The schedule's own thread calls it.
         let work = Work::new(move |tick| ready(work(tick, state.clone())));
-        self.start(work, |election, plan| {
-            election.run_while_leader_blocking(plan, |term, plan| block_on(plan.lead(term)))
+        self.start(work, true, |election, started| {
+            election.run_while_leader_blocking(started, |term, started| block_on(started.lead(term)))
         })
+    }
+
+    /// Like [`run_blocking`](Self::run_blocking), for work without state.
+    ///
+    /// # Errors
+    /// As for [`run_blocking`](Self::run_blocking).
+    pub fn run_blocking_fn<R: WorkOutput>(
+        self,
+        work: impl Fn(Tick) -> R + Send + Sync + 'static,
+    ) -> Result<Election, Error> {
+        self.run_blocking((), move |tick, ()| work(tick))
+    }
+
+    /// Like [`run`](Self::run), but replaces the definition of a schedule that `run` has started. A leader
+    /// keeps its lease, so the job does not move to a node that still has the old definition.
+    ///
+    /// An attempt in progress finishes first, and is not retried. Then Simba drops the old work, state and
+    /// callbacks. Only the [`interrupt`](Self::interrupt) of the first definition stays.
+    ///
+    /// # Errors
+    /// [`Error::Schedule`], also if `election` is not such a schedule of this name, or has ended. The old
+    /// definition continues then.
+    pub fn replace<S, F, Fut>(self, election: &Election, state: S, work: F) -> Result<(), Error>
+    where
+        S: Clone + Send + Sync + 'static,
+        F: Fn(Tick, S) -> Fut + Send + Sync + 'static,
+        Fut: Future + Send + 'static,
+        Fut::Output: WorkOutput,
+    {
+        let contender = election.contender();
+        let started = Started::find(self.client.shared(), &self.name)
+            .filter(|started| started.context.contender.get().is_some_and(|own| Arc::ptr_eq(own, contender)))
+            .filter(|started| !started.is_blocking && !contender.over.is_cancelled())
+            .ok_or_else(|| Error::Schedule(ScheduleError::NotReplaceable(self.name.clone())))?;
+
+        let work = Work::new(move |tick| work(tick, state.clone()));
+        started.replace(contender, self.into_plan(work).map_err(Error::Schedule)?);
+        Ok(())
     }
 
     fn start(
         self,
         work: Work,
-        run: fn(ElectionBuilder, Arc<Plan>) -> Result<Election, Error>,
+        is_blocking: bool,
+        run: fn(ElectionBuilder, Arc<Started>) -> Result<Election, Error>,
     ) -> Result<Election, Error> {
-        let Self { client, name, when, interrupt, options } = self;
-        let requests = Arc::new(Requests::new(&client, &name));
-        let journal = Journal::new(client.shared(), &name);
-        let (failure_streak, runs) = (Mutex::default(), Arc::default());
-        let mut election = ElectionBuilder::new(client.clone(), name).runs(Arc::clone(&runs));
-        election.progress_timeout = options.progress.timeout;
-        let started_at = client.shared().clock.wall();
-        let plan =
-            Arc::new(Plan { when, started_at, options, journal, failure_streak, runs, requests, work });
-        let started = run(election.interrupt(interrupt).on_error(OnError::Restart), Arc::clone(&plan))?;
-        Companion::start(&client, started.contender(), &plan);
-        Ok(started)
+        let journal = Journal::of(self.client.shared(), &self.name);
+        let context = Context {
+            client: self.client.clone(),
+            interrupt: self.interrupt,
+            contender: OnceLock::new(),
+            metrics: MetricsSource::new(&self.when, &journal),
+            journal,
+            failure_streak: Mutex::default(),
+            runs: Arc::default(),
+            requests: Requests::new(&self.client, &self.name),
+        };
+        context.runs.counters.status.get_or_init(|| Arc::<MetricsSource>::downgrade(&context.metrics));
+
+        let mut election = ElectionBuilder::new(self.client.clone(), self.name.clone())
+            .runs(Arc::clone(&context.runs))
+            .interrupt(self.interrupt)
+            .on_error(OnError::Restart);
+        election.progress_timeout = self.options.progress_timeout;
+
+        let plan = self.into_plan(work).map_err(Error::Schedule)?;
+        let started = Started::new(context, plan, is_blocking);
+        let election = run(election, Arc::clone(&started))?;
+        started.attach(election.contender());
+        Ok(election)
+    }
+
+    fn into_plan(self, work: Work) -> Result<Plan, ScheduleError> {
+        let Self { client, name, when, options, extras, .. } = self;
+        options.check()?;
+
+        let shared = client.shared();
+        let replaced = CancellationToken::new();
+        let ending = replaced.child_token();
+        let memory = Memory::of(shared, &name);
+        let member = Member::join(shared.extension(), name, &when, &options, memory, ending.clone())?;
+        Ok(Plan { when, started_at: shared.clock.wall(), options, extras, work, member, replaced, ending })
     }
 }
 

@@ -1,5 +1,5 @@
-//! What accompanies a schedule beside its runs: it announces the pattern, compares it with the leader's,
-//! looks for requests, and follows the ledger on a standby.
+//! What accompanies a schedule beside its runs: it announces the pattern, compares it and the definition with
+//! the leader's, looks for requests, and follows the ledger on a standby.
 //!
 //! It runs on the engine's runtime, because a schedule that blocks has none, and its thread may be busy for
 //! hours. No run depends on it.
@@ -9,52 +9,56 @@ use std::{sync::Arc, time::Duration};
 use simba_backend::{FencingToken, Held, LeaseName, PlannedInstant};
 use simba_core::schedule::Calendar;
 use simba_schedule::When;
+use tokio_util::sync::CancellationToken;
 
 use super::{
+    definition,
     journal::{Change, Journal},
+    memory::Memory,
     patterns::{self, Compared},
-    report::Report,
-    request::Requests,
-    runner::Plan,
+    plan::{Context, Plan},
 };
 use crate::{
-    client::Simba,
     driver::Event,
     election::{Contender, Leadership},
     job_status::between,
     lock::{LockError, LockTerm},
-    wait::lock,
 };
 
 /// How often this node asks for the pattern of one leader. An older version announces none.
-const MOST: u32 = 10;
+const MOST_COMPARISONS: u32 = 10;
 
-/// Only the metrics need the leader to poll the pause. A client polls about this many in a renew interval.
-const PAUSE_POLLS: usize = 20;
+/// Only views and metrics need a leader to poll the pause, and a standby the leader's definition. A client
+/// polls about this many schedules in a renew interval.
+const POLLS_PER_RENEWAL: usize = 20;
 /// It polls each at least once in this many renew intervals.
 const RAREST_POLL: usize = 12;
 
-/// A standby reads the ledger this long after a scheduled time.
+/// A standby reads the ledger this long after a scheduled time. By then a healthy leader has claimed it.
 const CLAIM_TIME: Duration = Duration::from_millis(500);
-/// It waits at most this long without reading the wall clock.
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
+/// A standby sleeps at most this long without reading the wall clock, which may have been set. No run waits
+/// for a standby, so once a minute is enough.
+const WALL_CLOCK_CHECK: Duration = Duration::from_secs(60);
 
 pub(super) struct Companion {
-    client: Simba,
+    context: Arc<Context>,
     contender: Arc<Contender>,
     pattern: String,
     started_at: PlannedInstant,
     /// The lease of the pattern, if the schedule's name leaves room for one.
     lease: Option<LeaseName>,
-    requests: Arc<Requests>,
-    journal: Arc<Journal>,
-    report: Arc<Report>,
+    definition_hash: Option<String>,
+    ending: CancellationToken,
+    /// The leader's token and pattern when this standby last read the history.
+    last_read: Option<(FencingToken, Option<String>)>,
     /// The own term whose pattern is announced.
     announced: Option<FencingToken>,
     /// The leader that this node stands by for.
     leader: Option<Leader>,
     /// Held while this node stands by with another pattern than the leader's.
     sign: Option<LockTerm>,
+    /// The same for another definition.
+    definition_sign: Option<LockTerm>,
 }
 
 #[derive(Clone, Copy)]
@@ -68,7 +72,7 @@ struct Leader {
 enum LeaderPattern {
     /// The leader has not announced one yet.
     Unknown {
-        looks: u32,
+        comparisons: u32,
     },
     Same,
     Other,
@@ -76,85 +80,127 @@ enum LeaderPattern {
 
 impl Companion {
     /// Starts the companion of a schedule, and reports a pattern that may surprise.
-    pub(super) fn start(client: &Simba, contender: &Arc<Contender>, plan: &Plan) {
+    pub(super) fn start(context: &Arc<Context>, contender: &Arc<Contender>, plan: &Plan) {
         if let Some(what) = plan.when.caution() {
             let event = Event::PatternCaution { name: contender.name.clone(), what: what.into() };
-            client.shared().events.publish(event);
+            contender.shared.events.publish(event);
         }
-        let (pattern, report) = (plan.when.to_string(), Report::new(&plan.when, &plan.journal));
-        plan.runs.counters.status.get_or_init(|| Arc::<Report>::downgrade(&report));
+
+        let pattern = plan.when.to_string();
         let companion = Self {
-            client: client.clone(),
+            context: Arc::clone(context),
             contender: Arc::clone(contender),
             lease: patterns::lease(&contender.name, &pattern),
             pattern,
             started_at: plan.started_at,
-            requests: Arc::clone(&plan.requests),
-            journal: Arc::clone(&plan.journal),
-            report,
+            definition_hash: plan.extras.definition_hash.clone(),
+            ending: plan.ending.clone(),
+            last_read: None,
             announced: None,
             leader: None,
             sign: None,
+            definition_sign: None,
         };
-        client.shared().spawn(companion.run(plan.when.clone()));
+        contender.shared.spawn(companion.run(plan.when.clone(), plan.replaced.clone()));
     }
 
-    /// Runs until the schedule is over.
-    async fn run(mut self, when: When) {
+    /// Runs until the schedule is over, or has another definition.
+    async fn run(mut self, when: When, replaced: CancellationToken) {
         let contender = Arc::clone(&self.contender);
-        let holder = contender.holder();
-        let over = contender.over.clone();
-        let journal = Arc::clone(&self.journal);
-        let accompany = async {
-            for round in 0_usize.. {
-                let changed = contender.changed();
-                let (leadership, held) = (contender.leadership(), holder.borrow().clone());
-                // A failed call is repeated at the next look. An outage is reported by the session.
-                drop(match leadership.term() {
-                    Some(term) => self.leads(term.token()).await,
-                    None => self.stands_by(&held, &leadership).await,
-                });
-                let token = leadership.term().map(|term| term.token());
-                let rounds = lock(&contender.shared.schedules).len().div_ceil(PAUSE_POLLS).min(RAREST_POLL);
-                self.report
-                    .refresh(
-                        &self.client.inspect_unchecked(),
-                        &contender.name,
-                        token,
-                        round.is_multiple_of(rounds),
-                    )
-                    .await;
-                tokio::select! {
-                    biased;
-                    () = changed => {}
-                    () = self.client.shared().rest(self.client.timing().renew()) => {}
-                }
-            }
-        };
+        let journal = Arc::clone(&self.context.journal);
+
         tokio::select! {
             biased;
-            () = over.cancelled() => {}
-            () = accompany => {}
+            () = contender.over.cancelled() => {}
+            () = replaced.cancelled() => {}
+            () = self.accompany(&contender) => {}
             () = follow_ledger(&contender, &when, &journal) => {}
         }
     }
 
+    async fn accompany(&mut self, contender: &Contender) {
+        let shared = &contender.shared;
+        let mut holder = contender.holder();
+
+        for round in 0_usize.. {
+            let changed = contender.changed();
+            let leadership = contender.leadership();
+            let held = holder.borrow().clone();
+            let rounds_per_poll = Memory::count(shared).div_ceil(POLLS_PER_RENEWAL).min(RAREST_POLL);
+            let is_poll_due = round.is_multiple_of(rounds_per_poll);
+
+            // A failed call is repeated in the next round. An outage is reported by the session.
+            if let Some(term) = leadership.term() {
+                drop(self.leads(term.token()).await);
+                self.context.metrics.refresh_as_leader(term.token(), is_poll_due).await;
+            } else {
+                drop(self.read_history(&held, is_poll_due).await);
+                drop(self.compare_patterns(&held, &leadership).await);
+                let store = self.context.client.inspect_unchecked();
+                self.context.metrics.refresh_as_standby(&store, &contender.name).await;
+            }
+
+            tokio::select! {
+                biased;
+                () = changed => {}
+                _ = holder.wait_for(|now| now.token != held.token), if self.definition_hash.is_some() => {}
+                () = shared.rest(shared.timing.renew()) => {}
+            }
+        }
+    }
+
+    /// Records that this standby has the job, and shows whether its definition differs from the leader's.
+    async fn read_history(&mut self, holder: &Held, is_poll_due: bool) -> Result<(), LockError> {
+        let Some(leader) = holder.token else { return Ok(()) };
+        if let Some((known_leader, _)) = &self.last_read {
+            let may_have_changed = is_poll_due || *known_leader != leader || self.definition_sign.is_some();
+            if self.definition_hash.is_none() || !may_have_changed {
+                return Ok(());
+            }
+        }
+
+        let history = self.context.journal.reload().await?;
+        if !self.ending.is_cancelled() {
+            self.context.journal.switch_on(self.started_at);
+        }
+
+        // A leader can replace its pattern within a term.
+        let plan = history.plan.filter(|plan| plan.token >= leader);
+        let pattern = plan.as_ref().map(|plan| plan.pattern.clone());
+        if matches!(&self.last_read, Some((_, known @ Some(_))) if *known != pattern) {
+            self.leader = None;
+        }
+        self.last_read = Some((leader, pattern));
+
+        let theirs = plan.and_then(|plan| plan.definition);
+        let differs = theirs.as_ref().zip(self.definition_hash.as_ref()).is_some_and(|(a, b)| a != b);
+        self.definition_sign.take_if(|sign| !differs || !sign.is_valid());
+        if differs && self.definition_sign.is_none() {
+            self.definition_sign = definition::show(&self.context.client, &self.contender.name).await?;
+        }
+        Ok(())
+    }
+
     async fn leads(&mut self, token: FencingToken) -> Result<(), LockError> {
         self.leader = None;
-        self.journal.flush();
+        self.definition_sign = None;
+        // The store may have got its table for records.
+        self.context.journal.flush();
         if let Some(sign) = self.sign.take() {
             sign.release().await?;
         }
-        if self.announced != Some(token)
-            && let Some(lease) = &self.lease
-            && patterns::announce(&self.client, lease, token).await?
-        {
-            self.announced = Some(token);
+
+        if let Some(lease) = self.lease.as_ref().filter(|_| self.announced != Some(token)) {
+            let is_written = patterns::announce(&self.context.client, lease, token).await?;
+            if is_written {
+                self.announced = Some(token);
+            }
         }
-        Ok(self.requests.look().await?)
+
+        Ok(self.context.requests.poll().await?)
     }
 
-    async fn stands_by(&mut self, holder: &Held, leadership: &Leadership) -> Result<(), LockError> {
+    async fn compare_patterns(&mut self, holder: &Held, leadership: &Leadership) -> Result<(), LockError> {
         let (Some(token), Some(lease), Leadership::Candidate) = (holder.token, &self.lease, leadership)
         else {
             return Ok(());
@@ -163,15 +209,16 @@ impl Companion {
         if self.announced.is_some_and(|own| token <= own) {
             return Ok(());
         }
-        let looks = match self.leader {
+
+        let comparisons = match self.leader {
             Some(Leader { token: known, pattern }) if known == token => match pattern {
-                LeaderPattern::Unknown { looks } => looks,
+                LeaderPattern::Unknown { comparisons } => comparisons,
                 LeaderPattern::Same => return Ok(()),
                 LeaderPattern::Other => {
                     // Another node with this pattern may have shown it until now.
                     if self.sign.as_ref().is_none_or(|sign| !sign.is_valid()) {
                         self.sign = None;
-                        self.sign = patterns::show(&self.client, lease).await?;
+                        self.sign = patterns::show(&self.context.client, lease).await?;
                     }
                     return Ok(());
                 }
@@ -182,23 +229,25 @@ impl Companion {
                 0
             }
         };
-        if looks >= MOST {
+        if comparisons >= MOST_COMPARISONS {
             return Ok(());
         }
-        self.leader = Some(Leader { token, pattern: LeaderPattern::Unknown { looks: looks + 1 } });
-        match patterns::compare(&self.client, &self.contender.name, lease, token).await? {
+
+        self.leader =
+            Some(Leader { token, pattern: LeaderPattern::Unknown { comparisons: comparisons + 1 } });
+        match patterns::compare(&self.context.client, &self.contender.name, lease, token).await? {
             Compared::Unknown => {}
             Compared::Same => self.leader = Some(Leader { token, pattern: LeaderPattern::Same }),
             Compared::Other(theirs) => {
                 self.leader = Some(Leader { token, pattern: LeaderPattern::Other });
-                self.journal.change(Change::StandsBy(self.pattern.clone(), self.started_at));
-                self.client.shared().events.publish(Event::PatternsDiffer {
+                self.context.journal.change(Change::StandsBy(self.pattern.clone(), self.started_at));
+                self.context.client.shared().events.publish(Event::PatternsDiffer {
                     name: self.contender.name.clone(),
                     leader: holder.holder.clone(),
                     theirs: theirs.into(),
                     ours: self.pattern.as_str().into(),
                 });
-                self.sign = patterns::show(&self.client, lease).await?;
+                self.sign = patterns::show(&self.context.client, lease).await?;
             }
         }
         Ok(())
@@ -208,8 +257,10 @@ impl Companion {
 /// Reads the claim of each scheduled time while another node leads. If the store loses it, this node may be
 /// the next leader, and must not repeat the run.
 async fn follow_ledger(contender: &Contender, when: &When, journal: &Journal) {
-    let (shared, memory) = (&contender.shared, &journal.memory);
+    let shared = &contender.shared;
+    let memory = &journal.memory;
     let is_behind = || when.last_until(shared.clock.wall()) > memory.claim().map(|claim| claim.planned);
+
     loop {
         shared.rest(CLAIM_TIME).await;
         // Before the read, so that a time that passes during it is not waited for.
@@ -218,7 +269,8 @@ async fn follow_ledger(contender: &Contender, when: &When, journal: &Journal) {
             // A failed call is repeated. An outage is reported by the session.
             memory.saw_claim(shared.last_claim(contender.name.clone()).await.ok().flatten());
         }
-        let longest = if is_behind() { shared.timing.renew() } else { LONGEST_WAIT };
+
+        let longest = if is_behind() { shared.timing.renew() } else { WALL_CLOCK_CHECK };
         shared.rest(between(shared.clock.wall(), next).min(longest)).await;
     }
 }

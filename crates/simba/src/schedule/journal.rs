@@ -1,17 +1,19 @@
 //! Writes a schedule's history in the background, so that a slow or failing write never holds up a run.
 //!
 //! The runner queues changes. A task on the engine's runtime applies them to the record with compare-and-set,
-//! and keeps them for the next attempt if that fails. A client that closes waits for one attempt.
+//! and retries if that fails, also after the term or the schedule has ended. A client that closes waits for
+//! one attempt.
 
 use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex},
+    collections::{BTreeMap, VecDeque},
+    mem::discriminant,
+    sync::{Arc, Mutex, Weak},
 };
 
-use simba_backend::{FencingToken, LeaseName, PlannedInstant, Record, RecordKind, RecordWrite};
+use simba_backend::{FencingToken, LeaseName, NodeLabel, PlannedInstant, Record, RecordKind, RecordWrite};
 use simba_core::{
     Instant,
-    schedule::{History, RecordedPlan, Run, RunOutcome},
+    schedule::{History, RecordedPlan, Run, RunOutcome, Waiting},
 };
 use tokio::sync::watch;
 
@@ -38,6 +40,12 @@ pub(super) enum Change {
     Run(Run),
     /// This standby has had another expression than the leader since this time.
     StandsBy(String, PlannedInstant),
+    /// A run of this term waits for its turn, or waits no more.
+    Waits(FencingToken, Option<Waiting>),
+    /// A hung run blocks the times from this one on, and that has been reported.
+    Blocks(PlannedInstant),
+    /// The job is switched off on this node, or was until this time.
+    SwitchedOff(NodeLabel, Option<PlannedInstant>),
 }
 
 impl Change {
@@ -52,9 +60,24 @@ impl Change {
             Self::Leads(..) => {}
             Self::StandsBy(pattern, started) => history.stand_by(pattern, *started),
             Self::Run(run) => history.record(run.clone()),
+            Self::Waits(token, waiting) => history.set_waiting(*token, waiting.clone()),
+            Self::Blocks(first) => history.blocked = Some(*first),
+            Self::SwitchedOff(node, until) => history.switch_off(node, *until),
+        }
+    }
+
+    /// Whether an earlier change need not be written any more.
+    fn supersedes(&self, earlier: &Self) -> bool {
+        match (self, earlier) {
+            (Self::Run(_), _) => false,
+            (Self::Leads(..), Self::StandsBy(..)) => true,
+            _ => discriminant(self) == discriminant(earlier),
         }
     }
 }
+
+/// The journals of one client.
+type Journals = Mutex<BTreeMap<LeaseName, Weak<Journal>>>;
 
 /// The history of one schedule on this node.
 #[derive(Debug)]
@@ -77,6 +100,8 @@ struct State {
     count: u64,
     /// Whether a write was tried in this term. The first one may add the table for records.
     has_tried: bool,
+    /// Whether a task repeats the failed write.
+    is_retrying: bool,
     /// The token of the latest term.
     token: Option<FencingToken>,
     /// Why the last attempt failed.
@@ -92,16 +117,24 @@ impl State {
 }
 
 impl Journal {
-    pub(super) fn new(shared: &Arc<Shared>, name: &LeaseName) -> Arc<Self> {
-        let memory = Memory::of(shared, name);
-        let (shared, name) = (Arc::clone(shared), name.clone());
-        Arc::new(Self {
-            shared,
-            name,
-            memory,
+    /// A schedule that starts again continues the journal that still has changes to write, which keeps them
+    /// in order.
+    pub(super) fn of(shared: &Arc<Shared>, name: &LeaseName) -> Arc<Self> {
+        let journals = shared.extension::<Journals>();
+        let mut journals = lock(&journals);
+        if let Some(journal) = journals.get(name).and_then(Weak::upgrade) {
+            return journal;
+        }
+
+        let journal = Arc::new(Self {
+            shared: Arc::clone(shared),
+            name: name.clone(),
+            memory: Memory::of(shared, name),
             state: Mutex::default(),
             is_writing: watch::Sender::new(false),
-        })
+        });
+        journals.insert(name.clone(), Arc::downgrade(&journal));
+        journal
     }
 
     /// The history with the changes that are not written yet.
@@ -118,21 +151,42 @@ impl Journal {
     pub(super) async fn reload(&self) -> Result<History, Error> {
         // A write that completes during the read would be in neither the reply nor the pending changes.
         let pending = lock(&self.state).pending.clone();
+        let known = lock(&self.state).stored.clone();
         let stored = or_none(self.read(HISTORY).await)?;
-        lock(&self.state).stored.clone_from(&stored);
+
+        // Such a write is newer than the reply.
+        let mut state = lock(&self.state);
+        if state.stored == known {
+            state.stored.clone_from(&stored);
+        }
         Ok(State { stored, pending, ..State::default() }.history())
+    }
+
+    pub(super) fn switch_off(self: &Arc<Self>) {
+        self.change(Change::SwitchedOff(self.shared.node.clone(), None));
+    }
+
+    /// Records since when this node has had the job again, if the last read says that it was switched off.
+    pub(super) fn switch_on(self: &Arc<Self>, since: PlannedInstant) {
+        if self.history().is_switched_off(&self.shared.node) {
+            self.change(Change::SwitchedOff(self.shared.node.clone(), Some(since)));
+        }
     }
 
     pub(super) fn change(self: &Arc<Self>, change: Change) {
         let mut state = lock(&self.state);
         if let Change::Leads(term, ..) = &change {
-            (state.token, state.is_current, state.has_tried) = (Some(term.token()), false, false);
-            state.pending.retain(|(_, change)| matches!(change, Change::Run(_)));
+            state.token = Some(term.token());
+            state.is_current = false;
+            state.has_tried = false;
         }
+
+        state.pending.retain(|(_, earlier)| !change.supersedes(earlier));
         if state.pending.len() >= MOST_PENDING {
             let oldest_run = state.pending.iter().position(|(_, change)| matches!(change, Change::Run(_)));
             state.pending.remove(oldest_run.unwrap_or(0));
         }
+
         state.count += 1;
         let number = state.count;
         state.pending.push_back((number, change));
@@ -169,8 +223,15 @@ impl Journal {
             if failure.is_none() && !state.pending.is_empty() {
                 continue;
             }
+
             self.is_writing.send_replace(false);
+            let needs_retry = matches!(failure, Some(Error::Store(_))) && !state.is_retrying;
+            state.is_retrying |= needs_retry;
             drop(state);
+
+            if needs_retry {
+                self.retry_in_background();
+            }
             // A store without records is no news: `simba history` says what it lacks.
             if let (None, Some(failure @ (Error::Store(_) | Error::Record(_)))) = (before, failure) {
                 let why = failure.to_string().into();
@@ -180,25 +241,49 @@ impl Journal {
         }
     }
 
+    /// An outage usually ends the term too, and only this node knows how its last run ended.
+    fn retry_in_background(self: &Arc<Self>) {
+        let journal = Arc::clone(self);
+        self.shared.spawn(async move {
+            while journal.shared.check().is_ok() {
+                journal.shared.rest(journal.shared.timing.renew()).await;
+
+                let mut state = lock(&journal.state);
+                state.is_retrying = matches!(state.failure, Some(Error::Store(_)));
+                if !state.is_retrying {
+                    return;
+                }
+                drop(state);
+                journal.flush();
+            }
+        });
+    }
+
     /// Tries one write.
     async fn write(&self) -> Result<(), Error> {
-        if !std::mem::take(&mut lock(&self.state).is_current) {
+        let was_current = std::mem::take(&mut lock(&self.state).is_current);
+        if !was_current {
             let read = self.read(HISTORY).await;
             let mut state = lock(&self.state);
             state.stored = if state.has_tried { read? } else { or_none(read)? };
             state.has_tried = true;
         }
+
         let (write, count) = {
             let state = lock(&self.state);
-            let (found, text) = (state.stored.as_ref(), stored::history_text(&mut state.history()));
+            let found = state.stored.as_ref();
+            let text = stored::history_text(&mut state.history());
             // A former leader may still report the end of its own run.
             let writer = state.token.max(found.and_then(|record| record.token));
             (RecordWrite::new(HISTORY, self.name.clone(), found, writer, text)?, state.count)
         };
-        if let Some(version) = self.shared.write_record(write.clone()).await?? {
+
+        let written = self.shared.write_record(write.clone()).await??;
+        if let Some(version) = written {
             self.memory.saw_version(HISTORY, version);
             let mut state = lock(&self.state);
-            (state.stored, state.is_current) = (Some(write.written(version)), true);
+            state.stored = Some(write.written(version));
+            state.is_current = true;
             state.pending.retain(|(number, _)| *number > count);
         }
         Ok(())

@@ -27,13 +27,22 @@ pub(super) struct Memory {
     pub(super) last_term: Mutex<Option<FencingToken>>,
     /// The last scheduled time for which this node has reported a failed check.
     pub(super) unfit_for: Mutex<Option<PlannedInstant>>,
+    /// The scheduled time whose run waits to be claimed. It stays due if the definition is replaced
+    /// meanwhile.
+    pub(super) unclaimed: Mutex<Option<PlannedInstant>>,
 }
+
+/// The memories of one client.
+type Memories = Mutex<BTreeMap<LeaseName, Arc<Memory>>>;
 
 impl Memory {
     pub(super) fn of(shared: &Shared, name: &LeaseName) -> Arc<Self> {
-        let mut all = lock(&shared.schedules);
-        let memory = all.entry(name.clone()).or_insert_with(|| Arc::new(Self::default()));
-        Arc::clone(memory).downcast().unwrap_or_default()
+        Arc::clone(lock(&shared.extension::<Memories>()).entry(name.clone()).or_default())
+    }
+
+    /// The number of schedules that a client has started.
+    pub(super) fn count(shared: &Shared) -> usize {
+        lock(&shared.extension::<Memories>()).len()
     }
 
     /// The latest claim that this client has made or read.
@@ -61,8 +70,11 @@ impl Memory {
         let page = shared.read_records(RecordQuery::one(kind, name)).await??;
         let record = page.into_iter().find(|record| record.name == *name);
         let version = RecordVersion::of(record.as_ref());
-        // Of two concurrent reads, only one warns.
-        if Some(version) < known && lock(&self.versions).remove(&kind) >= known {
+
+        // Of two concurrent reads, only the one that forgets the version warns.
+        let has_gone_back = Some(version) < known;
+        let forgotten = if has_gone_back { lock(&self.versions).remove(&kind) } else { None };
+        if has_gone_back && forgotten >= known {
             let what = format!(
                 "the store has lost writes: the job's {kind} record went back to an older version; check the job with `simba jobs`, and the \
                  store's persistence with `simba doctor`"
@@ -73,6 +85,7 @@ impl Memory {
                 what: what.into(),
             });
         }
+
         self.saw_version(kind, version);
         Ok(record)
     }

@@ -39,7 +39,9 @@
 //! | A run was interrupted and does not run again. | The next leader reports it as [`Event::RunCutOff`](crate::Event::RunCutOff). |
 //! | A run takes longer than the time to the next scheduled time. | Two runs never overlap. The scheduled times in between are missed. |
 //! | No node leads at the scheduled time. | The scheduled time is missed. |
-//! | You change the expression. | Its times before the change do not run, and are not missed. |
+//! | You change the expression. | A past time does not run if it is nearer to the former expression's last run than to its next. |
+//! | The schedule's [lock](Schedule::lock) is held. | The run waits, and is claimed afterwards. |
+//! | A run reaches its [time limit](Schedule::timeout), or is [cancelled](crate::Inspector::cancel_run). | Simba [stops](Tick::stopped) the work, and keeps the lease. |
 //! | An operator has [paused](crate::Inspector::pause_schedule) the schedule. | No scheduled run starts, and none is caught up afterwards. |
 //! | The store is unreachable. | Nothing runs without a claim. The leader retries while its term is valid. |
 //! | The wall clock jumps forward past a scheduled time. | The scheduled time still runs if it is at most a minute late. Otherwise it is missed. |
@@ -49,18 +51,25 @@
 //!
 //! [`Tick::token`] is a fencing token. Pass it with every write of the work.
 
+mod backfill;
 mod builder;
+mod cancel;
 mod companion;
+mod definition;
 mod failure_streak;
 mod journal;
+mod local;
 mod memory;
+mod metrics_source;
+mod operator;
 mod patterns;
+mod plan;
 mod progress;
+mod queue;
 mod records;
-mod report;
 mod request;
 mod runner;
-mod steer;
+mod started;
 mod stored;
 mod tick;
 mod trigger;
@@ -68,12 +77,14 @@ mod work;
 
 pub use crate::job_status::{State, Status};
 pub use builder::{Schedule, up_to};
+pub use cancel::CancelError;
+pub use local::LocalSchedule;
+pub use operator::{PauseOptions, Paused};
 pub use patterns::is_note;
 pub use records::{OtherPattern, ScheduleRecord};
 pub use simba_core::schedule::{
-    Calendar, History, LastRun, Missed, Pause, RecordedPlan, Run, RunEnd, RunOutcome,
+    Calendar, History, LastRun, Missed, Pause, RecordedPlan, Run, RunEnd, RunOutcome, Waiting,
 };
-pub use simba_schedule::{ScheduleError, When};
-pub use steer::{PauseOptions, Paused};
-pub use tick::Tick;
+pub use simba_schedule::{ScheduleError, ScheduleOptions, When};
+pub use tick::{StopReason, Tick};
 pub use trigger::{NotStarted, Trigger, TriggerError, TriggeredRun};

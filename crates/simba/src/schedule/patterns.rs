@@ -19,7 +19,7 @@
 use simba_backend::{FencingToken, LeaseName, PlannedInstant};
 use simba_core::group::key_hash;
 
-use super::request::REQUESTS;
+use super::{definition, request::REQUESTS};
 use crate::{
     client::Simba,
     lock::{LockError, LockTerm},
@@ -82,7 +82,7 @@ pub(super) fn read(lease: &LeaseName) -> Option<(&str, String)> {
 }
 
 /// Whether a lease of this name is metadata that schedules keep in the store: a cron expression or interval,
-/// or the requests for manual runs. No work runs under it.
+/// the mark of a standby with another definition, or the requests for manual runs. No work runs under it.
 ///
 /// ```
 /// use simba::{LeaseName, schedule::is_note};
@@ -93,7 +93,7 @@ pub(super) fn read(lease: &LeaseName) -> Option<(&str, String)> {
 /// ```
 #[must_use]
 pub fn is_note(lease: &LeaseName) -> bool {
-    lease.as_str().ends_with(REQUESTS) || read(lease).is_some()
+    lease.as_str().ends_with(REQUESTS) || read(lease).is_some() || definition::schedule_of(lease).is_some()
 }
 
 /// A term that has led with a pattern. The latest one has the highest number.

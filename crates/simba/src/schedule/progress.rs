@@ -11,13 +11,17 @@ use std::{
 
 use crate::election::Term;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Progress {
-    pub(super) timeout: Option<Duration>,
+    timeout: Option<Duration>,
     is_running: AtomicBool,
 }
 
 impl Progress {
+    pub(super) const fn new(timeout: Option<Duration>) -> Self {
+        Self { timeout, is_running: AtomicBool::new(false) }
+    }
+
     /// Awaits one run. Its start and its end count as progress.
     pub(super) async fn run<T>(&self, term: &Term, run: impl Future<Output = T>) -> T {
         term.progress();
@@ -30,8 +34,6 @@ impl Progress {
 
     /// Awaits the leader's work of one term, and reports progress while no run is in progress.
     pub(super) async fn between_runs<T>(&self, term: &Term, lead: impl Future<Output = T>) -> T {
-        // The run of an earlier term may have been dropped.
-        self.is_running.store(false, Ordering::Relaxed);
         let report = async {
             while let Some(timeout) = self.timeout.filter(|_| term.is_valid()) {
                 if !self.is_running.load(Ordering::Relaxed) {
@@ -41,6 +43,7 @@ impl Progress {
             }
             pending().await
         };
+
         tokio::select! {
             biased;
             ended = lead => ended,

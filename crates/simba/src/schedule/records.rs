@@ -7,6 +7,7 @@ use simba_core::schedule::{Calendar, History, LastRun, Pause, Run, RunOutcome};
 use simba_schedule::When;
 
 use super::{
+    definition,
     patterns::{self, LedBy},
     stored::{self, HISTORY},
 };
@@ -37,6 +38,9 @@ pub struct ScheduleRecord {
     pub leader: Option<HeldRecord>,
     /// Standbys with a different schedule. It has no effect until they lead.
     pub others: Vec<OtherPattern>,
+    /// Standbys whose [definition](super::Schedule::definition) differs from the leader's, 16 at most. After
+    /// a change on the leader they take a renew interval to notice, or up to twelve with hundreds of jobs.
+    pub other_definitions: Vec<HeldRecord>,
     /// The recent runs. On a store without records it has only the last one.
     pub history: History,
     /// The current or last pause.
@@ -88,6 +92,7 @@ impl ScheduleRecord {
 struct Found<'a> {
     lease: Option<&'a LeaseRecord>,
     patterns: Vec<(&'a LeaseRecord, String)>,
+    other_definitions: Vec<HeldRecord>,
     history: Option<&'a Record>,
     pause: Option<&'a Record>,
 }
@@ -118,6 +123,10 @@ impl Inspector {
             let name = record.name.as_str();
             if let Some((schedule, pattern)) = patterns::read(&record.name) {
                 found.entry(schedule).or_default().patterns.push((record, pattern));
+            } else if let Some(schedule) =
+                definition::schedule_of(&record.name).filter(|name| announced.contains(name))
+            {
+                found.entry(schedule).or_default().other_definitions.extend(record.held.clone());
             } else if announced.contains(name) {
                 found.entry(name).or_default().lease = Some(record);
             } else if record.held.is_some() && !name.contains(':') && unannounced < UNANNOUNCED {
@@ -151,7 +160,14 @@ impl Inspector {
         let patterns = leases.iter().filter_map(|record| Some((record, patterns::read(&record.name)?.1)));
         let history = or_none(self.record(HISTORY, &name).await)?;
         let pause = or_none(self.record(RecordKind::PAUSE, &name).await)?;
+
+        let mut marks = Vec::new();
+        if stored::history(history.as_ref()).plan.is_some_and(|plan| plan.definition.is_some()) {
+            marks = self.leases(&definition::prefix(&name)).await?;
+        }
+
         let found = Found {
+            other_definitions: marks.into_iter().filter_map(|mark| mark.held).collect(),
             lease: lease.as_ref(),
             patterns: patterns.collect(),
             history: history.as_ref(),
@@ -212,6 +228,12 @@ impl Inspector {
         let lasts =
             |run: FencingToken| Some(run) == token || found.lease.is_some_and(|lease| run > lease.token);
         history.settle(last.zip(claim).map(|(last, claim)| Run::of_claim(last, claim.token)), lasts);
+
+        // A standby that has just become the leader still holds its mark.
+        let mut other_definitions = found.other_definitions.clone();
+        other_definitions
+            .retain(|other| leader.as_ref().is_some_and(|leader| leader.session != other.session));
+
         Ok(Some(ScheduleRecord {
             name,
             pattern,
@@ -219,6 +241,7 @@ impl Inspector {
             when,
             leader,
             others,
+            other_definitions,
             history,
             pause: stored::pause(found.pause),
             token,

@@ -25,17 +25,19 @@
 //! A leader of an older version does not look there, and the request is withdrawn. The age of a request
 //! compares the clocks of two nodes.
 
-use std::time::Duration;
+use std::{sync::Mutex, time::Duration};
 
 use simba_backend::{LeaseName, PlannedInstant};
 use simba_core::schedule::RunEnd;
 use tokio::sync::Notify;
 
+use super::backfill::{Backfills, EXPIRY_SECONDS};
 use crate::{
     client::Simba,
     error::Error,
     lock::{LockError, LockTerm},
     register::{self, Unwritten},
+    wait::lock,
 };
 
 /// The end of the register's name.
@@ -44,10 +46,8 @@ pub(super) const REQUESTS: &str = ".t:";
 /// The bits for the progress.
 const BITS: u32 = 11;
 
-/// The leader ignores older requests, in seconds: whoever asked for them has gone.
-const EXPIRY: u64 = 120;
-/// Whoever waits writes the request again after this time, in seconds.
-pub(super) const RENEWAL: u64 = 30;
+/// Whoever waits writes the request again after this time, so that it survives three failed writes.
+pub(super) const RENEWAL_SECONDS: u64 = EXPIRY_SECONDS / 4;
 
 /// How far a request has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,7 +72,8 @@ pub(super) struct Request {
 
 impl Request {
     fn read(register: PlannedInstant) -> Self {
-        let (asked_at, code) = (register.as_millis() >> BITS, register.as_millis() & ((1 << BITS) - 1));
+        let asked_at = register.as_millis() >> BITS;
+        let code = register.as_millis() & ((1 << BITS) - 1);
         let progress = match code {
             0 => Progress::Waiting,
             1 => Progress::Taken,
@@ -101,9 +102,9 @@ impl Request {
     }
 
     /// Whether the leader has something to do.
-    fn is_open(self, now: u64) -> bool {
+    pub(super) fn is_open(self, now: u64) -> bool {
         match self.progress {
-            Progress::Waiting => now.saturating_sub(self.asked_at) <= EXPIRY,
+            Progress::Waiting => now.saturating_sub(self.asked_at) <= EXPIRY_SECONDS,
             // By a term that is over: the present one would know.
             Progress::Taken => true,
             Progress::Withdrawn | Progress::Lost | Progress::Ended(_) => false,
@@ -172,11 +173,20 @@ pub(super) struct TakenRequest {
 pub(super) struct Requests {
     register: Option<RequestRegister>,
     asked: Notify,
+    pub(super) backfills: Backfills,
+    /// The register when no request for a past time was waiting. Whoever adds one changes the register, so
+    /// that an idle leader polls only that.
+    without_backfills: Mutex<Option<Request>>,
 }
 
 impl Requests {
     pub(super) fn new(client: &Simba, schedule: &LeaseName) -> Self {
-        Self { register: RequestRegister::new(client, schedule).ok(), asked: Notify::new() }
+        Self {
+            register: RequestRegister::new(client, schedule).ok(),
+            asked: Notify::new(),
+            backfills: Backfills::new(client, schedule),
+            without_backfills: Mutex::default(),
+        }
     }
 
     /// Resolves when there may be a request.
@@ -184,23 +194,39 @@ impl Requests {
         self.asked.notified().await;
     }
 
-    /// Looks whether there is a request, and wakes the schedule if it waits.
-    pub(super) async fn look(&self) -> Result<(), Error> {
-        if let Some(register) = &self.register
-            && register.read().await?.is_some_and(|request| request.is_open(register.now()))
-        {
+    /// Wakes the schedule if there is a request.
+    pub(super) async fn poll(&self) -> Result<(), Error> {
+        if self.is_any_open().await? {
             self.asked.notify_one();
         }
         Ok(())
     }
 
-    /// Takes the request that waits. A request that cannot be taken now is left for the next look.
+    pub(super) async fn is_any_open(&self) -> Result<bool, Error> {
+        let Some(register) = &self.register else { return Ok(false) };
+        let last = register.read().await?;
+        if last.is_some_and(|request| request.is_open(register.now())) {
+            return Ok(true);
+        }
+        if last == *lock(&self.without_backfills) {
+            return Ok(false);
+        }
+
+        let backfill = self.backfills.next().await?;
+        if backfill.is_none() {
+            *lock(&self.without_backfills) = last;
+        }
+        Ok(backfill.is_some())
+    }
+
+    /// Takes the request that waits. A request that cannot be taken now is left for the next poll.
     pub(super) async fn take(&self) -> Option<TakenRequest> {
         let register = self.register.as_ref()?;
         let now = register.now();
         if !register.read().await.ok()??.is_open(now) {
             return None;
         }
+
         let mut was_taken = false;
         let limit = register.client.timing().renew();
         let taken = register.change(limit, |last| {
@@ -209,12 +235,13 @@ impl Requests {
             let progress = if was_taken { Progress::Lost } else { Progress::Taken };
             Some(Request { progress, ..last })
         });
+
         let taken = taken.await.ok()??;
         let is_ours = taken.progress == Progress::Taken && !was_taken;
         is_ours.then_some(TakenRequest { asked_at: taken.asked_at })
     }
 
-    /// Records the end of the run. If that fails, the next look reports the request as lost.
+    /// Records the end of the run. If that fails, the next poll reports the request as lost.
     pub(super) async fn answer(&self, request: TakenRequest, end: RunEnd) {
         let Some(register) = &self.register else { return };
         // A process that died while it wrote there holds the lease a while longer.

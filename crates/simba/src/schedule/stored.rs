@@ -20,7 +20,8 @@ pub(super) fn history(record: Option<&Record>) -> History {
 pub(super) fn history_text(history: &mut History) -> String {
     let failure = history.runs.iter().position(Run::has_failed);
     let order = (0..history.runs.len()).rev().filter(|at| Some(*at) != failure).chain(failure);
-    let shorten = |run: &mut Run| run.stderr.take().or_else(|| run.error.take()).is_some();
+    let shorten =
+        |run: &mut Run| run.stderr.take().or_else(|| run.note.take()).or_else(|| run.error.take()).is_some();
     loop {
         let text = serde_json::to_string(history).unwrap_or_default();
         if text.len() <= Record::MAX_SIZE || !order.clone().any(|at| shorten(&mut history.runs[at])) {

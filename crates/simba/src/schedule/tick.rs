@@ -1,58 +1,167 @@
 //! The argument of a scheduled run.
 
 use simba_backend::{FencingToken, PlannedInstant};
-use simba_core::schedule::{Run, RunEnd, RunOutcome};
+use simba_core::{
+    Instant,
+    schedule::{Run, RunEnd, RunOutcome},
+};
 use std::{
-    sync::{Arc, OnceLock},
+    sync::{Arc, Mutex, OnceLock},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
+use tokio_util::sync::CancellationToken;
 
 use super::stored;
-use crate::election::Term;
+use crate::{election::Term, wait::lock};
+
+/// Why a run must stop although its term may be valid; see [`Tick::stopped`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StopReason {
+    /// It has reached its [time limit](super::Schedule::timeout).
+    TimedOut,
+    /// An operator has [cancelled](crate::Inspector::cancel_run) it.
+    Cancelled,
+    /// Its [lock](super::Schedule::lock) was lost, so another job may hold that already.
+    LockLost,
+}
+
+impl StopReason {
+    /// The reason's name: `timed_out`, `cancelled` or `lock_lost`.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::TimedOut => "timed_out",
+            Self::Cancelled => "cancelled",
+            Self::LockLost => "lock_lost",
+        }
+    }
+
+    /// The error of a run that was stopped for this reason.
+    pub(super) const fn error(self) -> &'static str {
+        match self {
+            Self::TimedOut => "ran longer than its time limit",
+            Self::Cancelled => "was cancelled",
+            Self::LockLost => "lost its lock",
+        }
+    }
+}
 
 /// The argument passed to a scheduled run: its term and its scheduled time.
 #[derive(Clone, Debug)]
 pub struct Tick {
     term: Term,
     planned: PlannedInstant,
-    missed: u32,
-    by_hand: bool,
+    pub(super) missed: u32,
+    pub(super) by_hand: bool,
     pub(super) retry: u32,
+    pub(super) time_limit: Option<Instant>,
+    pub(super) lock: Option<Term>,
     details: Arc<Details>,
 }
 
-/// What the work says about its run.
+/// What the work and the runner tell each other about a run.
 #[derive(Debug, Default)]
 struct Details {
     exit_code: OnceLock<u8>,
     timed_out: OnceLock<()>,
     stderr: OnceLock<String>,
+    notes: Mutex<Vec<String>>,
+    stop_reason: OnceLock<StopReason>,
+    stopped: CancellationToken,
 }
 
 impl Tick {
-    pub(crate) fn new(term: Term, planned: PlannedInstant, missed: u32, by_hand: bool) -> Self {
-        Self { term, planned, missed, by_hand, retry: 0, details: Arc::default() }
+    pub(crate) fn new(term: Term, planned: PlannedInstant) -> Self {
+        Self {
+            term,
+            planned,
+            missed: 0,
+            by_hand: false,
+            retry: 0,
+            time_limit: None,
+            lock: None,
+            details: Arc::default(),
+        }
+    }
+
+    /// Asks the work to stop. The first reason counts.
+    pub(super) fn stop(&self, reason: StopReason) {
+        self.details.stop_reason.get_or_init(|| reason);
+        self.details.stopped.cancel();
     }
 
     /// How the run ended that had this tick.
     pub(super) fn end(&self, failed: bool) -> RunEnd {
         match self.details.exit_code.get() {
-            Some(code) if failed => RunEnd::of_code(*code),
+            Some(code) if failed && *code != 0 => RunEnd::of_code(*code),
             Some(_) | None => RunEnd::of_result(failed),
         }
     }
 
-    /// Completes the history's entry of the run that had this tick. A run that is not over was interrupted.
-    pub(super) fn describe(&self, run: &mut Run, result: &Result<(), String>, is_over: bool) {
-        run.outcome = match result {
-            Ok(()) => RunOutcome::Succeeded,
-            Err(_) if !is_over => RunOutcome::Interrupted,
-            Err(_) if self.details.timed_out.get().is_some() => RunOutcome::TimedOut,
-            Err(_) => RunOutcome::Failed,
+    /// Completes the history's entry of the run that had this tick.
+    pub(super) fn describe(&self, run: &mut Run, result: &Result<(), String>) {
+        let is_cut_off = !self.term.is_valid() || self.lock.as_ref().is_some_and(|lock| !lock.is_valid());
+        run.outcome = match self.stop_reason() {
+            _ if result.is_ok() => RunOutcome::Succeeded,
+            Some(StopReason::Cancelled) => RunOutcome::Cancelled,
+            _ if is_cut_off => RunOutcome::Interrupted,
+            Some(StopReason::TimedOut) => RunOutcome::TimedOut,
+            _ if self.details.timed_out.get().is_some() => RunOutcome::TimedOut,
+            _ => RunOutcome::Failed,
         };
+
+        let notes = lock(&self.details.notes).join("; ");
+        run.note = (!notes.is_empty()).then(|| stored::head(&notes));
         run.exit_code = self.details.exit_code.get().copied().filter(|_| run.outcome == RunOutcome::Failed);
         run.error = result.as_ref().err().map(|error| stored::head(error));
         run.stderr = self.details.stderr.get().filter(|text| !text.is_empty()).cloned();
+    }
+
+    /// Waits until this run must stop. It does not resolve at the end of the [term](Self::term).
+    ///
+    /// Simba then drops async work, unless it is [cooperative](crate::Interrupt::Cooperative). Cooperative
+    /// and blocking work must return an error. If it has not returned after a lease duration, the node steps
+    /// down. Tasks from [`Term::spawn`] belong to the term, so they continue.
+    ///
+    /// # Cancel safety
+    /// You may drop the future at any time.
+    pub async fn stopped(&self) -> StopReason {
+        loop {
+            if let Some(reason) = self.stop_reason() {
+                return reason;
+            }
+            self.details.stopped.cancelled().await;
+        }
+    }
+
+    /// Returns why this run must [stop](Self::stopped), if it must. Check it before each step of blocking
+    /// work.
+    #[must_use]
+    pub fn stop_reason(&self) -> Option<StopReason> {
+        if self.time_left() == Some(Duration::ZERO) {
+            self.stop(StopReason::TimedOut);
+        }
+        self.details.stop_reason.get().copied()
+    }
+
+    /// Returns the time until the [time limit](super::Schedule::timeout), or `None` without one.
+    #[must_use]
+    pub fn time_left(&self) -> Option<Duration> {
+        Some(self.time_limit?.saturating_since(self.term.shared().clock.now()))
+    }
+
+    /// Returns the term of the schedule's [lock](super::Schedule::lock). A resource that several jobs share
+    /// needs this term's token, because the tokens of different schedules are not comparable.
+    #[must_use]
+    pub const fn lock(&self) -> Option<&Term> {
+        self.lock.as_ref()
+    }
+
+    /// Adds a remark to this run's entry in the [history](crate::Inspector::history). The first 500 bytes of
+    /// all remarks are kept.
+    pub fn add_note(&self, note: &str) {
+        lock(&self.details.notes).push(stored::head(note));
     }
 
     /// Makes the [history](crate::Inspector::history) show this run as timed out, if it returns an error.
@@ -67,7 +176,7 @@ impl Tick {
     }
 
     /// Whether this run was [triggered manually](crate::Simba::trigger). Then [`planned`](Self::planned) is
-    /// its start time.
+    /// its start time, or the [past time](super::Trigger::at) that was asked for.
     #[must_use]
     pub const fn is_by_hand(&self) -> bool {
         self.by_hand

@@ -2,21 +2,24 @@
 
 use std::{fmt, time::Duration};
 
-use simba_backend::{FencingToken, LeaseName, Owner};
-use simba_core::schedule::RunEnd;
+use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant};
+use simba_core::schedule::{RunEnd, Waiting};
 
-use super::request::{Progress, RENEWAL, Request, RequestRegister};
+use super::{
+    backfill::{Backfill, Backfills, Stage},
+    request::{Progress, RENEWAL_SECONDS, Request, RequestRegister},
+};
 use crate::{
-    client::{Inspector, Simba},
+    client::{Inspector, READS_CANCELS, Simba},
     error::Error,
     lock::LockError,
 };
 
-/// The time between two looks at a request.
-const LOOK: Duration = Duration::from_millis(500);
+/// How often the sender reads its request: prompt for a person, and few calls for the store.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// So many looks pass between two checks whether the leader is still there.
-const LOOKS: u32 = 10;
+/// So many polls pass between two checks whether the leader is still there.
+const POLLS_PER_LEADER_CHECK: u32 = 10;
 
 impl Simba {
     /// Returns a trigger for a schedule: it asks the leader to run the work once, now.
@@ -36,7 +39,7 @@ impl Simba {
     /// #     simba::clock::BootClock.now().as_nanos()
     /// # })).timing(timing).build()?;
     /// let nightly = When::every(Duration::from_secs(24 * 3_600))?;
-    /// simba.schedule("backup", nightly)?.run((), |tick, ()| async move { assert!(tick.is_by_hand()) })?;
+    /// simba.schedule("backup", nightly)?.run_fn(|tick| async move { assert!(tick.is_by_hand()) })?;
     ///
     /// let run = simba.trigger("backup")?.start(Duration::from_secs(30)).await?;
     /// assert!(run.end().await?.is_success());
@@ -52,7 +55,7 @@ impl Simba {
         self.shared().check()?;
         let schedule = LeaseName::new(schedule)?;
         let register = RequestRegister::new(self, &schedule)?;
-        Ok(Trigger { client: self.clone(), schedule, register })
+        Ok(Trigger { client: self.clone(), schedule, register, backfill: None })
     }
 }
 
@@ -83,9 +86,27 @@ pub struct Trigger {
     client: Simba,
     schedule: LeaseName,
     register: RequestRegister,
+    backfill: Option<Backfill>,
 }
 
 impl Trigger {
+    /// Asks for a run for a past time: [`Tick::planned`](super::Tick::planned) is that time. The ledger does
+    /// not move, so the time runs even if it has run before, and no scheduled run is skipped for it. Each
+    /// such request gets a run of its own.
+    ///
+    /// # Errors
+    /// [`TriggerError::NotPast`], and [`Error::System`] if the system has no random bytes.
+    pub fn at(mut self, scheduled: PlannedInstant) -> Result<Self, TriggerError> {
+        if scheduled > self.client.shared().clock.wall() {
+            return Err(TriggerError::NotPast { schedule: self.schedule });
+        }
+
+        let id = getrandom::u64()
+            .map_err(|error| Error::System { what: "random bytes", why: error.to_string().into() })?;
+        self.backfill = Some(Backfill { id, scheduled });
+        Ok(self)
+    }
+
     /// Asks for a run, and waits at most `limit` until the leader starts it. If it does not, the request is
     /// withdrawn, and nothing runs.
     ///
@@ -93,14 +114,18 @@ impl Trigger {
     ///
     /// # Errors
     /// [`TriggerError::NotStarted`]: nothing ran for this request. [`TriggerError::Lost`]: the leader has
-    /// started it, or was about to, and is gone.
+    /// started it, or was about to, and is gone. [`TriggerError::LeaderTooOld`] for a [past time](Self::at).
     ///
     /// # Cancel safety
     /// If you drop the future, the leader may still run the request within two minutes. Call
     /// [`withdraw`](Self::withdraw) to prevent that.
     pub async fn start(&self, limit: Duration) -> Result<TriggeredRun, TriggerError> {
-        let (begun, now) = (self.client.now(), || self.client.now());
-        let left = || limit.saturating_sub(now().saturating_since(begun));
+        if let Some(backfill) = self.backfill {
+            return self.start_backfill(backfill, limit).await;
+        }
+
+        let deadline = self.client.now().saturating_add(limit);
+        let left = || deadline.saturating_since(self.client.now());
         let mut asked = None;
         while !left().is_zero() {
             let request = match asked {
@@ -111,13 +136,13 @@ impl Trigger {
             if let Some(request) = request {
                 match (asked, request.progress) {
                     (Some(first), Progress::Taken | Progress::Ended(_)) if request.asked_at >= first => {
-                        return Ok(self.started(request).await);
+                        return Ok(self.started(Asked::Now(request)).await);
                     }
                     (Some(first), Progress::Lost) if request.asked_at >= first => return Err(self.lost()),
                     // Written again in time, so that it does not expire.
                     (_, Progress::Waiting) => {
                         let first = *asked.get_or_insert(request.asked_at);
-                        let is_old = self.register.now() > request.asked_at.max(first) + RENEWAL;
+                        let is_old = self.register.now() > request.asked_at.max(first) + RENEWAL_SECONDS;
                         if is_old {
                             self.renew(left()).await?;
                         }
@@ -129,15 +154,16 @@ impl Trigger {
                     (_, Progress::Taken | Progress::Ended(_) | Progress::Lost) => {}
                 }
             }
-            self.client.shared().rest(LOOK.min(left())).await;
+            self.client.shared().rest(POLL_INTERVAL.min(left())).await;
         }
+
         let taken = match asked {
             Some(first) => self.withdraw_since(first).await?,
             None => None,
         };
         match taken {
             Some(request) if request.progress == Progress::Lost => Err(self.lost()),
-            Some(request) => Ok(self.started(request).await),
+            Some(request) => Ok(self.started(Asked::Now(request)).await),
             None => Err(TriggerError::NotStarted(Box::new(self.reason(limit).await?))),
         }
     }
@@ -147,6 +173,11 @@ impl Trigger {
     /// # Errors
     /// [`TriggerError::Lock`].
     pub async fn withdraw(&self) -> Result<bool, TriggerError> {
+        if let Some(backfill) = self.backfill {
+            let stage = self.backfills().change_waiting(backfill, Stage::Withdrawn).await?;
+            return Ok(stage == Some(Stage::Withdrawn));
+        }
+
         let mut was_waiting = false;
         let withdrawn = |last: Option<Request>| {
             let last = last.filter(|last| last.progress == Progress::Waiting)?;
@@ -157,14 +188,106 @@ impl Trigger {
         Ok(was_waiting)
     }
 
+    fn backfills(&self) -> Backfills {
+        Backfills::new(&self.client, &self.schedule)
+    }
+
+    async fn start_backfill(
+        &self,
+        backfill: Backfill,
+        limit: Duration,
+    ) -> Result<TriggeredRun, TriggerError> {
+        let deadline = self.client.now().saturating_add(limit);
+        let backfills = self.backfills();
+        self.check_leader_version().await?;
+        backfills.set(backfill, Stage::Waiting(self.register.now())).await?;
+
+        // The request waits on through an outage, so failed calls are repeated.
+        let mut is_announced = false;
+        while self.client.now() < deadline {
+            if !is_announced {
+                is_announced = self.announce_backfill().await.is_ok();
+            }
+            self.client.shared().rest(POLL_INTERVAL).await;
+
+            let now = self.register.now();
+            match backfills.stage(backfill).await {
+                Ok(Some(Stage::Waiting(asked_at))) if now > asked_at + RENEWAL_SECONDS => {
+                    drop(backfills.change_waiting(backfill, Stage::Waiting(now)).await);
+                    // The leader may have found it expired.
+                    is_announced = false;
+                }
+                Ok(Some(Stage::Waiting(_))) | Err(Error::Store(_)) => {}
+                _ => break,
+            }
+        }
+
+        match backfills.change_waiting(backfill, Stage::Withdrawn).await.map_err(LockError::from)? {
+            Some(Stage::Taken(_) | Stage::Ended(_)) => Ok(self.started(Asked::Past(backfill)).await),
+            Some(Stage::Waiting(_) | Stage::Withdrawn) => {
+                self.check_leader_version().await?;
+                Err(TriggerError::NotStarted(Box::new(self.reason(limit).await?)))
+            }
+            None => Err(self.lost()),
+        }
+    }
+
+    async fn check_leader_version(&self) -> Result<(), TriggerError> {
+        match self.leader().await? {
+            Some((_, leader)) if !leader.version.contains(READS_CANCELS) => {
+                Err(TriggerError::LeaderTooOld { schedule: self.schedule.clone(), leader: Box::new(leader) })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Changes the register, which makes the leader read the requests for past times. The new entry is a lost
+    /// request, so that no version runs anything for it.
+    async fn announce_backfill(&self) -> Result<(), TriggerError> {
+        let seen = self.read_after_others(Duration::MAX).await?;
+        let now = self.register.now();
+
+        let touch = |last: Option<Request>| {
+            let changes_anyway = last != seen || last.is_some_and(|last| last.is_open(now));
+            (!changes_anyway).then(|| Request { progress: Progress::Lost, ..Request::after(last, now) })
+        };
+        self.register.change(self.client.timing().renew(), touch).await?;
+        Ok(())
+    }
+
+    /// Reads the last request. If it has ended, waits until its senders have read that too.
+    async fn read_after_others(&self, limit: Duration) -> Result<Option<Request>, Error> {
+        let last = self.register.read().await?;
+        if last.is_some_and(|last| matches!(last.progress, Progress::Ended(_))) {
+            self.client.shared().rest((POLL_INTERVAL * 2).min(limit)).await;
+        }
+        Ok(last)
+    }
+
+    async fn backfill_end(&self, backfill: Backfill) -> Result<RunEnd, TriggerError> {
+        let backfills = self.backfills();
+        let mut is_leader_gone = false;
+        loop {
+            match backfills.stage(backfill).await {
+                Ok(Some(Stage::Ended(end))) => return RunEnd::from_number(end).ok_or_else(|| self.lost()),
+                // Its last act may be the answer, so one more read follows.
+                Ok(Some(Stage::Taken(token))) if !is_leader_gone => {
+                    let leader = self.leader().await;
+                    is_leader_gone = leader.is_ok_and(|leader| leader.is_none_or(|(now, _)| now != token));
+                }
+                Ok(_) => return Err(self.lost()),
+                // The run continues without the store.
+                Err(Error::Store(_)) => {}
+                Err(error) => return Err(error.into()),
+            }
+            self.client.shared().rest(POLL_INTERVAL).await;
+        }
+    }
+
     /// Writes a request. Returns an earlier one that is under way instead.
     async fn ask(&self, limit: Duration) -> Result<Option<Request>, TriggerError> {
-        if let Some(last) = self.register.read().await?
-            && matches!(last.progress, Progress::Ended(_))
-        {
-            // Whoever has asked for that run reads its end within this time.
-            self.client.shared().rest((LOOK * 2).min(limit)).await;
-        }
+        self.read_after_others(limit).await?;
+
         let now = self.register.now();
         let ask = |last: Option<Request>| match last.map(|last| last.progress) {
             Some(Progress::Taken) => None,
@@ -203,7 +326,7 @@ impl Trigger {
         self.client.timing().lease() * 2
     }
 
-    async fn started(&self, request: Request) -> TriggeredRun {
+    async fn started(&self, request: Asked) -> TriggeredRun {
         // It runs, whether the store says where or not.
         let leader = self.leader().await.ok().flatten();
         TriggeredRun { trigger: self.clone(), request, leader }
@@ -222,21 +345,31 @@ impl Trigger {
         let leader = self.leader().await?;
         let records = self.client.inspect().schedule(self.schedule.as_str()).await?;
         let is_running = records.as_ref().is_some_and(super::ScheduleRecord::is_running);
+        let waiting = records.as_ref().and_then(|records| records.history.waiting().cloned());
+
         Ok(NotStarted {
             schedule: self.schedule.clone(),
             waited,
             leader: leader.map(|(_, owner)| owner),
             is_running,
             is_schedule: records.is_some(),
+            waiting,
         })
     }
+}
+
+/// The request behind a manual run.
+#[derive(Clone, Copy, Debug)]
+enum Asked {
+    Now(Request),
+    Past(Backfill),
 }
 
 /// A run that was triggered manually.
 #[derive(Clone, Debug)]
 pub struct TriggeredRun {
     trigger: Trigger,
-    request: Request,
+    request: Asked,
     leader: Option<(FencingToken, Owner)>,
 }
 
@@ -256,7 +389,12 @@ impl TriggeredRun {
     /// You may drop the future at any time. The run continues.
     pub async fn end(&self) -> Result<RunEnd, TriggerError> {
         let Self { trigger, request, leader } = self;
-        let mut looks = 0;
+        let request = match request {
+            Asked::Now(request) => request,
+            Asked::Past(backfill) => return trigger.backfill_end(*backfill).await,
+        };
+
+        let mut polls = 0;
         loop {
             match trigger.register.read().await {
                 Ok(Some(now)) if now.asked_at == request.asked_at => match now.progress {
@@ -270,8 +408,9 @@ impl TriggeredRun {
                 Err(Error::Store(_)) => {}
                 Err(error) => return Err(error.into()),
             }
-            looks += 1;
-            if looks % LOOKS == 0
+
+            polls += 1;
+            if polls % POLLS_PER_LEADER_CHECK == 0
                 && let Some((token, _)) = leader
                 && let Ok(now) = trigger.leader().await
                 && now.is_none_or(|(now, _)| now != *token)
@@ -283,7 +422,7 @@ impl TriggeredRun {
                     _ => Err(trigger.lost()),
                 };
             }
-            trigger.client.shared().rest(LOOK).await;
+            trigger.client.shared().rest(POLL_INTERVAL).await;
         }
     }
 }
@@ -302,11 +441,17 @@ pub struct NotStarted {
     pub is_running: bool,
     /// Whether the store knows a schedule of this name.
     pub is_schedule: bool,
+    /// What the leader waits for before it can start a run.
+    pub waiting: Option<Waiting>,
 }
 
 impl fmt::Display for NotStarted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { schedule, waited, leader, is_running, is_schedule } = self;
+        let Self { schedule, waited, leader, is_running, is_schedule, waiting } = self;
+        if let Some(waiting) = waiting {
+            return write!(f, "\"{schedule}\" is {waiting}, so nothing ran; wait longer than {waited:?}");
+        }
+
         match leader {
             Some(holder) if !is_schedule => write!(
                 f,
@@ -354,4 +499,18 @@ pub enum TriggerError {
     /// The store or the client failed.
     #[error(transparent)]
     Simba(#[from] Error),
+    /// The leader cannot run a [past time](Trigger::at). Nothing ran.
+    #[error("cannot run \"{schedule}\" for a past time: its leader {leader} runs simba {}, which is too old for that; upgrade it", .leader.version)]
+    LeaderTooOld {
+        /// The schedule.
+        schedule: LeaseName,
+        /// Its leader.
+        leader: Box<Owner>,
+    },
+    /// The time is in the future. Nothing ran.
+    #[error("cannot run \"{schedule}\" for a time in the future; give a past time, or none to run it now")]
+    NotPast {
+        /// The schedule.
+        schedule: LeaseName,
+    },
 }

@@ -157,7 +157,7 @@ pub fn tick_at(planned: SystemTime) -> Tick {
     let since = planned.duration_since(UNIX_EPOCH).ok();
     let millis = since.and_then(|since| u64::try_from(since.as_millis()).ok());
     let planned = millis.and_then(PlannedInstant::from_millis);
-    Tick::new(term(), planned.expect("a time from 1970 to the year 9999"), 0, false)
+    Tick::new(term(), planned.expect("a time from 1970 to the year 9999"))
 }
 
 /// Returns the argument of a partition's work, with a [term] of its own. `index` counts from zero, and `of`

@@ -2,9 +2,12 @@
 
 mod changes;
 mod outcomes;
+mod reloads;
+mod stopping;
+mod turns;
 
 use crate::{schedules::ORIGIN, support::*};
-use simba::schedule::{History, Missed, PauseOptions, RunOutcome, Schedule, Tick, When};
+use simba::schedule::{History, Missed, PauseOptions, RunOutcome, Schedule, ScheduleRecord, Tick, When};
 use simba::{Election, Error, Event, Simba};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -32,6 +35,14 @@ impl Log {
 
 fn job(simba: &Simba, when: &str) -> Schedule {
     simba.schedule("job", when.parse::<When>().unwrap()).unwrap()
+}
+
+async fn record(simba: &Simba, name: &str) -> ScheduleRecord {
+    soon("the job", simba.inspect().schedule(name)).await.unwrap().unwrap()
+}
+
+fn at(second: u64) -> simba::PlannedInstant {
+    simba::PlannedInstant::from_millis(ORIGIN + second * 1_000).unwrap()
 }
 
 async fn history(simba: &Simba) -> History {

@@ -1,107 +1,290 @@
 //! One run: its attempts, their entries in the history, and the report of its outcome.
 
-use std::time::Duration;
+use std::{future::pending, sync::Arc, time::Duration};
 
 use simba_backend::{PlannedInstant, Roughly};
-use simba_core::schedule::{Run, RunEnd, RunOutcome};
+use simba_core::schedule::{Agenda, Calendar, Run, RunEnd, RunOutcome};
+use simba_schedule::When;
 
-use super::{EndedRun, Lead, Over};
+use super::{
+    EndedRun, Lead, Over,
+    admission::{Purpose, Turn},
+    supervisor::Supervisor,
+};
 use crate::{
     counters::{Outcome, Timer},
     driver::Event,
-    job_status::later,
+    election::Interrupt,
+    job_status::{Facts, SHORTEST_HANG, between, later},
     schedule::{
+        cancel,
         journal::{Change, OpenRun},
-        tick::Tick,
+        tick::{StopReason, Tick},
     },
     wait::lock,
 };
+
+const NEXT_RUN_FIRST: &str = "the next scheduled run comes first";
+
+/// What follows a failed attempt.
+enum Retry<'a> {
+    Start(Turn<'a>),
+    /// With the reason.
+    Skip(&'static str),
+    /// With the note for the history.
+    Cancelled(String),
+}
 
 impl Lead<'_> {
     /// Records that a run starts now.
     pub(super) fn start(&self, planned: PlannedInstant, by_hand: bool) -> OpenRun<'_> {
         let mut run = Run::new(planned, self.term.token(), RunOutcome::Running);
-        (run.started, run.node, run.manual) = (Some(self.now()), Some(self.shared.node.clone()), by_hand);
-        self.plan.journal.start(run)
+        run.started = Some(self.now());
+        run.node = Some(self.shared.node.clone());
+        run.manual = by_hand;
+
+        self.journal.start(run)
     }
 
     /// Runs the work until it succeeds, or no retry may follow.
-    pub(super) async fn run<'a>(&'a self, mut entry: OpenRun<'a>, missed: u32) -> Result<EndedRun, Over> {
-        let timer = Timer::begin(&self.plan.runs.counters.times, &self.shared.clock, self.shared.clock.now());
-        let mut next = entry.run.clone();
+    pub(super) async fn run<'a>(
+        &'a self,
+        mut entry: OpenRun<'a>,
+        mut turn: Turn<'a>,
+        missed: u32,
+    ) -> Result<EndedRun, Over> {
+        let timer =
+            Timer::begin(&self.context.runs.counters.times, &self.shared.clock, self.shared.clock.now());
+        let first_attempt = entry.run.clone();
+        let missed = missed + turn.collapsed;
+
         let mut retry = 0;
         let end = loop {
-            let end = self.attempt(&mut entry, missed, retry).await;
-            if !self.wait_for_retry(&mut entry.run, retry).await? {
-                break end;
+            let tick = self.tick(&first_attempt, &turn, missed, retry);
+            let end = self.attempt(&mut entry, &first_attempt, &tick).await;
+            // Other jobs may run during the delay.
+            drop(turn);
+
+            match self.wait_for_retry(&mut entry.run, &first_attempt, retry).await? {
+                Some(next_turn) => turn = next_turn,
+                None => break end,
             }
             retry += 1;
+
             // The history tells the attempts of a term apart by their starts.
-            let earliest = next.started.and_then(|started| later(started, Duration::from_millis(1)));
-            (next.started, next.attempt) = (earliest.max(Some(self.now())), retry.saturating_add(1));
-            entry.run.retried = true;
+            let earliest = entry.run.started.and_then(|started| later(started, Duration::from_millis(1)));
+            let mut next = first_attempt.clone();
+            next.started = earliest.max(Some(self.now()));
+            next.attempt = retry.saturating_add(1);
+
             // The new entry opens before the old one closes, so that a crash always leaves a run in progress.
-            entry = self.plan.journal.start(next.clone());
+            entry.run.retried = true;
+            entry = self.journal.start(next);
         };
+
         let run = entry.run.clone();
         drop(entry);
-        if run.outcome == RunOutcome::Interrupted {
+
+        let mut failures = None;
+        if matches!(run.outcome, RunOutcome::Interrupted | RunOutcome::Cancelled) {
             timer.end(Outcome::Interrupted);
-            return Ok(EndedRun { is_over: false, end, failures: None });
+        } else {
+            timer.end(if run.has_failed() { Outcome::Failed } else { Outcome::Succeeded });
+            failures = lock(&self.context.failure_streak).ran(run.token, run.has_failed());
         }
-        timer.end(if run.has_failed() { Outcome::Failed } else { Outcome::Succeeded });
-        self.report(&run);
-        let failures = lock(&self.plan.failure_streak).ran(run.token, run.has_failed());
-        Ok(EndedRun { is_over: true, end, failures })
+
+        let is_over = run.outcome != RunOutcome::Interrupted;
+        if is_over {
+            self.report(&run);
+        }
+        Ok(EndedRun { is_over, end, failures })
     }
 
-    async fn attempt(&self, entry: &mut OpenRun<'_>, missed: u32, retry: u32) -> RunEnd {
-        let (name, token, planned) = (self.term.name().clone(), self.term.token(), entry.run.scheduled);
-        self.publish(Event::RunStarted { name: name.clone(), token, planned, missed });
-        let mut tick = Tick::new(self.term.clone(), planned, missed, entry.run.manual);
+    fn tick(&self, run: &Run, turn: &Turn<'_>, missed: u32, retry: u32) -> Tick {
+        let mut tick = Tick::new(self.term.clone(), run.scheduled);
+        tick.missed = missed;
+        tick.by_hand = run.manual;
         tick.retry = retry;
-        let outcome = self.options.progress.run(self.term, self.plan.work.run(tick.clone())).await;
-        let is_over = outcome.is_ok() || self.term.is_valid();
-        tick.describe(&mut entry.run, &outcome, is_over);
+        tick.time_limit = self.options.timeout.map(|limit| self.shared.clock.now().saturating_add(limit));
+        tick.lock = turn.lock().cloned();
+
+        if let Some(note) = turn.note() {
+            tick.add_note(&note);
+        }
+        tick
+    }
+
+    async fn attempt(&self, entry: &mut OpenRun<'_>, first_attempt: &Run, tick: &Tick) -> RunEnd {
+        let name = self.term.name().clone();
+        let token = self.term.token();
+        let planned = entry.run.scheduled;
+        self.publish(Event::RunStarted { name: name.clone(), token, planned, missed: tick.missed });
+
+        let supervisor = Supervisor {
+            context: Arc::clone(self.context),
+            tick: tick.clone(),
+            first_attempt: first_attempt.clone(),
+        };
+        let supervision = supervisor.start();
+        let result = self.progress.run(self.term, self.work(tick, &entry.run)).await;
+        drop(supervision);
+
+        tick.describe(&mut entry.run, &result);
         entry.stop_clock();
-        let end = tick.end(outcome.is_err());
-        let error = outcome.err().map(|why| if is_over { why } else { format!("interrupted: {why}") }.into());
+        let end = tick.end(result.is_err());
+
+        let prefix = if entry.run.outcome == RunOutcome::Interrupted { "interrupted: " } else { "" };
+        let error = result.err().map(|why| format!("{prefix}{why}").into());
         self.publish(Event::RunFinished { name, token, planned, error });
         end
     }
 
-    /// Returns whether a retry starts now, after `done` earlier ones.
-    async fn wait_for_retry(&self, run: &mut Run, done: u32) -> Result<bool, Over> {
-        let (retries, planned) = (self.options.retries, run.scheduled);
-        if !matches!(run.outcome, RunOutcome::Failed | RunOutcome::TimedOut) || done == retries.limit {
-            return Ok(false);
+    /// Calls the user's work, and drops it if it must stop and may be dropped.
+    async fn work(&self, tick: &Tick, run: &Run) -> Result<(), String> {
+        // The lock may have been lost during the claim.
+        if tick.lock().is_some_and(|lock| !lock.is_valid()) {
+            return Err(StopReason::LockLost.error().to_owned());
         }
-        let allows = |start| retries.allows(&self.plan.when, planned, done, start);
-        let mut why = "the next scheduled run comes first";
-        if later(self.now(), retries.delay).is_some_and(allows) {
-            self.notice(
-                Some(planned),
-                &format!("retry {} of {} in {}", done + 1, retries.limit, Roughly(retries.delay)),
-            );
-            // The run stays in progress, so it counts as interrupted if the term ends now.
-            let outcome = std::mem::replace(&mut run.outcome, RunOutcome::Running);
-            self.record(run.clone());
-            self.sleep(retries.delay).await?;
-            let is_paused = self.active_pause().await?.is_some() && !run.manual;
-            self.renewed().await?;
-            run.outcome = outcome;
-            if is_paused {
-                why = "the job is paused";
-            } else if allows(self.now()) {
-                return Ok(true);
+
+        let may_drop = self.context.interrupt != Interrupt::Cooperative;
+        let report_hang = async {
+            // The work notices the end of the term by itself.
+            drop(self.report_hang(run).await);
+            pending().await
+        };
+        tokio::select! {
+            biased;
+            reason = tick.stopped(), if may_drop => return Err(reason.error().to_owned()),
+            result = self.plan.work.run(tick.clone()) => result?,
+            () = report_hang, if self.plan.extras.on_outcome.is_some() => {}
+        }
+
+        match tick.stop_reason() {
+            Some(reason @ StopReason::TimedOut) => Err(reason.error().to_owned()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Waits until a run hangs, and reports the scheduled times that it blocks. It may never return to let
+    /// the schedule find them missed.
+    async fn report_hang(&self, run: &Run) -> Result<(), Over> {
+        let when = &self.plan.when;
+        let started = run.started.unwrap_or(run.scheduled);
+        let Some(first_blocked) = when.next_after(started) else { return Ok(()) };
+        self.sleep(SHORTEST_HANG).await?;
+
+        let history = self.journal.history();
+        let facts = Facts { when: Some(when), history: &history, pause: None, led_for: None };
+        let report_at = facts.hangs_at(run).max(first_blocked);
+        while self.now() < report_at {
+            self.sleep(self.time_until(report_at)).await?;
+        }
+        while self.active_pause().await?.is_some() {
+            self.sleep(self.shared.timing.lease()).await?;
+        }
+
+        let lasted = Roughly(between(started, self.now()));
+        let why = format!("blocked by an earlier run that is still in progress after {lasted}");
+        self.notice(Some(first_blocked), &why);
+        self.journal.change(Change::Blocks(first_blocked));
+
+        let mut blocked = Run::new(first_blocked, run.token, RunOutcome::Missed);
+        blocked.missed = self.count_times(first_blocked, self.now());
+        blocked.node.clone_from(&run.node);
+        blocked.error = Some(why);
+        self.report(&blocked);
+        Ok(())
+    }
+
+    /// The number of scheduled times from `first` to `until`, as far as the history counts.
+    pub(super) fn count_times(&self, first: PlannedInstant, until: PlannedInstant) -> u32 {
+        let times = std::iter::successors(Some(first), |time| self.plan.when.next_after(*time));
+        let numbered = (1..=Agenda::<When>::COUNTED).zip(times.take_while(|time| *time <= until));
+        numbered.last().map_or(0, |(count, _)| count)
+    }
+
+    /// Returns the turn of a retry that starts now, after `done` earlier ones.
+    async fn wait_for_retry(
+        &self,
+        run: &mut Run,
+        first_attempt: &Run,
+        done: u32,
+    ) -> Result<Option<Turn<'_>>, Over> {
+        let outcome = run.outcome;
+        if !matches!(outcome, RunOutcome::Failed | RunOutcome::TimedOut) || done == self.plan.retries().limit
+        {
+            return Ok(None);
+        }
+
+        // The run stays in progress, so it counts as interrupted if the term ends now.
+        run.outcome = RunOutcome::Running;
+        let retry = tokio::select! {
+            biased;
+            () = self.plan.ending.cancelled() => Retry::Skip("the job was changed or stopped on this node"),
+            retry = Box::pin(self.prepare_retry(run, first_attempt, done)) => retry?,
+            note = cancel::requested(self.shared, self.journal, first_attempt) => Retry::Cancelled(note),
+        };
+        run.outcome = outcome;
+
+        let note = match retry {
+            Retry::Start(turn) => return Ok(Some(turn)),
+            Retry::Skip(why) => format!("not retried, because {why}"),
+            Retry::Cancelled(note) => {
+                run.outcome = RunOutcome::Cancelled;
+                note
             }
+        };
+        self.notice(Some(run.scheduled), &note);
+        run.note = Some(match &run.note {
+            Some(earlier) => format!("{earlier}; {note}"),
+            None => note,
+        });
+        Ok(None)
+    }
+
+    /// Waits for the delay and the turn of a retry.
+    async fn prepare_retry(&self, run: &Run, first_attempt: &Run, done: u32) -> Result<Retry<'_>, Over> {
+        let retries = self.plan.retries();
+        // A manual run may be for a time long ago.
+        let due = first_attempt.started.filter(|_| run.manual).unwrap_or(run.scheduled);
+        let allows = |start| retries.allows(&self.plan.when, due, done, start);
+        if !later(self.now(), retries.delay).is_some_and(allows) {
+            return Ok(Retry::Skip(NEXT_RUN_FIRST));
         }
-        self.notice(Some(planned), &format!("not retried, because {why}"));
-        Ok(false)
+
+        let what = format!("retry {} of {} in {}", done + 1, retries.limit, Roughly(retries.delay));
+        self.notice(Some(run.scheduled), &what);
+        self.record(run.clone());
+        self.plan.member.step_aside();
+        self.sleep(retries.delay).await?;
+
+        let next_run = self.plan.when.next_after(due);
+        let until_next_run = next_run.map(|next| between(self.now(), next)).unwrap_or_default();
+        let turn = tokio::select! {
+            biased;
+            turn = self.wait_for_turn(due, Purpose::Retry { is_manual: run.manual }) => turn?,
+            slept = self.sleep(until_next_run), if next_run.is_some() => {
+                return slept.map(|()| Retry::Skip(NEXT_RUN_FIRST));
+            }
+        };
+
+        // Short attempts and delays end before their first poll.
+        if let Some(note) = cancel::read(self.journal, first_attempt).await {
+            return Ok(Retry::Cancelled(note));
+        }
+        let is_paused = self.active_pause().await?.is_some() && !run.manual;
+        self.wait_for_overdue_renewal().await?;
+
+        Ok(match turn {
+            _ if is_paused => Retry::Skip("the job is paused"),
+            _ if !allows(self.now()) => Retry::Skip(NEXT_RUN_FIRST),
+            Some(turn) => Retry::Start(turn),
+            None => Retry::Skip("a drain or a pause cancelled the wait for its turn"),
+        })
     }
 
     pub(super) fn record(&self, run: Run) {
-        self.plan.journal.change(Change::Run(run));
+        self.journal.change(Change::Run(run));
     }
 
     pub(super) fn record_missed(&self, first: Option<PlannedInstant>, count: u32) {
@@ -119,16 +302,19 @@ impl Lead<'_> {
         count: u32,
         reason: Option<String>,
     ) {
-        let runs = self.plan.journal.history().runs;
-        let known = runs.iter().find(|run| (run.outcome, run.scheduled) == (outcome, first));
+        let history = self.journal.history();
+        let known = history.runs.iter().find(|run| run.outcome == outcome && run.scheduled == first);
         if known.is_some_and(|known| known.missed >= count) {
             return;
         }
+
         let mut run = Run::new(first, self.term.token(), outcome);
-        (run.missed, run.error) = (count, reason);
-        if outcome == RunOutcome::Missed {
+        run.missed = count;
+        run.error = reason;
+
+        if outcome == RunOutcome::Missed && Some(first) > history.blocked {
             self.report(&run);
-        } else if known.is_none() {
+        } else if outcome == RunOutcome::Paused && known.is_none() {
             self.notice(Some(first), "skipped by a pause, as are all later runs until the pause ends");
         }
         self.record(run);
@@ -136,10 +322,14 @@ impl Lead<'_> {
 
     /// Passes a final outcome to the user's callback.
     pub(super) fn report(&self, run: &Run) {
-        let Some(callback) = &self.options.on_outcome else { return };
+        let Some(callback) = &self.plan.extras.on_outcome else { return };
+
         let mut run = run.clone();
-        // Only the history knows the attempts of earlier terms.
-        run.attempt = run.attempt.max(self.plan.journal.history().attempts(run.scheduled));
+        if !run.manual {
+            // Only the history knows the attempts of earlier terms.
+            run.attempt = run.attempt.max(self.journal.history().attempts(run.scheduled));
+        }
+
         if let Err(error) = callback.call(&run) {
             self.publish(Event::ListenerPanicked { name: self.term.name().clone(), error: error.into() });
         }

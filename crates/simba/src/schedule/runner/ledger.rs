@@ -9,18 +9,18 @@ use simba_backend::{
 use simba_core::schedule::{Agenda, LastRun, Pause, RunEnd, RunOutcome, Verdict};
 use simba_schedule::When;
 
-use super::{AHEAD, Lead, Over};
+use super::{Lead, Over, TOLERATED_SKEW};
 use crate::{
     client::or_none,
     election::Flow,
+    job_status::between,
     schedule::{failure_streak, stored},
 };
 
 impl Lead<'_> {
     /// Returns the pause and its version. A store without records has none.
     pub(super) async fn read_pause(&self) -> Result<(RecordVersion, Option<Pause>), Over> {
-        let record =
-            self.retried(|| async { or_none(self.plan.journal.read(RecordKind::PAUSE).await) }).await?;
+        let record = self.retried(|| async { or_none(self.journal.read(RecordKind::PAUSE).await) }).await?;
         Ok((RecordVersion::of(record.as_ref()), stored::pause(record.as_ref())))
     }
 
@@ -32,8 +32,10 @@ impl Lead<'_> {
     pub(super) async fn learn_pause(&self, agenda: &mut Agenda<When>) -> Result<(), Over> {
         let asked_at = self.now();
         let (version, pause) = self.read_pause().await?;
+
         let next = agenda.first_unclaimed();
         agenda.read_pause(version, pause.as_ref(), asked_at, self.now());
+
         if agenda.first_unclaimed() != next
             && let Some((first, count)) = agenda.skipped_by_pause()
         {
@@ -49,14 +51,16 @@ impl Lead<'_> {
             && let Some(mark) = LastRun::mark(&self.plan.when, start, end)
         {
             // Without it the record says that the run is over, or was interrupted if it was started manually.
-            if self.shared.claim(self.grant(), mark, Repeat::Never).await == Ok(Claimed::Granted) {
+            let claimed = self.shared.claim(self.grant(), mark, Repeat::Never).await;
+            if claimed == Ok(Claimed::Granted) {
                 self.remember(mark, false);
             }
         }
     }
 
     pub(super) async fn begin(&self, agenda: &mut Agenda<When>, mark: PlannedInstant) -> Result<(), Over> {
-        if self.claim(agenda, mark).await? {
+        let is_granted = self.claim(agenda, mark).await?;
+        if is_granted {
             self.finish(mark).await?;
             agenda.finished(mark);
         }
@@ -66,12 +70,14 @@ impl Lead<'_> {
     /// Returns the last claim. If the store has lost a later one that this node has seen, writes that again,
     /// so that no node repeats its run.
     pub(super) async fn restore_ledger(&self) -> Result<Option<Claim>, Over> {
-        let memory = &self.plan.journal.memory;
+        let memory = &self.journal.memory;
         // A claim from a clock that was far ahead would hold up every run.
-        let seen = memory.claim().filter(|seen| seen.planned.as_millis() <= self.now().as_millis() + AHEAD);
+        let seen = memory.claim().filter(|seen| between(self.now(), seen.planned) <= TOLERATED_SKEW);
+
         let mut last = self.last_claim().await?;
         memory.saw_claim(last);
         let Some(seen) = seen else { return Ok(last) };
+
         if last.is_none_or(|last| last.planned < seen.planned && last.token <= self.term.token()) {
             let run = LastRun::read(seen, Some(&self.plan.when));
             self.notice(
@@ -79,14 +85,16 @@ impl Lead<'_> {
                 "the store has lost writes: the job's ledger went back; restoring its last claim from this process; check the store's \
                  persistence with `simba doctor`",
             );
+
             let claimed =
                 self.retried(|| self.shared.claim(self.grant(), seen.planned, Repeat::Never)).await?;
             // Only a later term can restart or report an unfinished run.
             if claimed != Claimed::Granted || run.is_some_and(|run| !run.is_over) {
-                return Err(Over(Flow::StepDown(self.shared.timing.renew() / 20)));
+                return Err(Over(Flow::StepDown(self.short_wait())));
             }
             last = Some(Claim { token: self.term.token(), finished: false, ..seen });
         }
+
         if let Some(last) = last.as_mut().filter(|last| last.planned == seen.planned && seen.finished) {
             self.finish_claim(last).await?;
         }
@@ -94,7 +102,7 @@ impl Lead<'_> {
     }
 
     fn remember(&self, planned: PlannedInstant, finished: bool) {
-        self.plan.journal.memory.saw_claim(Some(Claim { planned, token: self.term.token(), finished }));
+        self.journal.memory.saw_claim(Some(Claim { planned, token: self.term.token(), finished }));
     }
 
     async fn last_claim(&self) -> Result<Option<Claim>, Over> {
@@ -122,19 +130,24 @@ impl Lead<'_> {
         let first = agenda.first_unclaimed();
         while agenda.is_still_due(planned) {
             let claim = GuardedClaim::new(self.grant(), planned, agenda.repeat(), agenda.pause_version());
-            if let Some(claimed) = self.retried(|| self.shared.claim_unless_paused(claim.clone())).await? {
+            let reply = self.retried(|| self.shared.claim_unless_paused(claim.clone())).await?;
+            if let Some(claimed) = reply {
                 return self.judge(agenda, planned, claimed).await;
             }
+
+            // The pause has changed. An earlier try may have come before that, and lost its reply.
             if agenda.was_granted(planned, self.last_claim().await?) {
                 return self.judge(agenda, planned, Claimed::Granted).await;
             }
+
             self.learn_pause(agenda).await?;
             if agenda.first_unclaimed() != first {
                 *missed = 0;
             }
+
             // Only a store that contradicts itself returns the same version again.
             if agenda.pause_version() == claim.version {
-                self.sleep(self.shared.timing.renew() / 20).await?;
+                self.sleep(self.short_wait()).await?;
             }
         }
         Ok(false)
@@ -149,6 +162,7 @@ impl Lead<'_> {
         if claimed == Claimed::Granted {
             self.remember(planned, false);
         }
+
         match agenda.claimed(planned, claimed, self.term.is_valid()) {
             Verdict::Run => Ok(true),
             Verdict::GoOn => Ok(false),
@@ -174,7 +188,8 @@ impl Lead<'_> {
 
     /// The same for the claim of any term.
     pub(super) async fn finish_claim(&self, claim: &mut Claim) -> Result<(), Over> {
-        if !std::mem::replace(&mut claim.finished, true) {
+        if !claim.finished {
+            claim.finished = true;
             // Whether it was still the last one claimed makes no difference any more.
             self.retried(|| self.shared.finish(Grant { token: claim.token, ..self.grant() }, claim.planned))
                 .await?;
@@ -196,9 +211,10 @@ impl Lead<'_> {
         call: impl Fn() -> F,
     ) -> Result<T, Over> {
         let renew = self.shared.timing.renew();
-        let mut wait = renew / 20;
-        let mut told = false;
+        let mut wait = self.short_wait();
+        let mut has_reported = false;
         let begun = self.shared.clock.now();
+
         loop {
             let failing_for = self.shared.clock.now().saturating_since(begun);
             match call().await {
@@ -213,9 +229,11 @@ impl Lead<'_> {
                 }
                 Err(failure) => {
                     // Once in an outage.
-                    if !std::mem::replace(&mut told, true) {
+                    if !has_reported {
+                        has_reported = true;
                         self.held_up(format!("cannot access the schedule's record; retrying: {failure}"));
                     }
+
                     self.sleep(wait).await?;
                     wait = (wait * 2).min(renew);
                 }

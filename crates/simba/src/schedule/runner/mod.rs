@@ -1,8 +1,8 @@
 //! A schedule in one term: the leader's work.
 //!
-//! The order of one run: the instant is claimed; only if that is granted, and the term is still valid then,
-//! the work begins; when it has returned, the record is marked as finished. What a crash, a delay or a lost
-//! reply leaves behind:
+//! The order of one run: it waits for its turn; the instant is claimed; only if that is granted, and the term
+//! is still valid then, the work begins; when it has returned, the record is marked as finished. What a
+//! crash, a delay or a lost reply leaves behind:
 //!
 //! * before the claim is written: nothing; the next leader finds the instant missed.
 //! * the claim is written, its reply lost: the same claim is made again, and granted again, as it is this
@@ -15,71 +15,46 @@
 //!   nor a run begins before the next renewal; without one the next leader makes up for the instant.
 //! * the finish is lost: at least once may run the instant once more in a later term; so it is repeated while
 //!   the term lasts.
-//!
-//! A manual run follows the same order. Its request is taken first, so that no later term runs it again; see
-//! `request.rs`. It claims nothing if that would replace the claim of a run that is due, and no pause holds
-//! it.
 
+mod admission;
 mod attempts;
 mod ledger;
+mod manual;
+mod supervisor;
 mod takeover;
 
-use simba_backend::{PlannedInstant, Roughly};
-use simba_core::schedule::{Agenda, Calendar, Policy, Retries, Run, RunEnd, RunOutcome, Step};
-use simba_schedule::When;
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use simba_backend::{Claim, PlannedInstant, Roughly};
+use simba_core::schedule::{Agenda, Calendar, Run, RunEnd, RunOutcome, Step};
+use simba_schedule::{ScheduleOptions, When};
+use std::{sync::Arc, time::Duration};
 
+use self::admission::{Purpose, Turn};
 use super::{
-    failure_streak::{self, FailureStreak},
+    failure_streak,
     journal::Journal,
+    plan::{Context, Plan},
     progress::Progress,
-    request::Requests,
-    work::{Check, OnOutcome, Work},
+    queue::Stage,
 };
 use crate::{
     driver::{Event, Shared},
-    election::{Flow, RunGuard, Runs, Term},
+    election::{Flow, RunGuard, Term},
+    job_status::between,
     wait::lock,
 };
 
-/// No wait is longer without a look at the wall clock, which may have been set meanwhile.
-const LONGEST_WAIT: Duration = Duration::from_secs(10);
-/// The last claim may lie this many milliseconds ahead of this node's clock without a report: clocks differ.
-const AHEAD: u64 = 60_000;
+/// The longest sleep without reading the wall clock. If the clock is set forward, a run starts at most this
+/// late, well before it [counts as missed](Agenda::LATE).
+const WALL_CLOCK_CHECK: Duration = Duration::from_secs(10);
+/// How far the last claim may lie ahead of this node's clock without a report. Clocks that are synchronized
+/// differ by much less.
+const TOLERATED_SKEW: Duration = Duration::from_secs(60);
 
-/// What the user has set on a [`Schedule`](super::Schedule).
-#[derive(Debug, Default)]
-pub(super) struct Options {
-    pub(super) policy: Policy,
-    pub(super) jitter: Duration,
-    pub(super) initial_delay: Option<Duration>,
-    pub(super) max_restarts: Option<u32>,
-    pub(super) timeout: Option<Duration>,
-    pub(super) retries: Retries,
-    pub(super) check: Check,
-    pub(super) on_outcome: Option<OnOutcome>,
-    pub(super) progress: Progress,
-}
-
-/// What a schedule is made of.
-pub(super) struct Plan {
-    pub(super) when: When,
-    /// Since when this node has had the schedule.
-    pub(super) started_at: PlannedInstant,
-    pub(super) options: Options,
-    pub(super) journal: Arc<Journal>,
-    pub(super) failure_streak: Mutex<FailureStreak>,
-    /// Shared with a handover, which waits for the run at work.
-    pub(super) runs: Arc<Runs>,
-    pub(super) requests: Arc<Requests>,
-    pub(super) work: Work,
-}
-
-/// The term is over, or this schedule has nothing more to do in it.
+/// The term is over, or this definition of the schedule has nothing more to do in it.
 struct Over(Flow<()>);
+
+/// What never returns by itself.
+type Endless = Result<std::convert::Infallible, Over>;
 
 /// How a run ended.
 struct EndedRun {
@@ -90,144 +65,190 @@ struct EndedRun {
     failures: Option<u32>,
 }
 
-/// One term of a schedule.
+/// One definition of a schedule in one term.
 struct Lead<'a> {
+    context: &'a Arc<Context>,
     plan: &'a Plan,
-    options: &'a Options,
+    options: &'a ScheduleOptions,
+    journal: &'a Arc<Journal>,
     shared: &'a Arc<Shared>,
     term: &'a Term,
+    progress: Progress,
+    began_at: PlannedInstant,
 }
 
-impl Plan {
-    /// Runs what is due for as long as the term lasts.
-    pub(super) async fn lead(self: Arc<Self>, term: Term) -> Flow<()> {
-        lock(&self.failure_streak).leads(term.token());
-        let lead = Lead { plan: &self, options: &self.options, shared: term.shared(), term: &term };
-        let ended = match self.when.delay() {
-            Some(delay) => self.options.progress.between_runs(&term, lead.with_delay(delay)).await,
-            None => self.options.progress.between_runs(&term, lead.on_plan()).await,
-        };
-        match ended {
-            Err(Over(flow)) => flow,
-        }
+/// Runs what is due until the term ends, or the definition is replaced.
+pub(super) async fn lead(context: &Arc<Context>, plan: &Plan, term: &Term) -> Flow<()> {
+    lock(&context.failure_streak).leads(term.token());
+    let lead = Lead {
+        context,
+        plan,
+        options: &plan.options,
+        journal: &context.journal,
+        shared: term.shared(),
+        term,
+        progress: Progress::new(plan.options.progress_timeout),
+        began_at: term.shared().clock.wall(),
+    };
+
+    let Err(Over(flow)) = match plan.when.delay() {
+        Some(delay) => lead.progress.between_runs(term, lead.run_with_delay(delay)).await,
+        None => lead.progress.between_runs(term, lead.run_by_calendar()).await,
+    };
+    flow
+}
+
+impl Drop for Lead<'_> {
+    fn drop(&mut self) {
+        self.plan.member.set(Stage::Standby, PlannedInstant::MAX);
     }
 }
 
-/// What never returns by itself.
-type Endless = Result<std::convert::Infallible, Over>;
-
 impl Lead<'_> {
-    async fn with_delay(&self, delay: Duration) -> Endless {
+    async fn run_with_delay(&self, delay: Duration) -> Endless {
         self.take_over_delay().await?;
+
         // The first run that the current pause has skipped, and their number.
         let mut skipped = None;
         let mut wait = self.options.initial_delay.unwrap_or(delay);
         loop {
-            self.sleep_and_serve(None, wait.saturating_add(random_delay(self.options.jitter))).await?;
-            self.renewed().await?;
+            let jitter = random_delay(self.options.jitter.unwrap_or_default());
+            self.sleep_and_serve(None, wait.saturating_add(jitter)).await?;
+            wait = delay;
+
+            let turn = self.wait_for_turn(self.now(), Purpose::Scheduled).await?;
+            self.wait_for_overdue_renewal().await?;
             let _guard = self.run_guard().await?;
+
             // This read takes the place of the claim.
             if let Some(pause) = self.active_pause().await? {
                 let (first, count) = skipped.get_or_insert((self.now(), 0));
                 *count = Agenda::<When>::COUNTED.min(*count + 1);
                 self.record_skipped(RunOutcome::Paused, *first, *count, pause.reason);
-                wait = delay.max(self.shared.timing.renew() / 20);
+                wait = delay.max(self.short_wait());
                 continue;
             }
-            self.renewed().await?;
-            self.fit(Some(self.now()))?;
-            self.make_way(&self.run(self.start(self.now(), false), 0).await?)?;
-            (wait, skipped) = (delay, None);
+            skipped = None;
+            let Some(turn) = turn else { continue };
+
+            self.wait_for_overdue_renewal().await?;
+            self.run_check(Some(self.now()))?;
+            let run = self.run(self.start(self.now(), false), turn, 0).await?;
+            self.step_down_after(&run)?;
         }
     }
 
-    async fn on_plan(&self) -> Endless {
+    async fn run_by_calendar(&self) -> Endless {
+        // Until it has read the ledger, this schedule may have missed any time.
+        self.plan.member.set(Stage::Idle, PlannedInstant::default());
+        let is_replacement = *lock(&self.journal.memory.last_term) == Some(self.term.token());
         let mut agenda = self.take_over().await?;
-        let (mut told, mut skipped) = (false, 0);
-        // A store that loses more than a lease duration of writes loses the session too. So one check after
-        // that time finds the other losses.
-        let mut check_at = None;
-        if let Some(delay) = self.options.initial_delay {
+
+        let unclaimed = lock(&self.journal.memory.unclaimed).take();
+        if is_replacement {
+            self.keep_due_across_replacement(&mut agenda, unclaimed);
+        } else if let Some(delay) = self.options.initial_delay {
             self.sleep_and_serve(Some(&mut agenda), delay).await?;
         }
+
+        let mut has_reported_skew = false;
+        // A store that loses more than a lease duration of writes loses the session too. So one check after
+        // that time finds the other losses.
+        let mut check_ledger_at = None;
         loop {
-            if check_at.take_if(|at| *at <= self.shared.clock.now()).is_some() {
+            if check_ledger_at.is_some_and(|at| at <= self.shared.clock.now()) {
+                check_ledger_at = None;
                 self.restore_ledger().await?;
             }
             if agenda.is_paused() {
                 self.learn_pause(&mut agenda).await?;
             }
+
+            let skipped_before = agenda.skipped();
             let step = agenda.step(self.now());
-            if std::mem::replace(&mut skipped, agenda.skipped()) != skipped {
-                self.record_missed(agenda.first_unclaimed(), skipped);
+            if agenda.skipped() != skipped_before {
+                self.record_missed(agenda.first_unclaimed(), agenda.skipped());
             }
+
             match step {
                 Step::Begin(mark) => self.begin(&mut agenda, mark).await?,
                 Step::Claim { planned, missed } => {
-                    let first_missed = agenda.first_unclaimed();
-                    // A leader that takes over within the spread keeps to its end, or the run would be
-                    // overdue.
-                    let late =
-                        Duration::from_millis(self.now().as_millis().saturating_sub(planned.as_millis()));
-                    let spread = self.options.jitter.checked_sub(late).unwrap_or(self.options.jitter);
-                    let spread = random_delay(spread.min(self.until_the_next()));
-                    if !spread.is_zero() {
-                        self.sleep_and_serve(Some(&mut agenda), spread).await?;
-                    }
-                    self.run_scheduled(&mut agenda, planned, (first_missed, missed)).await?;
-                    check_at = Some(self.shared.clock.now().saturating_add(self.shared.timing.lease()));
+                    self.run_scheduled(&mut agenda, planned, missed).await?;
+                    check_ledger_at =
+                        Some(self.shared.clock.now().saturating_add(self.shared.timing.lease()));
+
                     // A schedule that is always late never waits.
                     self.wait_or_serve(Some(&mut agenda), Duration::ZERO).await?;
                 }
-                Step::Wait(until) => self.wait_or_serve(Some(&mut agenda), self.time_until(until)).await?,
+                Step::Wait(until) => self.idle_until(&mut agenda, until).await?,
                 Step::Ahead { claimed, next } => {
-                    let by = claimed.as_millis().saturating_sub(self.now().as_millis());
-                    if by > AHEAD && !std::mem::replace(&mut told, true) {
-                        self.held_up(format!(
-                            "the last claimed run is {} ahead of this node's clock: this clock is behind, or an earlier leader's was \
-                             ahead; nothing runs before that time",
-                            Roughly(Duration::from_millis(by))
-                        ));
+                    let skew = between(self.now(), claimed);
+                    if skew > TOLERATED_SKEW && !has_reported_skew {
+                        has_reported_skew = true;
+                        self.report_skew(skew);
                     }
-                    let left = self.time_until(next.unwrap_or(PlannedInstant::MAX));
-                    self.wait_or_serve(Some(&mut agenda), left).await?;
+                    self.idle_until(&mut agenda, next.unwrap_or(PlannedInstant::MAX)).await?;
                 }
-                Step::Superseded(claim) => {
-                    self.held_up(format!(
-                        "a term with token {} claimed the last run, but this term has token {}: the store has lost tokens; raising the \
-                         token, and stepping down for a higher one",
-                        claim.token,
-                        self.term.token()
-                    ));
-                    self.shared.raise_token(self.term.name(), claim.token);
-                    return Err(Over(Flow::StepDown(self.shared.timing.renew())));
-                }
+                Step::Superseded(claim) => return Err(self.raise_token(claim)),
                 Step::Never => return Err(Over(Flow::Stop(()))),
             }
         }
     }
 
-    /// Claims a scheduled time and runs it. `missed`: the first of the times before it that do not run, and
-    /// their number.
+    /// Waits for the turn of a scheduled time, claims it and runs it. `missed` times before it do not run.
     async fn run_scheduled(
         &self,
         agenda: &mut Agenda<When>,
-        planned: PlannedInstant,
-        (first_missed, mut missed): (Option<PlannedInstant>, u32),
+        mut planned: PlannedInstant,
+        mut missed: u32,
     ) -> Result<(), Over> {
-        let limit = self.options.max_restarts.filter(|_| agenda.restarts(planned));
-        self.renewed().await?;
-        self.fit(Some(planned))?;
+        let first_missed = agenda.first_unclaimed();
+        *lock(&self.journal.memory.unclaimed) = Some(planned);
+
+        let jitter = self.jitter_of(planned);
+        if !jitter.is_zero() {
+            self.sleep_and_serve(Some(agenda), jitter).await?;
+        }
+        let Some(mut turn) = self.wait_for_turn(planned, Purpose::Scheduled).await? else {
+            return self.learn_pause(agenda).await;
+        };
+
+        if turn.was_queued() {
+            agenda.keep_due(planned);
+            if let Step::Claim { planned: latest, missed: passed } = agenda.step(self.now()) {
+                planned = latest;
+                turn.collapsed = passed.saturating_sub(missed);
+            }
+        }
+
+        self.wait_for_overdue_renewal().await?;
+        self.run_check(Some(planned))?;
         // A claim without its run would lose the instant.
         let _guard = self.run_guard().await?;
-        if !self.claim_unless_paused(agenda, planned, &mut missed).await? {
+
+        let restart_limit = self.options.max_restarts.filter(|_| agenda.restarts(planned));
+        let is_granted = self.claim_unless_paused(agenda, planned, &mut missed).await?;
+        *lock(&self.journal.memory.unclaimed) = None;
+        if !is_granted {
             return Ok(());
         }
+
         self.record_missed(first_missed, missed);
-        if let Some(restarts) = limit {
+        self.run_claimed(agenda, planned, turn, missed, restart_limit).await
+    }
+
+    async fn run_claimed(
+        &self,
+        agenda: &mut Agenda<When>,
+        planned: PlannedInstant,
+        turn: Turn<'_>,
+        missed: u32,
+        restart_limit: Option<u32>,
+    ) -> Result<(), Over> {
+        if let Some(restarts) = restart_limit {
             // Reads the earlier attempts. A failure is reported below.
-            drop(self.plan.journal.saved().await);
-            if !self.plan.journal.history().may_restart(planned, restarts) {
+            drop(self.journal.saved().await);
+            if !self.journal.history().may_restart(planned, restarts) {
                 let run = Run::new(planned, self.term.token(), RunOutcome::Abandoned);
                 self.report(&run);
                 self.record(run);
@@ -235,23 +256,26 @@ impl Lead<'_> {
                 return self.finish_run(agenda, planned, RunEnd::of_result(true)).await;
             }
         }
+
         // The reply may have been the first one after a while.
-        self.renewed().await?;
+        self.wait_for_overdue_renewal().await?;
         let entry = self.start(planned, false);
-        if limit.is_some() {
+
+        if restart_limit.is_some() {
             // The run may kill this host, so it is counted first.
-            if let Err(error) = self.plan.journal.saved().await {
+            if let Err(error) = self.journal.saved().await {
                 self.held_up(format!(
                     "cannot count this restart toward the limit; restarting anyway: {error}"
                 ));
             }
-            self.renewed().await?;
+            self.wait_for_overdue_renewal().await?;
         }
-        let run = self.run(entry, missed).await?;
+
+        let run = self.run(entry, turn, missed).await?;
         if run.is_over {
             self.finish_run(agenda, planned, run.end).await?;
         }
-        self.make_way(&run)
+        self.step_down_after(&run)
     }
 
     async fn finish_run(
@@ -266,84 +290,77 @@ impl Lead<'_> {
         Ok(())
     }
 
-    /// Waits for this long, and runs what is triggered meanwhile.
-    async fn sleep_and_serve(
-        &self,
-        mut agenda: Option<&mut Agenda<When>>,
-        time: Duration,
-    ) -> Result<(), Over> {
-        let until = self.shared.clock.now().saturating_add(time);
-        loop {
-            let left = until.saturating_since(self.shared.clock.now());
-            self.wait_or_serve(agenda.as_deref_mut(), left).await?;
-            if self.shared.clock.now() >= until {
-                return Ok(());
-            }
-        }
+    /// The random delay of a run. It ends before the next scheduled time, which would be missed otherwise.
+    fn jitter_of(&self, planned: PlannedInstant) -> Duration {
+        let now = self.now();
+        let jitter = self.options.jitter.unwrap_or_default();
+
+        let longest = match jitter.checked_sub(between(planned, now)) {
+            // A leader that takes over within the jitter keeps to its end, or the run would be overdue.
+            Some(left) => left,
+            // Runs that catch up must stay in order.
+            None if self.plan.member.is_restricted() => Duration::ZERO,
+            None => jitter,
+        };
+
+        let next = self.plan.when.next_after(now).unwrap_or(PlannedInstant::MAX);
+        random_delay(longest.min(between(now, next)))
     }
 
-    /// Waits for this long, or until a run is triggered, and runs that.
-    async fn wait_or_serve(&self, agenda: Option<&mut Agenda<When>>, time: Duration) -> Result<(), Over> {
-        if !self.sleep_or_asked(time).await? {
-            return Ok(());
-        }
-        self.renewed().await?;
-        self.fit(None)?;
-        // Before the request is taken: no other node runs it then.
-        let _guard = self.run_guard().await?;
-        let Some(request) = self.plan.requests.take().await else { return Ok(()) };
-        let claimed = agenda.as_ref().and_then(|agenda| agenda.by_hand(self.now()));
-        if let (Some(agenda), Some(at)) = (agenda, claimed) {
-            if !self.claim(agenda, at).await? {
-                return Ok(());
-            }
-            agenda.starts_by_hand();
-        }
-        self.renewed().await?;
-        let run = self.run(self.start(claimed.unwrap_or_else(|| self.now()), true), 0).await?;
-        // The end of an interrupted run stays open, and the next leader reports it.
-        if run.is_over {
-            if let Some(at) = claimed {
-                self.record_end(at, run.end).await;
-            }
-            self.plan.requests.answer(request, run.end).await;
-        }
-        self.make_way(&run)
+    /// Waits until a scheduled time, the next reading of the wall clock, or the end of a manual run.
+    async fn idle_until(&self, agenda: &mut Agenda<When>, until: PlannedInstant) -> Result<(), Over> {
+        self.plan.member.set(Stage::Idle, until);
+        self.wait_or_serve(Some(agenda), self.time_until(until)).await
     }
 
     /// Waits while a handover is about to end the term, so that it interrupts no run.
     async fn run_guard(&self) -> Result<RunGuard<'_>, Over> {
-        loop {
-            if let Some(guard) = self.plan.runs.begin() {
+        while !self.plan.replaced.is_cancelled() {
+            if let Some(guard) = self.context.runs.begin() {
                 return Ok(guard);
             }
-            self.sleep(self.shared.timing.renew() / 20).await?;
+            self.sleep(self.short_wait()).await?;
         }
+        Err(Over(Flow::Again))
     }
 
-    /// Steps down if this node cannot do the work. The instant is not claimed yet, so the next leader can run
-    /// it.
-    fn fit(&self, planned: Option<PlannedInstant>) -> Result<(), Over> {
-        let Some(why) = self.options.check.unfit() else {
-            lock(&self.plan.failure_streak).fit();
-            return Ok(());
-        };
-        // Otherwise nobody would report a job that no node can start.
-        if let Some(planned) =
-            planned.filter(|at| lock(&self.plan.journal.memory.unfit_for).replace(*at) != planned)
-        {
-            let mut run = Run::new(planned, self.term.token(), RunOutcome::Failed);
-            (run.node, run.error) = (Some(self.shared.node.clone()), Some(format!("cannot run: {why}")));
-            self.report(&run);
+    /// Calls the user's check, and steps down if it fails.
+    fn run_check(&self, planned: Option<PlannedInstant>) -> Result<(), Over> {
+        if let Some(why) = self.plan.extras.check.unfit() {
+            return Err(self.cannot_run(planned, &why));
         }
+
+        lock(&self.context.failure_streak).fit();
+        Ok(())
+    }
+
+    /// Steps down because this node cannot do the work. The instant is not claimed yet, so the next leader
+    /// can run it.
+    fn cannot_run(&self, planned: Option<PlannedInstant>, why: &str) -> Over {
+        // Otherwise nobody would report a job that no node can start.
+        if let Some(planned) = planned {
+            let last_reported = lock(&self.journal.memory.unfit_for).replace(planned);
+            if last_reported != Some(planned) {
+                let mut run = Run::new(planned, self.term.token(), RunOutcome::Failed);
+                run.node = Some(self.shared.node.clone());
+                run.error = Some(format!("cannot run: {why}"));
+                self.report(&run);
+            }
+        }
+
         self.held_up(format!(
             "cannot run: {why}; stepping down so that another node can run it, then retrying"
         ));
-        Err(Over(Flow::StepDown(lock(&self.plan.failure_streak).unfit(self.shared.timing.renew()))))
+        Over(Flow::StepDown(lock(&self.context.failure_streak).unfit(self.shared.timing.renew())))
     }
 
-    /// Steps down if too many runs in a row have failed.
-    fn make_way(&self, run: &EndedRun) -> Result<(), Over> {
+    /// Steps down if the run was interrupted, or too many in a row have failed.
+    fn step_down_after(&self, run: &EndedRun) -> Result<(), Over> {
+        // The term outlives a lost lock, and only a later term restarts or reports the run.
+        if !run.is_over {
+            return Err(Over(Flow::StepDown(Duration::ZERO)));
+        }
+
         let Some(failures) = run.failures else { return Ok(()) };
         self.held_up(format!(
             "the last {failures} runs failed on this node; stepping down so that another node can lead, then retrying"
@@ -351,9 +368,29 @@ impl Lead<'_> {
         Err(Over(Flow::StepDown(failure_streak::pause(self.shared.timing.renew()))))
     }
 
+    fn report_skew(&self, skew: Duration) {
+        self.held_up(format!(
+            "the last claimed run is {} ahead of this node's clock: this clock is behind, or an earlier \
+             leader's was ahead; nothing runs before that time",
+            Roughly(skew)
+        ));
+    }
+
+    fn raise_token(&self, claim: Claim) -> Over {
+        self.held_up(format!(
+            "a term with token {} claimed the last run, but this term has token {}: the store has lost \
+             tokens; raising the token, and stepping down for a higher one",
+            claim.token,
+            self.term.token()
+        ));
+
+        self.shared.raise_token(self.term.name(), claim.token);
+        Over(Flow::StepDown(self.shared.timing.renew()))
+    }
+
     /// Waits for the next renewal if one is overdue. Where a store promises little, the deadline is always
     /// near: one is enough.
-    async fn renewed(&self) -> Result<(), Over> {
+    async fn wait_for_overdue_renewal(&self) -> Result<(), Over> {
         let renew = self.shared.timing.renew();
         if self.term.remaining() < renew {
             // Shorter where less was granted.
@@ -363,6 +400,7 @@ impl Lead<'_> {
                 self.sleep(period / 20).await?;
             }
         }
+
         self.still_leads()
     }
 
@@ -374,22 +412,16 @@ impl Lead<'_> {
         self.shared.clock.wall()
     }
 
-    /// The time to a planned instant, or to the next look at the wall clock.
-    fn time_until(&self, until: PlannedInstant) -> Duration {
-        let left = until.as_millis().saturating_sub(self.now().as_millis());
-        // A test sets the wall clock and moves the other one just as far as its instant.
-        let longest = if self.shared.clock.is_manual() { LONGEST_WAIT / 100 } else { LONGEST_WAIT };
-        Duration::from_millis(left).min(longest)
+    /// The time between two tries of something that should soon succeed: small beside a renew interval.
+    fn short_wait(&self) -> Duration {
+        self.shared.timing.renew() / 20
     }
 
-    /// Returns whether somebody has asked for a run meanwhile.
-    async fn sleep_or_asked(&self, time: Duration) -> Result<bool, Over> {
-        self.still_leads()?;
-        tokio::select! {
-            biased;
-            () = self.plan.requests.asked() => Ok(true),
-            slept = self.sleep(time) => slept.map(|()| false),
-        }
+    /// The time to a planned instant, or to the next reading of the wall clock.
+    fn time_until(&self, until: PlannedInstant) -> Duration {
+        // A test sets the wall clock and moves the other one just as far as its instant.
+        let longest = if self.shared.clock.is_manual() { WALL_CLOCK_CHECK / 100 } else { WALL_CLOCK_CHECK };
+        between(self.now(), until).min(longest)
     }
 
     async fn sleep(&self, time: Duration) -> Result<(), Over> {
@@ -397,20 +429,13 @@ impl Lead<'_> {
         if time.is_zero() {
             return Ok(());
         }
+
         let ended = self.term.cancelled();
         tokio::select! {
             biased;
             () = ended.cancelled() => Err(Over(Flow::Again)),
             () = self.shared.rest(time) => self.still_leads(),
         }
-    }
-
-    /// The time to the next planned instant. A run that is delayed beyond that is missed, and the next one in
-    /// the same way.
-    fn until_the_next(&self) -> Duration {
-        let now = self.now();
-        let next = self.plan.when.next_after(now).unwrap_or(PlannedInstant::MAX);
-        Duration::from_millis(next.as_millis().saturating_sub(now.as_millis()))
     }
 
     fn held_up(&self, why: String) {

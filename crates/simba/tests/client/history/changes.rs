@@ -32,7 +32,7 @@ async fn deploy(processes: &[(&str, u64, u64)]) -> [Vec<u64>; 2] {
         .map(|outcome| reports.seen().iter().filter(|run| run.1 == outcome).map(|run| run.0).collect())
 }
 
-// Guarantee: a scheduled time is caught up only if its schedule was installed before it.
+// Guarantee: a time before its schedule was installed is caught up only in place of the former one's run.
 #[tokio::test(start_paused = true)]
 async fn only_times_after_the_installation_are_caught_up() {
     for (what, processes, ran, missed) in [
@@ -56,6 +56,21 @@ async fn only_times_after_the_installation_are_caught_up() {
         ("a time of both", vec![("every 60s", 0, 59), ("every 20s", 61, 70)], vec![60], vec![]),
     ] {
         assert_eq!(deploy(&processes).await, [ran, missed], "{what}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_moves_runs_once_in_each_period() {
+    for (what, processes, ran) in [
+        ("a standby with a later time", vec![(EARLY, 0, 100), (LATE, 10, 250)], vec![30, 240]),
+        ("two such standbys", vec![(EARLY, 0, 100), (LATE, 10, 150), (LATE, 11, 170)], vec![30]),
+        ("a standby with an earlier time", vec![(LATE, 0, 235), (EARLY, 10, 260)], vec![40, 230]),
+        ("moved to a time just past", vec![(LATE, 0, 235), (EARLY, 236, 260)], vec![40, 230]),
+        ("the leader stops before its time", vec![(EARLY, 0, 225), (LATE, 10, 260)], vec![30, 240]),
+        ("moved while all were down", vec![(EARLY, 0, 50), (LATE, 290, 299)], vec![30, 240]),
+        ("made more frequent", vec![(EARLY, 0, 181), ("every 10s", 182, 195)], vec![30, 190]),
+    ] {
+        assert_eq!(deploy(&processes).await, [ran, vec![]], "{what}");
     }
 }
 

@@ -159,3 +159,50 @@ async fn a_handover_that_overtakes_the_history_reports_no_interruption() {
         assert_eq!(reports.seen(), [(60, "succeeded", 1)], "{when}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_hung_run_is_reported_once_while_it_hangs() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let reports = Reports::default();
+    drop(Log::default().start(reports.of(job(&a, "every 10s")), secs(95)));
+
+    lab.run_for(secs(29)).await;
+    assert_eq!(reports.seen(), []);
+    assert!(!record(&a, "job").await.status(at(29)).is_hung);
+
+    lab.run_for(secs(2)).await;
+    assert_eq!(reports.seen(), [(20, "missed", 1)]);
+    assert!(record(&a, "job").await.status(at(31)).is_hung);
+
+    lab.run_for(secs(80)).await;
+    assert_eq!(reports.seen(), [(20, "missed", 1), (10, "succeeded", 1)]);
+    assert_eq!(outcomes(&a).await, [(10, "succeeded"), (20, "missed"), (100, "running")]);
+}
+
+// Guarantee: a result that a live node knows reaches the history, whoever leads by then.
+#[tokio::test(start_paused = true)]
+async fn a_former_leader_records_its_result_after_an_outage() {
+    for is_stopped in [false, true] {
+        let lab = Lab::new();
+        let wire = lab.by_another_wire();
+        let a = wire.node("a");
+        let b = lab.node("b");
+        let first = Log::default().start(job(&a, "every 100s"), secs(3));
+        lab.run_for(secs(101)).await;
+        drop(Log::default().start(job(&b, "every 100s"), secs(3)));
+
+        wire.store.set(Mode::Fail);
+        lab.run_for(secs(40)).await;
+        assert_eq!(outcomes(&b).await, [(100, "interrupted")]);
+        if is_stopped {
+            lab.run("the stop", first.stop()).await;
+            lab.run_for(secs(1)).await;
+        }
+
+        wire.store.set(Mode::Pass);
+        lab.run_for(secs(20)).await;
+        assert_eq!(outcomes(&b).await, [(100, "succeeded")]);
+        assert_eq!(history(&b).await.failures, 0);
+    }
+}

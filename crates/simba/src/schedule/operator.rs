@@ -118,10 +118,15 @@ impl Inspector {
     /// # Cancel safety
     /// If you drop the future, the schedule may be paused. You can safely repeat the call.
     pub async fn pause_schedule(&self, name: &str, options: PauseOptions) -> Result<Paused, Error> {
-        let (lease, now) = (self.existing(name).await?.name, self.wall_clock());
+        let lease = self.existing(name).await?.name;
+        let now = self.wall_clock();
+
         let after = |duration| later(now, duration).unwrap_or(PlannedInstant::MAX);
         let mut pause = Pause::new(now);
-        (pause.until, pause.reason, pause.by) = (options.duration.map(after), options.reason, options.by);
+        pause.until = options.duration.map(after);
+        pause.reason = options.reason;
+        pause.by = options.by;
+
         let mut longer = None;
         self.update_record(RecordKind::PAUSE, &lease, None, |found| {
             let active = stored::pause(found).filter(|last| last.is_active(now));
@@ -130,6 +135,7 @@ impl Inspector {
             longer.is_none().then(|| stored::pause_text(&pause))
         })
         .await?;
+
         let holders = self.leases("").await?.into_iter().filter_map(|lease| lease.held);
         let mut ignored_by: Vec<Owner> = Vec::new();
         let schedule = self.existing(name).await?;
@@ -141,6 +147,7 @@ impl Inspector {
                 ignored_by.push((*held.owner).clone());
             }
         }
+
         Ok(Paused {
             kept_longer: longer.is_some(),
             pause: longer.unwrap_or(pause),
@@ -184,27 +191,31 @@ impl Inspector {
     pub async fn retire_schedule(&self, name: &str) -> Result<(), Error> {
         let name = LeaseName::new(name)?;
         let found = or_none(self.record(HISTORY, &name).await)?;
-        let (schedule, lease) = (self.schedule(name.as_str()).await?, self.who(name.as_str()).await?);
+        let schedule = self.schedule(name.as_str()).await?;
+        let lease = self.who(name.as_str()).await?;
         if schedule.is_none() && stored::history(found.as_ref()).retired.is_none() {
             return Err(Error::NoSchedule(name));
         }
+
         let token = lease.as_ref().map_or(FencingToken::FIRST, |lease| lease.token);
         if let Some(held) = lease.and_then(|lease| lease.held).filter(|_| schedule.is_some()) {
             return Err(Error::StillLed { name, leader: Box::new((*held.owner).clone()) });
         }
+
         self.update_record(HISTORY, &name, None, |now| {
             let has_returned =
                 stored::history(now).plan.is_some_and(|plan| plan.token > token) && now != found.as_ref();
             (!has_returned).then(|| stored::history_text(&mut History::retired_after(token)))
         })
         .await?;
+
         if let Some(held) = self.schedule(name.as_str()).await?.and_then(|schedule| schedule.leader) {
             return Err(Error::StillLed { name, leader: Box::new((*held.owner).clone()) });
         }
         Ok(())
     }
 
-    async fn existing(&self, name: &str) -> Result<ScheduleRecord, Error> {
+    pub(super) async fn existing(&self, name: &str) -> Result<ScheduleRecord, Error> {
         let lease = LeaseName::new(name)?;
         self.schedule(name).await?.ok_or(Error::NoSchedule(lease))
     }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use simba_backend::{FencingToken, LeaseName, PlannedInstant, RecordKind};
-use simba_core::schedule::Pause;
+use simba_core::schedule::{Pause, RunOutcome};
 use simba_schedule::When;
 
 use super::{journal::Journal, stored};
@@ -20,39 +20,51 @@ use crate::{
 };
 
 #[derive(Debug)]
-pub(super) struct Report {
-    when: When,
+pub(super) struct MetricsSource {
+    when: Mutex<When>,
     journal: Arc<Journal>,
     pause: Mutex<Option<Pause>>,
     /// This node's latest term, until another node has led.
     last_term: Mutex<Option<FencingToken>>,
 }
 
-impl Report {
+impl MetricsSource {
     pub(super) fn new(when: &When, journal: &Arc<Journal>) -> Arc<Self> {
-        let (pause, last_term) = Default::default();
-        Arc::new(Self { when: when.clone(), journal: Arc::clone(journal), pause, last_term })
+        Arc::new(Self {
+            when: Mutex::new(when.clone()),
+            journal: Arc::clone(journal),
+            pause: Mutex::default(),
+            last_term: Mutex::default(),
+        })
     }
 
-    /// Reads what others may have changed. `term` is this node's current one. A leader reads only in a new
-    /// term, or if it `polls`.
-    pub(super) async fn refresh(
-        &self,
-        store: &Inspector,
-        name: &LeaseName,
-        term: Option<FencingToken>,
-        polls: bool,
-    ) {
-        if term.is_some() {
-            let is_new = std::mem::replace(&mut *lock(&self.last_term), term) != term;
-            if (is_new || polls)
-                && let Ok(record) = self.journal.read(RecordKind::PAUSE).await
-            {
-                *lock(&self.pause) = stored::pause(record.as_ref());
-            }
+    pub(super) fn set_when(&self, when: &When) {
+        *lock(&self.when) = when.clone();
+    }
+
+    /// Reads what others may have changed: in a new term, or if a poll is due.
+    pub(super) async fn refresh_as_leader(&self, term: FencingToken, is_poll_due: bool) {
+        let previous_term = lock(&self.last_term).replace(term);
+        if previous_term == Some(term) && !is_poll_due {
             return;
         }
+
+        if let Ok(record) = self.journal.read(RecordKind::PAUSE).await {
+            *lock(&self.pause) = stored::pause(record.as_ref());
+        }
+
+        // The former leader may still record how that run really ended.
+        let history = self.journal.history();
+        if history.runs.first().is_some_and(|run| run.outcome == RunOutcome::Interrupted) {
+            // After a failure the next poll tries again.
+            drop(self.journal.reload().await);
+        }
+    }
+
+    /// Stops reporting once another node has led.
+    pub(super) async fn refresh_as_standby(&self, store: &Inspector, name: &LeaseName) {
         let Some(own) = *lock(&self.last_term) else { return };
+
         // A node that cannot read the store must assume that another one leads.
         let found = store.schedule(name.as_str()).await.ok().flatten().filter(|found| {
             found.history.plan.as_ref().is_some_and(|plan| plan.token == own)
@@ -65,11 +77,14 @@ impl Report {
     }
 }
 
-impl Reports for Report {
+impl Reports for MetricsSource {
     fn report(&self, now: PlannedInstant, leads: bool) -> Reported {
-        let (history, pause) = (self.journal.history(), lock(&self.pause).clone());
+        let when = lock(&self.when).clone();
+        let history = self.journal.history();
+        let pause = lock(&self.pause).clone();
         let led_for = leads.then_some(Duration::ZERO);
-        let facts = Facts { when: Some(&self.when), history: &history, pause: pause.as_ref(), led_for };
+        let facts = Facts { when: Some(&when), history: &history, pause: pause.as_ref(), led_for };
+
         let is_current = leads || lock(&self.last_term).is_some();
         Reported { status: is_current.then(|| facts.status(now)), last_success: history.last_success }
     }

@@ -1,0 +1,84 @@
+//! What a schedule is made of: one definition, and what all its definitions on a node share.
+
+use std::{
+    sync::{Arc, Mutex, OnceLock},
+    time::Duration,
+};
+
+use simba_backend::{PlannedInstant, Repeat};
+use simba_core::schedule::{Policy, Retries};
+use simba_schedule::{ScheduleOptions, When};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    failure_streak::FailureStreak,
+    journal::Journal,
+    metrics_source::MetricsSource,
+    queue::Member,
+    request::Requests,
+    work::{Check, OnOutcome, Work},
+};
+use crate::{
+    client::Simba,
+    election::{Contender, Interrupt, Runs},
+};
+
+/// What the user has set on a [`Schedule`](super::Schedule) beside its options.
+#[derive(Debug, Default)]
+pub(super) struct Extras {
+    /// A time limit that the work enforces itself.
+    pub(super) recorded_timeout: Option<Duration>,
+    pub(super) definition_hash: Option<String>,
+    pub(super) check: Check,
+    pub(super) on_outcome: Option<OnOutcome>,
+}
+
+/// One definition of a schedule.
+pub(super) struct Plan {
+    pub(super) when: When,
+    /// Since when this node has had the definition.
+    pub(super) started_at: PlannedInstant,
+    pub(super) options: ScheduleOptions,
+    pub(super) extras: Extras,
+    pub(super) work: Work,
+    pub(super) member: Member,
+    /// Cancelled when there is a newer definition.
+    pub(super) replaced: CancellationToken,
+    /// Cancelled when it is replaced, switched off or about to stop. It retries nothing then.
+    pub(super) ending: CancellationToken,
+}
+
+impl Plan {
+    pub(super) const fn policy(&self) -> Policy {
+        let repeat = if self.options.at_least_once { Repeat::Unfinished } else { Repeat::Never };
+        Policy { missed: self.options.missed, repeat }
+    }
+
+    pub(super) fn retries(&self) -> Retries {
+        let mut retries = Retries::default();
+        retries.limit = self.options.retries.unwrap_or(retries.limit);
+        retries.delay = self.options.retry_delay.unwrap_or(retries.delay);
+        retries
+    }
+}
+
+/// What a started schedule keeps when its definition is replaced.
+pub(super) struct Context {
+    pub(super) client: Simba,
+    pub(super) interrupt: Interrupt,
+    /// Set once the election has started.
+    pub(super) contender: OnceLock<Arc<Contender>>,
+    pub(super) journal: Arc<Journal>,
+    pub(super) metrics: Arc<MetricsSource>,
+    pub(super) failure_streak: Mutex<FailureStreak>,
+    /// Shared with a handover, which waits for the run in progress.
+    pub(super) runs: Arc<Runs>,
+    pub(super) requests: Requests,
+}
+
+impl Drop for Context {
+    fn drop(&mut self) {
+        // The client may close before the journal's next retry.
+        self.journal.flush();
+    }
+}

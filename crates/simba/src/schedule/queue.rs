@@ -1,0 +1,252 @@
+//! The order in which the runs of one client start, if they share a lock or the client limits them.
+//!
+//! # The problem
+//! A dump is scheduled before its upload. After an outage both are due, and each has a task of its own.
+//!
+//! # Wrong answers
+//! * *Let them race for the lock.* The upload may win, and copy yesterday's dump.
+//! * *Sort the runs that wait.* The dump does not wait yet while its leader still reads the ledger.
+//! * *Keep a place while another node has the lock.* One busy lock would stop all jobs of this node.
+//!
+//! # The idea
+//! Each schedule has a [`Stage`]. Between two runs it names the earliest time that it may ask for, and no
+//! later run overtakes that. A run takes a *place* under the client's limit, and then its lock. If the lock
+//! is busy, the run gives its place back, and gets the next free one once it has the lock. So every place
+//! becomes free without waiting for a lock, which excludes deadlock.
+//!
+//! # Limits
+//! The runs of different clients get a lock in the store's order.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    num::NonZeroU32,
+    sync::{Arc, Mutex},
+};
+
+use simba_backend::{LeaseName, PlannedInstant};
+use simba_core::schedule::{Calendar, Missed};
+use simba_schedule::{ScheduleError, ScheduleOptions, When};
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+use super::memory::Memory;
+use crate::{job_status::between, wait::lock};
+
+/// How far a schedule is from running.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// This node does not lead it.
+    Standby,
+    /// It asks for no run before its time.
+    Idle,
+    /// Its run waits for other runs of this client: for a place, or else for those of its lock.
+    Queued { needs_place: bool },
+    /// Its run asks the store for the lock.
+    Locking { has_place: bool },
+    /// Its run has the lock, and gets the next free place.
+    Locked,
+    /// Its run has a place, and the lock if it needs one.
+    Running,
+}
+
+/// The schedules of one client.
+#[derive(Default)]
+pub(super) struct Queue(Mutex<Table>);
+
+#[derive(Default)]
+struct Table {
+    limit: Option<NonZeroU32>,
+    entries: BTreeMap<u64, Entry>,
+}
+
+struct Entry {
+    job: Arc<Job>,
+    stage: Stage,
+    /// Its position in the order.
+    time: PlannedInstant,
+}
+
+/// What does not change in an entry.
+struct Job {
+    name: LeaseName,
+    when: When,
+    options: ScheduleOptions,
+    memory: Arc<Memory>,
+    ending: CancellationToken,
+    advanced: Notify,
+}
+
+impl Job {
+    /// Whether its next leader may run a time before `time`, by the last claim that this node has seen.
+    fn may_owe_before(&self, time: PlannedInstant, now: PlannedInstant) -> bool {
+        let Some(latest) = self.when.last_until(now) else { return false };
+        let Some(claim) = self.memory.claim() else { return true };
+
+        let is_scheduled = self.when.last_until(claim.planned) == Some(claim.planned);
+        if self.options.at_least_once && !claim.finished && is_scheduled {
+            return claim.planned < time;
+        }
+
+        let owed = match self.options.missed {
+            Missed::Skip => None,
+            Missed::YoungerThan(age) if between(latest, now) > age => None,
+            Missed::UpTo(_) => self.when.next_after(claim.planned),
+            _ => Some(latest),
+        };
+        owed.is_some_and(|owed| claim.planned < owed && owed < time)
+    }
+}
+
+impl Queue {
+    pub(super) fn set_limit(&self, limit: Option<NonZeroU32>) {
+        let mut table = lock(&self.0);
+        table.limit = limit;
+        table.advance();
+    }
+}
+
+impl Table {
+    fn restricts(&self, job: &Job) -> bool {
+        self.limit.is_some() || job.options.lock.is_some()
+    }
+
+    /// Moves each run on that may proceed, and wakes it.
+    fn advance(&mut self) {
+        let mut free_places = self.limit.map_or(u32::MAX, NonZeroU32::get);
+        let mut holders = BTreeMap::<&LeaseName, u32>::new();
+        // The locks for which an earlier run is in line.
+        let mut reserved = BTreeSet::new();
+
+        // Runs that have left the line come first, then those with their lock, then all others by time.
+        let rank = |entry: &Entry| match entry.stage {
+            Stage::Running | Stage::Locking { .. } => 0,
+            Stage::Locked => 1,
+            Stage::Standby | Stage::Idle | Stage::Queued { .. } => 2,
+        };
+        let mut entries: Vec<_> = self.entries.values_mut().collect();
+        entries.sort_by(|a, b| (rank(a), a.time, &a.job.name).cmp(&(rank(b), b.time, &b.job.name)));
+
+        for Entry { job, stage, .. } in entries {
+            let lock = job.options.lock.as_ref();
+            let slots = job.options.slots.unwrap_or(1);
+            let is_lock_busy =
+                lock.is_some_and(|lock| reserved.contains(lock) || holders.get(lock) >= Some(&slots));
+
+            let next = match *stage {
+                Stage::Standby => continue,
+                Stage::Queued { .. } if is_lock_busy => Stage::Queued { needs_place: false },
+                Stage::Queued { .. } if free_places == 0 => Stage::Queued { needs_place: true },
+                Stage::Queued { .. } if lock.is_some() => Stage::Locking { has_place: true },
+                Stage::Queued { .. } | Stage::Locked if free_places > 0 => Stage::Running,
+                unchanged => unchanged,
+            };
+            if next != *stage {
+                *stage = next;
+                job.advanced.notify_one();
+            }
+
+            // An idle schedule matters only to later runs. If one of those waits, this one is about to ask.
+            if matches!(next, Stage::Running | Stage::Locking { has_place: true } | Stage::Idle) {
+                free_places = free_places.saturating_sub(1);
+            }
+            match lock {
+                Some(lock) if next == Stage::Running => *holders.entry(lock).or_default() += 1,
+                _ => reserved.extend(lock),
+            }
+        }
+    }
+}
+
+/// The entry of one definition of a schedule. Dropping it leaves the queue.
+pub(super) struct Member {
+    queue: Arc<Queue>,
+    id: u64,
+    job: Arc<Job>,
+}
+
+impl Member {
+    /// Fails if a lock and a schedule of this client would have the same name.
+    pub(super) fn join(
+        queue: Arc<Queue>,
+        name: LeaseName,
+        when: &When,
+        options: &ScheduleOptions,
+        memory: Arc<Memory>,
+        ending: CancellationToken,
+    ) -> Result<Self, ScheduleError> {
+        let mut table = lock(&queue.0);
+        options.check_lock([name.as_str()])?;
+        for Entry { job, .. } in table.entries.values().filter(|entry| !entry.job.ending.is_cancelled()) {
+            options.check_lock([job.name.as_str()])?;
+            job.options.check_lock([name.as_str()])?;
+        }
+
+        let job = Arc::new(Job {
+            name,
+            when: when.clone(),
+            options: options.clone(),
+            memory,
+            ending,
+            advanced: Notify::new(),
+        });
+        let id = table.entries.last_key_value().map_or(0, |(last, _)| last + 1);
+        table
+            .entries
+            .insert(id, Entry { job: Arc::clone(&job), stage: Stage::Standby, time: PlannedInstant::MAX });
+        drop(table);
+
+        Ok(Self { queue, id, job })
+    }
+
+    /// Whether its runs may have to wait.
+    pub(super) fn is_restricted(&self) -> bool {
+        lock(&self.queue.0).restricts(&self.job)
+    }
+
+    pub(super) fn stage(&self) -> Stage {
+        lock(&self.queue.0).entries[&self.id].stage
+    }
+
+    pub(super) fn set(&self, stage: Stage, time: PlannedInstant) {
+        let mut table = lock(&self.queue.0);
+        table.entries.insert(self.id, Entry { job: Arc::clone(&self.job), stage, time });
+
+        // A run may have got here just as the limit was lifted.
+        let is_waiting = |stage| matches!(stage, Stage::Queued { .. } | Stage::Locked);
+        let affects_others =
+            table.restricts(&self.job) && table.entries.values().any(|entry| is_waiting(entry.stage));
+        if is_waiting(stage) || affects_others {
+            table.advance();
+        }
+    }
+
+    /// Lets all other runs go first, while this schedule sleeps for a reason of its own.
+    pub(super) fn step_aside(&self) {
+        self.set(Stage::Idle, PlannedInstant::MAX);
+    }
+
+    /// Enters [`Stage::Queued`] or [`Stage::Locked`], and waits until the queue moves the run on.
+    pub(super) async fn pass(&self, stage: Stage, time: PlannedInstant) {
+        self.set(stage, time);
+        while matches!(self.stage(), Stage::Queued { .. } | Stage::Locked) {
+            self.job.advanced.notified().await;
+        }
+    }
+
+    /// Whether a schedule that this node does not lead, or not yet, may have missed a run that belongs before
+    /// this one's at `time`.
+    pub(super) fn may_overtake_standby(&self, time: PlannedInstant, now: PlannedInstant) -> bool {
+        let table = lock(&self.queue.0);
+        let standbys = table.entries.values().filter(|entry| entry.stage == Stage::Standby);
+        standbys
+            .map(|entry| &entry.job)
+            .filter(|job| table.limit.is_some() || job.options.lock == self.job.options.lock)
+            .any(|job| job.may_owe_before(time, now))
+    }
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        lock(&self.queue.0).entries.remove(&self.id);
+    }
+}

@@ -1,0 +1,238 @@
+//! The wait of a run for its turn: in the [queue](crate::schedule::queue) of its client, then for its lock.
+//!
+//! Nothing is claimed during the wait. So a crash or a handover leaves the time to the next leader.
+
+use std::{pin::pin, time::Duration};
+
+use simba_backend::{LeaseName, PlannedInstant, Roughly};
+use simba_core::schedule::Waiting;
+use simba_schedule::ScheduleError;
+
+use super::{Lead, Over};
+use crate::{
+    election::{Flow, Term},
+    job_status::between,
+    lock::{LockError, LockTerm},
+    schedule::{failure_streak, journal::Change, queue::Stage},
+};
+
+/// A shorter wait is not recorded. A free lock takes less, so it costs no write to the history.
+const NOTICEABLE_WAIT: Duration = Duration::from_secs(1);
+/// How long a run keeps its place while it asks for its lock. Even a distant store grants a free lock sooner.
+const PLACE_KEPT: Duration = Duration::from_secs(2);
+/// How long after its schedule's start a late run waits for the program to start its other schedules, which
+/// takes no call to the store.
+const STARTUP: Duration = Duration::from_millis(500);
+
+/// What waits, which decides what cancels the wait.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Scheduled,
+    Manual,
+    Retry { is_manual: bool },
+}
+
+/// A run's position in the queue, and at last its place and its lock. Dropping it gives them up.
+pub(super) struct Turn<'a> {
+    lead: &'a Lead<'a>,
+    time: PlannedInstant,
+    lock: Option<LockTerm>,
+    /// `None` if nothing restricts the schedule.
+    waited: Option<Duration>,
+    /// How many scheduled times have collapsed into this run during the wait.
+    pub(super) collapsed: u32,
+}
+
+impl Turn<'_> {
+    pub(super) const fn was_queued(&self) -> bool {
+        self.waited.is_some()
+    }
+
+    pub(super) fn lock(&self) -> Option<&Term> {
+        self.lock.as_deref()
+    }
+
+    /// What the history says about the wait.
+    pub(super) fn note(&self) -> Option<String> {
+        let waited = Roughly(self.waited.filter(|waited| *waited >= NOTICEABLE_WAIT || self.collapsed > 0)?);
+        Some(match self.collapsed {
+            0 => format!("waited {waited} for its turn"),
+            earlier => {
+                format!("waited {waited} for its turn, and stands for {} scheduled times", earlier + 1)
+            }
+        })
+    }
+}
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        self.lock = None;
+        // Its next missed time may still come before the runs that wait.
+        self.lead.plan.member.set(Stage::Idle, self.time);
+    }
+}
+
+/// The wait as the views show it. Dropping it removes it from them.
+struct ShownWait<'a> {
+    lead: &'a Lead<'a>,
+    waiting: Option<Waiting>,
+}
+
+impl ShownWait<'_> {
+    fn set(&mut self, waiting: Option<Waiting>) {
+        if waiting != self.waiting {
+            self.lead.journal.change(Change::Waits(self.lead.term.token(), waiting.clone()));
+            self.waiting = waiting;
+        }
+    }
+}
+
+impl Drop for ShownWait<'_> {
+    fn drop(&mut self) {
+        self.set(None);
+    }
+}
+
+impl Lead<'_> {
+    /// Waits until the run for `time` may start. Returns `None` if it is not wanted any more.
+    pub(super) async fn wait_for_turn(
+        &self,
+        time: PlannedInstant,
+        purpose: Purpose,
+    ) -> Result<Option<Turn<'_>>, Over> {
+        let mut turn = Turn { lead: self, time, lock: None, waited: None, collapsed: 0 };
+        if !self.plan.member.is_restricted() {
+            self.plan.member.set(Stage::Running, time);
+            return Ok(Some(turn));
+        }
+
+        let begun = self.shared.clock.now();
+        let reported_time = (purpose == Purpose::Scheduled).then_some(time);
+        // Boxed, so that a schedule without a lock takes little memory.
+        turn.lock = tokio::select! {
+            biased;
+            () = self.plan.replaced.cancelled() => return Err(Over(Flow::Again)),
+            lock = Box::pin(self.take_place_and_lock(time, reported_time)) => lock?,
+            unwanted = Box::pin(self.show_wait(purpose, reported_time)) => return unwanted.map(|()| None),
+        };
+
+        turn.waited = Some(self.shared.clock.now().saturating_since(begun));
+        Ok(Some(turn))
+    }
+
+    async fn take_place_and_lock(
+        &self,
+        time: PlannedInstant,
+        reported_time: Option<PlannedInstant>,
+    ) -> Result<Option<LockTerm>, Over> {
+        let member = &self.plan.member;
+        if time < self.began_at {
+            member.set(Stage::Idle, time);
+            self.wait_for_other_jobs(time).await?;
+        }
+
+        loop {
+            member.pass(Stage::Queued { needs_place: false }, time).await;
+            let Some(name) = &self.options.lock else { return Ok(None) };
+
+            let mut acquire = pin!(self.acquire(name));
+            let acquired = tokio::select! {
+                biased;
+                acquired = &mut acquire => acquired,
+                () = self.shared.rest(PLACE_KEPT) => {
+                    member.set(Stage::Locking { has_place: false }, time);
+                    acquire.await
+                }
+            };
+
+            match acquired {
+                // If the lock is lost before there is a place, the wait starts again.
+                Ok(lock) => tokio::select! {
+                    biased;
+                    _ = lock.revoked() => {}
+                    () = member.pass(Stage::Locked, time) => return Ok(Some(lock)),
+                },
+                // The term ends with a client that closes, and with an outage that lasts.
+                Err(error) if error.is_store_unavailable() || self.shared.check().is_err() => {
+                    self.sleep(self.short_wait()).await?;
+                }
+                Err(error) => return Err(self.cannot_run(reported_time, &error.to_string())),
+            }
+        }
+    }
+
+    async fn acquire(&self, name: &LeaseName) -> Result<LockTerm, LockError> {
+        let client = &self.context.client;
+        match self.options.slots {
+            Some(slots) => Ok(client.semaphore(name.as_str(), slots)?.acquire().await?.into_lock()),
+            None => client.lock(name.as_str())?.acquire().await,
+        }
+    }
+
+    /// Makes a late run wait until this node knows what its other jobs have missed. It wins their leases one
+    /// by one, so a job that it does not lead yet may owe an earlier run. The wait ends once every candidate
+    /// has tried: that job may be paused, or busy on another node.
+    async fn wait_for_other_jobs(&self, time: PlannedInstant) -> Result<(), Over> {
+        self.sleep(STARTUP.saturating_sub(between(self.plan.started_at, self.now()))).await?;
+
+        let patience = failure_streak::pause(self.shared.timing.renew());
+        let left = patience.saturating_sub(between(self.began_at, self.now()));
+        let deadline = self.shared.clock.now().saturating_add(left);
+        while self.shared.clock.now() < deadline && self.plan.member.may_overtake_standby(time, self.now()) {
+            self.sleep(self.short_wait()).await?;
+        }
+        Ok(())
+    }
+
+    /// Shows operators what the run waits for, until it is not wanted any more.
+    async fn show_wait(&self, purpose: Purpose, reported_time: Option<PlannedInstant>) -> Result<(), Over> {
+        let since = self.now();
+        let mut shown = ShownWait { lead: self, waiting: None };
+        self.sleep(NOTICEABLE_WAIT).await?;
+
+        while self.is_wanted(purpose).await? {
+            let stage = self.plan.member.stage();
+            if matches!(stage, Stage::Locking { .. }) {
+                self.refuse_lock_of_a_job(reported_time).await?;
+            }
+
+            let needs_place = matches!(stage, Stage::Queued { needs_place: true } | Stage::Locked);
+            let waiting = Waiting::new(since, self.options.lock.clone().filter(|_| !needs_place));
+            if shown.waiting.is_none() {
+                self.notice(reported_time, &waiting.to_string());
+            }
+            shown.set(Some(waiting));
+
+            self.sleep(self.shared.timing.renew()).await?;
+        }
+        Ok(())
+    }
+
+    async fn is_wanted(&self, purpose: Purpose) -> Result<bool, Over> {
+        Ok(match purpose {
+            // After a failed read the wait continues.
+            Purpose::Manual => self.context.requests.is_any_open().await.unwrap_or(true),
+            // A drain waits for the retries of a run, but lets them take no lock.
+            Purpose::Retry { .. } if self.shared.drained().is_some() => false,
+            Purpose::Retry { is_manual: true } => true,
+            Purpose::Scheduled | Purpose::Retry { .. } => self.active_pause().await?.is_none(),
+        })
+    }
+
+    /// The leader of another program's job would never release the lock.
+    async fn refuse_lock_of_a_job(&self, reported_time: Option<PlannedInstant>) -> Result<(), Over> {
+        let (Some(lock), None) = (&self.options.lock, self.options.slots) else { return Ok(()) };
+        let store = self.context.client.inspect_unchecked();
+        if store.is_schedule(lock.as_str()).await != Ok(true) {
+            return Ok(());
+        }
+
+        // The name may only have been that of a job in the past.
+        match store.schedule(lock.as_str()).await {
+            Ok(Some(job)) if job.is_recorded_by_leader() => {
+                Err(self.cannot_run(reported_time, &ScheduleError::LockIsJob(lock.clone()).to_string()))
+            }
+            _ => Ok(()),
+        }
+    }
+}

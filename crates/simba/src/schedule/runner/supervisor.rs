@@ -1,0 +1,108 @@
+//! Stops an attempt that reaches its time limit, is cancelled, or loses its lock.
+//!
+//! It runs on the engine's runtime, because the work may block the schedule's own thread.
+
+use std::{future::pending, sync::Arc, time::Duration};
+
+use simba_backend::{Grant, Roughly};
+use simba_core::{RevokeReason, schedule::Run};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::{
+    driver::Event,
+    schedule::{
+        cancel,
+        plan::Context,
+        tick::{StopReason, Tick},
+    },
+};
+
+/// The longest timer for a time limit. The driver keeps a timer until it fires, so a frequent job with a
+/// generous limit would pile up long ones.
+const LONGEST_TIMER: Duration = Duration::from_secs(10);
+
+pub(super) struct Supervisor {
+    pub(super) context: Arc<Context>,
+    pub(super) tick: Tick,
+    pub(super) first_attempt: Run,
+}
+
+impl Supervisor {
+    /// Supervises the attempt until the guard is dropped.
+    pub(super) fn start(self) -> DropGuard {
+        let returned = CancellationToken::new();
+        let guard = returned.clone().drop_guard();
+        let shared = Arc::clone(self.tick.term().shared());
+
+        shared.spawn(async move {
+            tokio::select! {
+                biased;
+                () = returned.cancelled() => {}
+                why = self.lock_lost() => self.step_down(&why),
+                why = self.stop_ignored() => self.step_down(&why),
+            }
+        });
+        guard
+    }
+
+    async fn lock_lost(&self) -> String {
+        let Some(lock) = self.tick.lock() else { return pending().await };
+        let reason = lock.revoked().await;
+
+        // A handover keeps the lock for the work, as it keeps the schedule's lease.
+        let is_handed_over = matches!(reason, RevokeReason::Stopped | RevokeReason::SteppedDown);
+        if !is_handed_over && self.tick.term().is_valid() {
+            self.tick.stop(StopReason::LockLost);
+        }
+        format!("the run has lost the lock \"{}\" ({reason})", lock.name())
+    }
+
+    /// Asks the work to stop when it must, and returns if the work does not obey.
+    async fn stop_ignored(&self) -> String {
+        let term = self.tick.term();
+        let shared = term.shared();
+
+        let reason = tokio::select! {
+            biased;
+            () = self.time_limit() => StopReason::TimedOut,
+            note = cancel::requested(shared, &self.context.journal, &self.first_attempt) => {
+                self.tick.add_note(&note);
+                StopReason::Cancelled
+            }
+        };
+        self.tick.stop(reason);
+
+        if reason == StopReason::Cancelled && !self.tick.is_by_hand() {
+            // If the term ends before the work does, no later term may restart the run. The runner repeats
+            // this call when the work has returned.
+            let grant = Grant { name: term.name().clone(), token: term.token() };
+            drop(shared.finish(grant, self.tick.planned_instant()).await);
+        }
+
+        // As long as a handover would wait for the work.
+        let patience = shared.timing.lease();
+        shared.rest(patience).await;
+        format!("the run {}, but has not stopped within {}", reason.error(), Roughly(patience))
+    }
+
+    async fn time_limit(&self) {
+        let shared = self.tick.term().shared();
+        loop {
+            match self.tick.time_left() {
+                Some(Duration::ZERO) => return,
+                Some(left) if !shared.closed.is_cancelled() => shared.rest(left.min(LONGEST_TIMER)).await,
+                _ => pending().await,
+            }
+        }
+    }
+
+    fn step_down(&self, why: &str) {
+        let term = self.tick.term();
+        let Some(contender) = self.context.contender.get().filter(|_| term.is_valid()) else { return };
+
+        let why = format!("{why}; stepping down so that another node can lead").into();
+        term.shared().events.publish(Event::ScheduleHeldUp { name: term.name().clone(), why });
+        // The election does not compete again before the work has returned.
+        drop(contender.step_down(Duration::ZERO));
+    }
+}

@@ -1,0 +1,90 @@
+//! A started schedule, whose definition can be replaced within a term.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, Weak},
+    time::Duration,
+};
+
+use simba_backend::LeaseName;
+
+use super::{
+    companion::Companion,
+    plan::{Context, Plan},
+    runner,
+};
+use crate::{
+    driver::{Input, Shared},
+    election::{Contender, Flow, Term},
+    wait::lock,
+};
+
+/// The started schedules of one client.
+type Registry = Mutex<BTreeMap<LeaseName, Weak<Started>>>;
+
+pub(super) struct Started {
+    pub(super) context: Arc<Context>,
+    pub(super) is_blocking: bool,
+    /// The newest definition. An older one may still be finishing its run.
+    plan: Mutex<Arc<Plan>>,
+    /// As the engine has it.
+    progress_timeout: Mutex<Option<Duration>>,
+}
+
+impl Started {
+    pub(super) fn new(context: Context, plan: Plan, is_blocking: bool) -> Arc<Self> {
+        Arc::new(Self {
+            context: Arc::new(context),
+            is_blocking,
+            progress_timeout: Mutex::new(plan.options.progress_timeout),
+            plan: Mutex::new(Arc::new(plan)),
+        })
+    }
+
+    pub(super) fn find(shared: &Shared, name: &LeaseName) -> Option<Arc<Self>> {
+        lock(&shared.extension::<Registry>()).get(name)?.upgrade()
+    }
+
+    /// Connects the schedule to its election, which has just started.
+    pub(super) fn attach(self: &Arc<Self>, contender: &Arc<Contender>) {
+        self.context.contender.get_or_init(|| Arc::clone(contender));
+        lock(&contender.shared.extension::<Registry>()).insert(contender.name.clone(), Arc::downgrade(self));
+
+        Companion::start(&self.context, contender, &self.plan());
+    }
+
+    pub(super) fn plan(&self) -> Arc<Plan> {
+        Arc::clone(&lock(&self.plan))
+    }
+
+    /// Makes the runner of the current definition return before its next attempt. The election then calls
+    /// [`lead`](Self::lead) again, in the same term.
+    pub(super) fn replace(&self, contender: &Arc<Contender>, plan: Plan) {
+        let plan = Arc::new(plan);
+        let former = std::mem::replace(&mut *lock(&self.plan), Arc::clone(&plan));
+        former.replaced.cancel();
+
+        Companion::start(&self.context, contender, &plan);
+    }
+
+    /// The leader's work.
+    pub(super) async fn lead(self: Arc<Self>, term: Term) -> Flow<()> {
+        let plan = self.plan();
+        self.context.metrics.set_when(&plan.when);
+        self.apply_progress_timeout(&term, plan.options.progress_timeout);
+
+        runner::lead(&self.context, &plan, &term).await
+    }
+
+    fn apply_progress_timeout(&self, term: &Term, timeout: Option<Duration>) {
+        let former = std::mem::replace(&mut *lock(&self.progress_timeout), timeout);
+        let Some(contender) = self.context.contender.get().filter(|_| former != timeout) else { return };
+
+        // Without a timeout nobody has reported progress, so the term would stall at once.
+        term.progress();
+        contender.shared.send(Input::ClearProgressTimeout(Arc::clone(&contender.id)));
+        if let Some(timeout) = timeout {
+            contender.shared.send(Input::ProgressTimeout(Arc::clone(&contender.id), timeout));
+        }
+    }
+}
