@@ -24,7 +24,7 @@ use crate::{
     journal::{Journal, Level, Note},
     scan::Scan,
     url_name,
-    view::{self, Family, Group, Job, Lease, Node, Semaphore, is_idle, millis, sessions},
+    view::{self, Family, Group, Job, Lease, Node, Semaphore, is_bookkeeping, millis, sessions},
 };
 
 /// How long the store may take for an answer.
@@ -130,7 +130,7 @@ pub(crate) async fn snapshot(State(app): State<App>) -> Response {
         );
     };
     let mut snapshot = simba.snapshot();
-    snapshot.elections.retain(|election| !is_idle(&election.name));
+    snapshot.elections.retain(|election| !is_bookkeeping(&election.name));
     answer(StatusCode::OK, &Own { v: 1, snapshot })
 }
 

@@ -17,13 +17,13 @@ use simba::{
 use crate::{
     journal::{Level, Note},
     scan::Scan,
-    view::{instant, is_idle, is_slot, outcome_in_words},
+    view::{instant, is_bookkeeping, is_slot, outcome_in_words},
 };
 
 /// Terms that have begun and ended, except those of the process that reports its own.
 pub(crate) fn changes(before: &Scan, now: &Scan, own: Option<&NodeLabel>) -> Vec<Note> {
     let terms = |scan: &'_ Scan| -> BTreeMap<LeaseName, (u64, HeldRecord)> {
-        let is_shown = |record: &&LeaseRecord| !is_idle(&record.name) && !is_slot(&record.name);
+        let is_shown = |record: &&LeaseRecord| !is_bookkeeping(&record.name) && !is_slot(&record.name);
         let term = |record: &LeaseRecord| {
             let held = record.held.clone().filter(|held| !is_own(held, own))?;
             Some((record.name.clone(), (record.token.get(), held)))

@@ -4,7 +4,7 @@ use simba::{Event, Severity};
 
 use crate::{
     journal::{Level, Note},
-    view::{is_idle, is_slot},
+    view::{is_bookkeeping, is_slot},
 };
 
 impl Note {
@@ -14,7 +14,7 @@ impl Note {
     pub fn from_event(event: &Event) -> Option<Self> {
         let kind = match event {
             Event::Elected { name, .. } | Event::Revoked { name, .. } | Event::TermLost { name, .. }
-                if is_idle(name) || is_slot(name) =>
+                if is_bookkeeping(name) || is_slot(name) =>
             {
                 return None;
             }

@@ -16,7 +16,7 @@ use simba::{
     semaphore::{SemaphoreRecord, slot_of},
 };
 
-use crate::view::{PLACES, is_idle, is_slot};
+use crate::view::{PLACES, is_bookkeeping, is_slot};
 
 /// A lease that is held this long counts as an election.
 const LONG_TERM: Duration = Duration::from_secs(60);
@@ -100,7 +100,7 @@ impl Scan {
         });
         let is_free_slot =
             held.is_none() && slot_of(name).is_some_and(|(name, _)| self.semaphore(name).is_some());
-        !(is_idle(name) || is_slot(name) || is_partition || is_free_slot)
+        !(is_bookkeeping(name) || is_slot(name) || is_partition || is_free_slot)
     }
 
     pub(crate) fn plain_leases(&self) -> Vec<&LeaseRecord> {

@@ -21,11 +21,18 @@ pub const PLACES: &str = simba::presence::PREFIX;
 /// Whether this lease is internal bookkeeping: schedule or semaphore metadata, or a [node
 /// registration](PLACES).
 #[must_use]
-pub fn is_idle(lease: &LeaseName) -> bool {
+pub fn is_bookkeeping(lease: &LeaseName) -> bool {
     let place = lease.as_str().strip_prefix(PLACES);
     (is_note(lease) && !lease.is_keyed())
         || simba::semaphore::is_record(lease)
         || place.is_some_and(|number| number.parse::<u32>().is_ok())
+}
+
+/// The former name of [`is_bookkeeping`].
+#[deprecated(note = "use `is_bookkeeping`")]
+#[must_use]
+pub fn is_idle(lease: &LeaseName) -> bool {
+    is_bookkeeping(lease)
 }
 
 /// Whether this lease is bookkeeping of a group. A key may look like it.
@@ -215,7 +222,7 @@ pub fn sessions(leases: &[LeaseRecord]) -> Vec<Session> {
         let Some(held) = &lease.held else { continue };
         let session = found.entry(held.session.to_string());
         let session = session.or_insert_with(|| Session { held: held.clone(), leases: 0 });
-        session.leases += usize::from(!is_idle(&lease.name) && !is_slot(&lease.name));
+        session.leases += usize::from(!is_bookkeeping(&lease.name) && !is_slot(&lease.name));
     }
     found.into_values().collect()
 }
@@ -329,7 +336,7 @@ pub enum RunResult {
     Succeeded,
     /// It returned an error, panicked, or exited with a non-zero code.
     Failed,
-    /// Its completion was not recorded.
+    /// It was cancelled, or its completion was not recorded.
     Interrupted,
     /// It finished with an unknown result: the leader ran an older version, or the store was unreachable.
     Unknown,
@@ -355,7 +362,7 @@ impl From<RunOutcome> for RunResult {
             RunOutcome::Running => Self::Running,
             RunOutcome::Succeeded => Self::Succeeded,
             RunOutcome::Failed | RunOutcome::TimedOut => Self::Failed,
-            RunOutcome::Interrupted | RunOutcome::Abandoned => Self::Interrupted,
+            RunOutcome::Interrupted | RunOutcome::Abandoned | RunOutcome::Cancelled => Self::Interrupted,
             _ => Self::Unknown,
         }
     }
@@ -411,6 +418,12 @@ pub struct Job {
     pub leader: Option<Owner>,
     /// Processes that stand by with a different schedule.
     pub other_patterns: Vec<OtherOwner>,
+    /// A short hash of the leader's definition of the job, if it has given one.
+    pub definition: Option<String>,
+    /// Processes that stand by with a different definition.
+    pub other_definitions: Vec<Owner>,
+    /// What a run that is due waits for.
+    pub waiting: Option<schedule::Waiting>,
     /// Its [state](schedule::State::as_str).
     pub state: &'static str,
     /// How long it has been [overdue](schedule::Status::overdue).
@@ -474,6 +487,9 @@ impl Job {
             next_ms: next.map(PlannedInstant::as_millis),
             leader: job.leader.as_ref().map(Owner::from),
             other_patterns: job.others.iter().map(other).collect(),
+            definition: job.history.plan.as_ref().and_then(|plan| plan.definition.clone()),
+            other_definitions: job.other_definitions.iter().map(Owner::from).collect(),
+            waiting: job.history.waiting().cloned(),
             state: status.state.as_str(),
             overdue_ms: millis(status.overdue),
             failures: status.failures,

@@ -96,8 +96,16 @@ fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String 
     if status.state.is_problem() && status.overdue.as_secs() > 0 {
         parts.push(format!("overdue by {}", show(status.overdue)));
     }
-    if !status.is_running && status.next.is_some_and(|next| next < now) && status.overdue.is_zero() {
+    if let Some(waiting) = job.history.waiting() {
+        parts.push(format!("{waiting} for {}", show(between(waiting.since, now))));
+    } else if status.is_hung {
+        parts.push("the run seems to hang".to_owned());
+    } else if !status.is_running && status.next.is_some_and(|next| next < now) && status.overdue.is_zero() {
         parts.push("waiting for its random delay".to_owned());
+    }
+    if !job.other_definitions.is_empty() {
+        let nodes: Vec<_> = job.other_definitions.iter().map(|held| held.owner.node.as_str()).collect();
+        parts.push(format!("defined differently on {}", nodes.join(" and ")));
     }
     parts.join(", ")
 }

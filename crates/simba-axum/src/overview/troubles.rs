@@ -59,7 +59,17 @@ pub(super) fn troubles(scan: &Scan, jobs: &[JobState], journal: &Journal) -> Vec
                 "has a different schedule on {node}, {pattern}, which has no effect until that node leads"
             )
         });
-        let texts = problem(scan, job).into_iter().chain(others);
+        // Another schedule is another definition too.
+        let is_named =
+            |held: &&HeldRecord| record.others.iter().any(|other| other.held.session == held.session);
+        let definitions = record.other_definitions.iter().filter(|held| !is_named(held)).map(|held| {
+            format!(
+                "is defined differently on {}, which has no effect until that node leads",
+                held.owner.node
+            )
+        });
+
+        let texts = problem(scan, job).into_iter().chain(others).chain(definitions);
         all.extend(texts.map(|text| Trouble { name: job.name.to_string(), text, subject: Subject::Job }));
     }
     all

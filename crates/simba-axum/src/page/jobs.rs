@@ -84,7 +84,7 @@ impl Page<'_> {
         if let Some(address) = fleet.address(&job.name) {
             html.element("<small class='address'>", address, "</small>");
         }
-        html.raw("</div></dl>").commands(&["history", "trigger", "pause", "resume"], name);
+        html.raw("</div></dl>").commands(&["history", "trigger", "cancel", "pause", "resume"], name);
         if self.has_actions {
             buttons(html.raw("<p class='buttons'>"), job);
             html.raw("</p>");
@@ -100,7 +100,12 @@ impl Page<'_> {
         strip(html.section("history", "Runs", "bar height shows duration"), job);
         html.table("history", &["Scheduled", "Outcome", "Delay", "Duration", "Node", "Token"]);
         for run in job.runs() {
-            html.row(format_args!("run-{}-{}-{}", run.scheduled.as_millis(), run.attempt, run.manual));
+            html.row(format_args!(
+                "run-{}-{}-{}",
+                run.started.unwrap_or(run.scheduled).as_millis(),
+                run.attempt,
+                run.manual
+            ));
             html.text(job.time(run.scheduled)).cell("outcome");
             html.raw("<b").attribute("class", run.outcome.as_str()).element(
                 ">",
@@ -109,6 +114,9 @@ impl Page<'_> {
             );
             if run.attempt > 1 || run.retried {
                 html.element("<small>attempt ", run.attempt, "</small>");
+            }
+            if let Some(note) = &run.note {
+                html.element("<small>", note, "</small>");
             }
             let late =
                 run.started.map(|started| started.as_millis().saturating_sub(run.scheduled.as_millis()));

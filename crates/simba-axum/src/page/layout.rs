@@ -7,7 +7,7 @@ use crate::{
     App,
     overview::{Fleet, Overview, Subject, Trouble, show},
     probes::has_session,
-    view::{is_idle, is_slot, millis},
+    view::{is_bookkeeping, is_slot, millis},
 };
 
 const WELL: &str = "<p id='verdict' class='well'><strong>No problems.</strong> All nodes are renewing, all partitions and lost leases have an \
@@ -202,7 +202,7 @@ impl<'a> Page<'a> {
 fn own_state(html: &mut Html, node: &Snapshot) {
     let names = |role| {
         let elections = node.elections.iter().filter(move |election| election.role == role);
-        elections.map(|election| &election.name).filter(|name| !is_idle(name) && !is_slot(name))
+        elections.map(|election| &election.name).filter(|name| !is_bookkeeping(name) && !is_slot(name))
     };
     let is_valid = has_session(node);
     html.raw("<details id='own'><summary>This node: ");

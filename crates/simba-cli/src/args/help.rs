@@ -25,7 +25,8 @@ const TASKS: &[(&str, &[Examples])] = &[
     ]),
     ("Manage schedules", &[
         ("jobs", "simba jobs\nsimba jobs report --json"),
-        ("trigger", "simba trigger report --wait"),
+        ("trigger", "simba trigger report --wait\nsimba trigger report --at 2026-12-23T03:00:00+01:00"),
+        ("cancel", "simba cancel report"),
         ("history", "simba history report"),
         ("pause", "simba pause report --for 2h --reason 'database migration'"),
         ("resume", "simba resume report"),

@@ -13,7 +13,7 @@ use simba::{LeaseName, group::MOST_PARTITIONS, schedule::Missed};
 pub(crate) use self::{
     global::Global,
     operations::*,
-    schedules::{CronArgs, PauseArgs, ScheduleArgs},
+    schedules::{CancelArgs, CronArgs, PauseArgs, ScheduleArgs},
 };
 use crate::{address::Address, duration, exit::BUSY};
 
@@ -67,6 +67,12 @@ pub(crate) enum Command {
     /// request is cancelled and the exit code is 75. With --wait, exits with the command's exit code, or with
     /// 79 if the run was interrupted.
     Trigger(TriggerArgs),
+    /// Stop the run of a job that is in progress, on any host.
+    ///
+    /// The command gets its stop signal, and KILL after its grace period. The run is not retried, and later
+    /// runs start as usual. Exits with 1 if there was no run to cancel, with 75 if it has not stopped within
+    /// --timeout, and with 69 if the leader is too old.
+    Cancel(CancelArgs),
     /// List the last 20 runs of a schedule, newest first.
     History(ScheduleArgs),
     /// Pause a schedule on all hosts.
@@ -80,8 +86,8 @@ pub(crate) enum Command {
     Resume(ScheduleArgs),
     /// Remove an obsolete schedule or partition group.
     ///
-    /// Removes it from listings and the web UI, and deletes its run history and any pause. Its fencing token
-    /// is kept. Exits with 75 if a host still leads it.
+    /// Removes it from listings and the web UI, and deletes its run history. Its fencing token and any pause
+    /// are kept. Exits with 75 if a host still leads it.
     Retire(ScheduleArgs),
     /// Check the health of the simba processes on this host.
     ///
@@ -518,6 +524,10 @@ pub(crate) struct JobsArgs {
 pub(crate) struct TriggerArgs {
     /// Name of the schedule.
     pub(crate) name: LeaseName,
+    /// Run the job for this past time, such as 2026-12-23T03:00:00+01:00. The command gets it in
+    /// SIMBA_SCHEDULED_AT. Scheduled runs are not affected.
+    #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time)]
+    pub(crate) at: Option<simba::PlannedInstant>,
     /// Wait for the run to finish, and exit with the command's exit code.
     #[arg(long)]
     pub(crate) wait: bool,

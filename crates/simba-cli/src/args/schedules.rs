@@ -1,4 +1,4 @@
-//! The arguments of `cron`, `history`, `pause`, `resume` and `retire`.
+//! The arguments of `cron`, `history`, `cancel`, `pause`, `resume` and `retire`.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -51,4 +51,13 @@ pub(crate) struct PauseArgs {
     /// Reason for the pause, shown in `simba jobs` and the web UI.
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CancelArgs {
+    /// Name of the schedule.
+    pub(crate) name: LeaseName,
+    /// How long to wait for the run to stop. The request stays in force after that.
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]
+    pub(crate) timeout: Duration,
 }

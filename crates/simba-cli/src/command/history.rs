@@ -8,7 +8,7 @@ use simba::{
     schedule::{Run, RunOutcome},
 };
 
-use super::steer::with_schedule;
+use super::manage::with_schedule;
 use crate::{
     args::ScheduleArgs,
     duration::show,
@@ -37,6 +37,7 @@ struct RunJson<'a> {
     error: Option<&'a str>,
     stderr: Option<&'a str>,
     missed: u32,
+    note: Option<&'a str>,
 }
 
 impl<'a> RunJson<'a> {
@@ -57,6 +58,7 @@ impl<'a> RunJson<'a> {
             error: run.error.as_deref(),
             stderr: run.stderr.as_deref(),
             missed: run.missed,
+            note: run.note.as_deref(),
         }
     }
 }
@@ -123,6 +125,9 @@ fn outcome(run: &Run) -> String {
     }
     if run.attempt > 1 || run.retried {
         text.push_str(&format!(" (attempt {})", run.attempt));
+    }
+    if let Some(note) = &run.note {
+        text.push_str(&format!("; {}", printable(note)));
     }
     text
 }

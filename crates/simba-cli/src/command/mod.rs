@@ -5,7 +5,7 @@
 //! | `run` | `run.rs`, and `result_file.rs` for `--result-file` |
 //! | `lead`, `every`, `cron`, `join`, `check` | a file each, and `absence.rs` for `join` |
 //! | `jobs`, `history`, `trigger`, `health` | a file each |
-//! | `pause`, `resume`, `retire` | `steer.rs` |
+//! | `cancel`, `pause`, `resume`, `retire` | `manage.rs` |
 //! | `step-down`, `drain` | `handover.rs`, and `holders.rs` for the processes that could not be asked |
 //! | `status`, `who`, `wait`, `watch`, `nodes` | a file each, and `leases.rs` for what they share |
 //! | `groups`, `resize` | `groups.rs`, and `slots.rs` for semaphores |
@@ -35,6 +35,7 @@ pub(crate) mod jobs;
 pub(crate) mod join;
 pub(crate) mod lead;
 mod leases;
+pub(crate) mod manage;
 pub(crate) mod manual;
 pub(crate) mod nodes;
 pub(crate) mod resize;
@@ -43,7 +44,6 @@ pub(crate) mod run;
 pub(crate) mod schema;
 pub(crate) mod serve;
 pub(crate) mod status;
-pub(crate) mod steer;
 pub(crate) mod tokens;
 pub(crate) mod top;
 pub(crate) mod trigger;

@@ -11,7 +11,7 @@ use simba::{
     keyed::{self, Family},
     semaphore::SemaphoreRecord,
 };
-use simba_axum::view::{self, is_idle};
+use simba_axum::view::{self, is_bookkeeping};
 
 use super::leases::{inspect, owner};
 use crate::{
@@ -27,9 +27,9 @@ use crate::{
 pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> Result<ExitCode, Exit> {
     let (mut records, mut expiring, families, mut semaphores, found) = read(settings, args)?;
     semaphores.retain(|semaphore| args.all || !semaphore.holders.is_empty());
-    records.retain(|record| args.all || !is_idle(&record.name));
+    records.retain(|record| args.all || !is_bookkeeping(&record.name));
     records.retain(|record| !expiring.iter().any(|other| other.name == record.name));
-    expiring.retain(|record| args.all || !(is_idle(&record.name) || is_note(&record.name)));
+    expiring.retain(|record| args.all || !(is_bookkeeping(&record.name) || is_note(&record.name)));
     if let Some(Err(failure)) = found.as_ref().map(|found| found.check(None)) {
         log::warn(failure.message);
     }

@@ -8,12 +8,12 @@ use simba::{
     schedule::{RunEnd, TriggerError, TriggeredRun},
 };
 
-use super::{leases::store_is_missing, steer::find_schedule};
+use super::{leases::store_is_missing, manage::find_schedule};
 use crate::{
     args::TriggerArgs,
     client,
     duration::show,
-    exit::{BUSY, Exit, LOST, NO},
+    exit::{BUSY, Exit, LOST, NO, UNAVAILABLE, USAGE},
     log,
     output::{self, Format},
     runtime::block_on,
@@ -71,7 +71,11 @@ async fn request(
     signals: &mut Signals,
 ) -> Result<ExitCode, Exit> {
     let name = args.name.as_str();
-    let trigger = client.trigger(name)?;
+    let mut trigger = client.trigger(name)?;
+    if let Some(time) = args.at {
+        trigger = trigger.at(time).map_err(exit)?;
+    }
+
     let run = tokio::select! {
         biased;
         signal = signals.ending() => {
@@ -81,9 +85,11 @@ async fn request(
         }
         run = trigger.start(args.timeout) => run.map_err(exit)?,
     };
+
     let leader = run.leader().map(ToString::to_string);
     let at = leader.as_ref().map_or_else(String::new, |leader| format!(" on {leader}"));
     log::info(format!("{name:?} started{at}"));
+
     let (state, code) = if args.wait { wait(&run, signals).await? } else { ("started", None) };
     if format == Format::Json {
         output::json(&TriggerJson { v: 1, name, state, exit_code: code, leader });
@@ -112,6 +118,8 @@ fn exit(error: TriggerError) -> Exit {
     match error {
         TriggerError::NotStarted(_) | TriggerError::Lock(_) => Exit::new(BUSY, error.to_string()),
         TriggerError::Lost { .. } => Exit::new(LOST, error.to_string()),
+        TriggerError::LeaderTooOld { .. } => Exit::new(UNAVAILABLE, error.to_string()),
+        TriggerError::NotPast { .. } => Exit::new(USAGE, error.to_string()),
         TriggerError::Simba(error) => error.into(),
         error => Exit::bug(error),
     }

@@ -1,14 +1,17 @@
-//! `simba pause`, `simba resume` and `simba retire`.
+//! `simba cancel`, `simba pause`, `simba resume` and `simba retire`.
 
 use std::{process::ExitCode, time::Duration};
 
 use serde_json::json;
-use simba::{Error, Inspector, LeaseName, PlannedInstant, schedule::PauseOptions};
+use simba::{
+    Error, Inspector, LeaseName, PlannedInstant,
+    schedule::{CancelError, PauseOptions, RunOutcome},
+};
 
 use super::leases::store_is_missing;
 use crate::{
-    args::{PauseArgs, ScheduleArgs},
-    exit::{Exit, USAGE},
+    args::{CancelArgs, PauseArgs, ScheduleArgs},
+    exit::{BUSY, Exit, NO, UNAVAILABLE, USAGE},
     log,
     output::{self, Format},
     runtime::block_on,
@@ -17,10 +20,11 @@ use crate::{
     store,
 };
 
-/// How often to look again for a schedule whose lease is held: its first leader records it a moment after it
-/// has won.
-const LOOKS: u32 = 10;
-const LOOK: Duration = Duration::from_millis(200);
+/// How often to ask for a schedule whose lease is held: its first leader records it a moment after it has
+/// won.
+const FIND_ATTEMPTS: u32 = 10;
+/// The time between two such attempts. Together they cover the leader's first calls to a distant store.
+const FIND_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Makes a call about a schedule.
 pub(super) fn with_schedule<T>(
@@ -40,12 +44,12 @@ pub(super) async fn find_schedule<T>(
     name: &LeaseName,
     call: impl AsyncFn(&Inspector) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    for _ in 0..LOOKS {
+    for _ in 0..FIND_ATTEMPTS {
         match call(store).await {
             Err(Error::NoSchedule(_))
                 if store.who(name.as_str()).await?.is_some_and(|lease| lease.held.is_some()) =>
             {
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(FIND_INTERVAL).await;
             }
             result => return result,
         }
@@ -53,12 +57,51 @@ pub(super) async fn find_schedule<T>(
     Err(Error::NoSchedule(name.clone()))
 }
 
+/// Who runs this command, for other operators to read.
+fn operator() -> String {
+    let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|variable| std::env::var(variable).ok());
+    user.map_or_else(host_name, |user| format!("{user}@{}", host_name()))
+}
+
+pub(crate) fn cancel(settings: &Settings, args: &CancelArgs, format: Format) -> Result<ExitCode, Exit> {
+    let name = args.name.as_str();
+    let ended = with_schedule(settings, &args.name, async |store| {
+        match store.cancel_run(name, &operator(), args.timeout).await {
+            Err(CancelError::Simba(error)) => Err(error),
+            ended => Ok(ended),
+        }
+    })?;
+    let run = ended.map_err(|error| {
+        let code = match error {
+            CancelError::NotRunning(_) => NO,
+            CancelError::StillRunning { .. } => BUSY,
+            _ => UNAVAILABLE,
+        };
+        Exit::new(code, error.to_string())
+    })?;
+
+    let is_cancelled = run.outcome == RunOutcome::Cancelled;
+    let scheduled = output::instant(run.scheduled);
+    let outcome = run.outcome.as_str();
+    match format {
+        Format::Json => output::json(&json!({
+            "v": 1,
+            "name": name,
+            "cancelled": is_cancelled,
+            "outcome": outcome,
+            "scheduled": scheduled,
+            "scheduled_ms": run.scheduled.as_millis(),
+            "node": run.node,
+        })),
+        Format::Text if is_cancelled => output::line(format!("{name}: cancelled the run for {scheduled}")),
+        Format::Text => output::line(format!("{name}: the run for {scheduled} ended first: {outcome}")),
+    };
+    Ok(if is_cancelled { ExitCode::SUCCESS } else { NO.into() })
+}
+
 pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Result<ExitCode, Exit> {
     let name = args.name.as_str();
-    let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|variable| std::env::var(variable).ok());
-    let host = host_name();
-    let mut options =
-        PauseOptions::default().by(&user.map_or_else(|| host.clone(), |user| format!("{user}@{host}")));
+    let mut options = PauseOptions::default().by(&operator());
     if let Some(duration) = args.duration {
         if duration.is_zero() {
             return Err(Exit::new(
@@ -71,15 +114,17 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
     if let Some(reason) = &args.reason {
         options = options.reason(reason);
     }
+
     let paused = with_schedule(settings, &args.name, async |store| {
         let paused = store.pause_schedule(name, options.clone()).await?;
         if paused.ignored_by.is_empty() {
             return Ok(paused);
         }
         // A leader that has just won uses the records a moment later.
-        tokio::time::sleep(LOOK * 5).await;
+        tokio::time::sleep(FIND_INTERVAL * 5).await;
         store.pause_schedule(name, options.clone()).await
     })?;
+
     let until = paused.pause.until;
     let ignored_by: Vec<String> = paused.ignored_by.iter().map(ToString::to_string).collect();
     match format {
@@ -92,6 +137,7 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
             output::line(format!("{name}: paused until {until}"))
         }
     };
+
     if paused.kept_longer {
         let by = paused.pause.by.as_deref().unwrap_or("an operator");
         let reason = paused.pause.reason.as_deref().unwrap_or("no reason given");
