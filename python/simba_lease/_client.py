@@ -117,6 +117,8 @@ class BaseClient(ABC):
         graceful: bool = True,
         retries: int = 0,
         retry_delay: Duration = 10,
+        lock: str | None = None,
+        slots: int | None = None,
     ) -> Callable[[JobT], JobT]:
         """Registers the decorated function, which runs on one node at each scheduled time after `start`.
 
@@ -132,6 +134,8 @@ class BaseClient(ABC):
             graceful: Whether a shutdown lets an `async def` finish, until the deadline at most.
             retries: How often a run that raises or times out is repeated, until the next scheduled time.
             retry_delay: The time from a failed attempt to its retry.
+            lock: A lock that each run waits for and holds, so that jobs which share it never overlap.
+            slots: Makes that lock a semaphore, so that this many jobs run at a time.
         """
         if not isinstance(name, str):
             raise TypeError('the first argument is the name; write @client.schedule("NAME", cron="..")')
@@ -146,14 +150,16 @@ class BaseClient(ABC):
             zone,
             every,
             after,
-            missed,
-            at_least_once,
-            max_restarts,
-            jitter,
-            progress_timeout,
-            timeout,
-            retries,
-            retry_delay,
+            missed=missed,
+            at_least_once=at_least_once,
+            max_restarts=max_restarts,
+            jitter=jitter,
+            progress_timeout=progress_timeout,
+            timeout=timeout,
+            retries=retries,
+            retry_delay=retry_delay,
+            lock=lock,
+            slots=slots,
         )
 
         def register(job: JobT) -> JobT:

@@ -22,7 +22,16 @@ class Run:
 
     planned: datetime
     outcome: Literal[
-        "running", "succeeded", "failed", "timed_out", "interrupted", "missed", "abandoned", "paused", "ended"
+        "running",
+        "succeeded",
+        "failed",
+        "timed_out",
+        "interrupted",
+        "missed",
+        "abandoned",
+        "paused",
+        "ended",
+        "cancelled",
     ]
     started: datetime | None
     duration: timedelta | None
@@ -36,6 +45,8 @@ class Run:
     error: str | None
     exit_code: int | None
     """That of a failed command of `simba every`."""
+    note: str | None = None
+    """What else happened, such as a wait for a lock."""
 
 
 @dataclass(frozen=True)
@@ -43,7 +54,7 @@ class Job:
     """A schedule, as `simba jobs` shows it."""
 
     name: str
-    state: Literal["paused", "no_leader", "failing", "overdue", "overrunning", "running", "ok"]
+    state: Literal["paused", "no_leader", "failing", "overdue", "overrunning", "running", "ok", "waiting"]
     schedule: str | None
     """The cron expression or interval."""
     is_running: bool
@@ -53,10 +64,22 @@ class Job:
     next_run: datetime | None
     last_success: datetime | None
     last_run: Run | None
+    waiting: str | None = None
+    """What a run that is due waits for."""
 
 
 def utc(milliseconds: int) -> datetime:
     return datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=milliseconds)
+
+
+def _time_text(time: datetime | None) -> str | None:
+    if time is None:
+        return None
+    if not isinstance(time, datetime):
+        raise TypeError(f"at={time!r} is not a datetime; give one with a time zone")
+    if time.utcoffset() is None:
+        raise ValueError(f"at={time!r} has no time zone; add one, such as tzinfo=UTC")
+    return time.isoformat()
 
 
 def _with_times(fields: dict[str, Any], *names: str) -> dict[str, Any]:
@@ -97,13 +120,24 @@ class Jobs(_Base):
         """Returns the last runs of a schedule, newest first."""
         return [_run(run) for run in wait_for(self._jobs().history(name))]
 
-    def trigger(self, name: str, *, wait: bool = False, timeout: Duration = 30) -> None:
+    def trigger(
+        self, name: str, *, wait: bool = False, timeout: Duration = 30, at: datetime | None = None
+    ) -> None:
         """Asks the leader of a schedule for a run, and returns when it has started.
 
         If it does not start within `timeout`, this raises `Busy`, and nothing runs. With `wait`, it returns
         when the run has succeeded, or raises `RunFailed`. If you interrupt the call, the run may still start.
+
+        With `at`, the run gets that past time as `tick.planned`. Scheduled runs are not affected.
         """
-        wait_for(self._jobs().trigger(name, timeout, wait, name in self._schedules))
+        wait_for(self._jobs().trigger(name, timeout, wait, name in self._schedules, _time_text(at)))
+
+    def cancel(self, name: str, *, timeout: Duration = 60) -> bool:
+        """Stops the run that is in progress on any node, as its time limit would, and does not retry it.
+
+        Returns whether a run was cancelled. Raises `Busy` if it has not stopped within `timeout`.
+        """
+        return wait_for(self._jobs().cancel(name, timeout))
 
     def pause(self, name: str, duration: Duration | None = None, *, reason: str | None = None) -> None:
         """Pauses a schedule on all nodes, for `duration` or until `resume`. A run in progress continues."""
@@ -127,9 +161,15 @@ class AsyncJobs(_Base):
         """Like `Client.history`."""
         return [_run(run) for run in await wait_async(self._jobs().history(name))]
 
-    async def trigger(self, name: str, *, wait: bool = False, timeout: Duration = 30) -> None:
+    async def trigger(
+        self, name: str, *, wait: bool = False, timeout: Duration = 30, at: datetime | None = None
+    ) -> None:
         """Like `Client.trigger`."""
-        await wait_async(self._jobs().trigger(name, timeout, wait, name in self._schedules))
+        await wait_async(self._jobs().trigger(name, timeout, wait, name in self._schedules, _time_text(at)))
+
+    async def cancel(self, name: str, *, timeout: Duration = 60) -> bool:
+        """Like `Client.cancel`."""
+        return await wait_async(self._jobs().cancel(name, timeout))
 
     async def pause(self, name: str, duration: Duration | None = None, *, reason: str | None = None) -> None:
         """Like `Client.pause`."""

@@ -6,12 +6,12 @@ use pyo3::prelude::*;
 use simba::{
     Error, Inspector, PlannedInstant, Simba,
     clock::{BootClock, Clock},
-    schedule::{PauseOptions, Run, ScheduleRecord, TriggerError},
+    schedule::{CancelError, PauseOptions, Run, RunOutcome, ScheduleRecord, TriggerError},
 };
 
 use crate::{
     client::Client,
-    errors::{OwnerFields, of_client, of_lock, owner, raise},
+    errors::{OwnerFields, invalid, of_client, of_lock, owner, raise},
     local::Local,
     lock::first_attempt,
     operation::Operation,
@@ -32,6 +32,7 @@ struct RunFields {
     missed: u32,
     error: Option<String>,
     exit_code: Option<u8>,
+    note: Option<String>,
 }
 
 impl From<Run> for RunFields {
@@ -48,6 +49,7 @@ impl From<Run> for RunFields {
             missed: run.missed,
             error: run.error,
             exit_code: run.exit_code,
+            note: run.note,
         }
     }
 }
@@ -64,6 +66,7 @@ struct JobFields {
     next_run: Option<u64>,
     last_success: Option<u64>,
     last_run: Option<RunFields>,
+    waiting: Option<String>,
 }
 
 impl From<ScheduleRecord> for JobFields {
@@ -79,11 +82,12 @@ impl From<ScheduleRecord> for JobFields {
             leader: job.leader.map(|held| owner(&held.owner, None, None)),
             next_run: status.next.map(PlannedInstant::as_millis),
             last_success: status.last_success.map(PlannedInstant::as_millis),
+            waiting: job.history.waiting().map(ToString::to_string),
             last_run: job
                 .history
                 .runs
                 .into_iter()
-                .find(|run| run.outcome != simba::schedule::RunOutcome::Paused)
+                .find(|run| run.outcome != RunOutcome::Paused)
                 .map(Into::into),
         }
     }
@@ -149,10 +153,37 @@ impl Jobs {
         self.inspect(|store| async move { store.retire_schedule(&name).await.map(|()| None::<bool>) })
     }
 
+    /// The operation returns whether a run was cancelled.
+    fn cancel(&self, name: String, timeout: Seconds) -> PyResult<Operation> {
+        let (simba, store) = self.0.get()?.clone();
+        Ok(Operation::new(async move {
+            first_attempt(&simba).await;
+            match store.cancel_run(&name, simba.node().as_str(), timeout.0).await {
+                Ok(run) => Ok(run.outcome == RunOutcome::Cancelled),
+                Err(CancelError::NotRunning(_)) => Ok(false),
+                Err(CancelError::Simba(error)) => Err(of_client(error)),
+                Err(error @ CancelError::StillRunning { .. }) => Err(raise("Busy", (error.to_string(),))),
+                Err(error) => Err(raise("SimbaError", (error.to_string(),))),
+            }
+        }))
+    }
+
     /// A schedule that `is_own` may be unknown to the store yet.
-    fn trigger(&self, name: String, timeout: Seconds, wait: bool, is_own: bool) -> PyResult<Operation> {
-        let (simba, store) = self.0.get()?;
-        let (trigger, store) = (simba.trigger(&name).map_err(of_client)?, store.clone());
+    fn trigger(
+        &self,
+        name: String,
+        timeout: Seconds,
+        wait: bool,
+        is_own: bool,
+        at: Option<&str>,
+    ) -> PyResult<Operation> {
+        let (simba, store) = self.0.get()?.clone();
+        let mut trigger = simba.trigger(&name).map_err(of_client)?;
+        if let Some(time) = at {
+            let time = simba_schedule::text::time(time).map_err(invalid)?;
+            trigger = trigger.at(time).map_err(of_trigger)?;
+        }
+
         Ok(Operation::new(async move {
             if !is_own && store.schedule(&name).await.map_err(of_client)?.is_none() {
                 return Err(of_client(name.parse().map_or_else(Error::Name, Error::NoSchedule)));
@@ -173,6 +204,8 @@ fn of_trigger(error: TriggerError) -> PyErr {
         TriggerError::Simba(error) => of_client(error),
         TriggerError::Lock(error) => of_lock(error),
         TriggerError::NotStarted(_) => raise("Busy", (message,)),
+        TriggerError::NotPast { .. } => invalid(message),
+        TriggerError::LeaderTooOld { .. } => raise("SimbaError", (message,)),
         _ => raise("RunFailed", (message,)),
     }
 }

@@ -6,12 +6,13 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use pyo3::prelude::*;
+use pyo3::{prelude::*, types::PyDict};
 use simba::{
     Completion, Election, Interrupt, LeaseName, RevokeReason,
     group::GroupTask,
-    schedule::{Missed, Tick, When},
+    schedule::{ScheduleOptions, StopReason, Tick, When},
 };
+use simba_schedule::{Field, text};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{
@@ -63,6 +64,29 @@ impl Call {
         let term = self.term.get()?;
         Ok(matches!(term.end_reason(), Some(RevokeReason::Stopped | RevokeReason::SteppedDown))
             && !term.is_stalled())
+    }
+
+    /// The seconds until the time limit of a scheduled run, if it has one.
+    #[getter]
+    fn time_left(&self) -> PyResult<Option<f64>> {
+        Ok(self.tick.get()?.as_ref().and_then(Tick::time_left).map(|left| left.as_secs_f64()))
+    }
+
+    /// Why a scheduled run must stop, although its term may be valid.
+    #[getter]
+    fn stop_reason(&self) -> PyResult<Option<&'static str>> {
+        Ok(self.tick.get()?.as_ref().and_then(Tick::stop_reason).map(StopReason::as_str))
+    }
+
+    /// The operation returns that reason once there is one.
+    fn stopped(&self) -> PyResult<Operation> {
+        let tick = self.tick.get()?.clone();
+        Ok(Operation::new(async move {
+            match tick {
+                Some(tick) => Ok(tick.stopped().await.as_str()),
+                None => pending().await,
+            }
+        }))
     }
 
     fn set_timed_out(&self) {
@@ -196,34 +220,20 @@ impl Worker {
 pub(crate) struct Schedule {
     name: LeaseName,
     when: When,
-    missed: Missed,
-    at_least_once: bool,
-    max_restarts: Option<u32>,
-    jitter: Seconds,
-    progress_timeout: Option<Seconds>,
-    timeout: Option<Seconds>,
-    retries: u32,
-    retry_delay: Seconds,
+    options: ScheduleOptions,
 }
 
 #[pymethods]
 impl Schedule {
     #[new]
-    #[expect(clippy::too_many_arguments, reason = "they are the keyword arguments of `Client.schedule`")]
+    #[pyo3(signature = (name, cron, tz, every, after, **keywords))]
     fn new(
         name: &str,
         cron: Option<&str>,
         tz: Option<&str>,
         every: Option<Seconds>,
         after: Option<Seconds>,
-        missed: &str,
-        at_least_once: bool,
-        max_restarts: Option<u32>,
-        jitter: Seconds,
-        progress_timeout: Option<Seconds>,
-        timeout: Option<Seconds>,
-        retries: u32,
-        retry_delay: Seconds,
+        keywords: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<Self> {
         let when = match (cron, every, after) {
             (Some(cron), None, None) => When::cron(cron, tz.unwrap_or("UTC")),
@@ -232,48 +242,54 @@ impl Schedule {
             (None, None, Some(delay)) => When::after(delay.0),
             _ => return Err(invalid("a schedule needs exactly one of cron=, every= and after=")),
         };
-        let (name, when) = (LeaseName::new(name).map_err(invalid)?, when.map_err(invalid)?);
-        let missed = simba_schedule::text::missed(missed).map_err(invalid)?;
-        if timeout.is_some_and(|timeout| timeout.0.is_zero()) {
-            return Err(invalid("timeout=0 leaves a run no time; give a longer one, or None for no limit"));
+        let name = LeaseName::new(name).map_err(invalid)?;
+        let when = when.map_err(invalid)?;
+
+        let mut options = ScheduleOptions::default();
+        for (key, value) in keywords.into_iter().flatten() {
+            set_option(&mut options, &key.to_string(), &value)?;
         }
-        Ok(Self {
-            name,
-            when,
-            missed,
-            at_least_once,
-            max_restarts,
-            jitter,
-            progress_timeout,
-            timeout,
-            retries,
-            retry_delay,
-        })
+        options.check().map_err(invalid)?;
+        options.check_lock([name.as_str()]).map_err(invalid)?;
+
+        Ok(Self { name, when, options })
     }
 
     /// The time limit of a run in seconds.
     #[getter]
     fn timeout(&self) -> Option<f64> {
-        self.timeout.map(|timeout| timeout.0.as_secs_f64())
+        self.options.timeout.map(|timeout| timeout.as_secs_f64())
     }
 
     fn start(&self, client: &Client) -> PyResult<Worker> {
         let schedule = client.get()?.schedule(self.name.as_str(), self.when.clone()).map_err(of_client)?;
-        let mut schedule = schedule.interrupt(INTERRUPT).missed(self.missed).jitter(self.jitter.0);
-        schedule = schedule.retries(self.retries).retry_delay(self.retry_delay.0);
-        if self.at_least_once {
-            schedule = schedule.at_least_once();
-        }
-        if let Some(restarts) = self.max_restarts {
-            schedule = schedule.max_restarts(restarts);
-        }
-        if let Some(timeout) = self.progress_timeout {
-            schedule = schedule.progress_timeout(timeout.0);
-        }
-        if let Some(timeout) = self.timeout {
-            schedule = schedule.record_timeout(timeout.0);
-        }
+        let schedule = schedule.interrupt(INTERRUPT).options(self.options.clone());
+
         let work = |tick: Tick, calls| call(calls, tick.term().clone(), Some(tick), None);
         Worker::start(|calls| schedule.run(calls, work).map(Handle::Election))
     }
+}
+
+fn set_option(options: &mut ScheduleOptions, key: &str, value: &Bound<'_, PyAny>) -> PyResult<()> {
+    let field =
+        options.field(key).ok_or_else(|| invalid(format!("{key}= is not an option of a schedule")))?;
+    if value.is_none() {
+        return Ok(());
+    }
+
+    assign(field, value).map_err(|error| {
+        let py = value.py();
+        PyErr::from_type(error.get_type(py), format!("{key}: {}", error.value(py)))
+    })
+}
+
+fn assign(field: Field<'_>, value: &Bound<'_, PyAny>) -> PyResult<()> {
+    match field {
+        Field::Missed(field) => *field = text::missed(value.extract()?).map_err(invalid)?,
+        Field::Flag(field) => *field = value.extract()?,
+        Field::Count(field) => *field = value.extract()?,
+        Field::Duration(field) => *field = Some(value.extract::<Seconds>()?.0),
+        Field::Name(field) => *field = Some(LeaseName::new(value.extract()?).map_err(invalid)?),
+    }
+    Ok(())
 }
