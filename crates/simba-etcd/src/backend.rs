@@ -395,6 +395,6 @@ impl Backend for EtcdBackend {
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {
-        watch::watch(&self.0.context, sink).await
+        watch::watch(&self.0.context, self.0.pool.connector(), sink).await
     }
 }

@@ -11,7 +11,10 @@ use std::{
 
 use parking_lot::Mutex;
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Address, Connector, Deadline, Link, Pool, SIGNS_OF_LIFE, Tls, unreadable, with_sources};
+use simba_store::{
+    Address, Connector, Counted, Deadline, Demand, Link, Pool, SIGNS_OF_LIFE, TCP_CONNECT, Tls, unreadable,
+    with_sources,
+};
 use tokio::time::timeout_at;
 use tonic::transport::{Channel, ClientTlsConfig, Endpoint, Identity};
 
@@ -48,6 +51,24 @@ pub(crate) struct EtcdConnector {
     pub(crate) members: Arc<Members>,
 }
 
+impl EtcdConnector {
+    /// Runs a login to one member when the dialer allows it.
+    pub(crate) async fn log_in<T, F>(
+        &self,
+        at: &Address,
+        demand: Demand,
+        login: fn(Arc<EtcdConfig>, Address) -> F,
+    ) -> Result<Counted<T>, Failure>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    {
+        let endpoint = simba_store::Endpoint::Tcp(at.clone());
+        let login = || login(Arc::clone(&self.config), at.clone());
+        self.link().dialer().log_in_by_name(&endpoint, demand, login).await
+    }
+}
+
 impl Connector for EtcdConnector {
     /// With the index of its member.
     type Connection = (Client, usize);
@@ -62,20 +83,24 @@ impl Connector for EtcdConnector {
     }
 
     /// Connects to a member of the store's cluster that has a quorum.
-    async fn connect(&self) -> Result<Self::Connection, Failure> {
-        let addresses = &self.config.addresses;
+    async fn dial(connector: &Arc<Self>, demand: Demand) -> Result<Counted<Self::Connection>, Failure> {
+        let addresses = &connector.config.addresses;
         let clusters: &Mutex<Vec<u64>> = &Mutex::default();
         let attempt = |index: usize| async move {
-            let client = connect(&self.config, &addresses[index]).await?;
+            let client = connector.log_in(&addresses[index], demand, connect).await?;
             let cluster = client.cluster();
             let mut clusters = clusters.lock();
             clusters.push(cluster);
             if clusters.iter().filter(|other| **other == cluster).count() * 2 > addresses.len() {
-                self.members.cluster.store(cluster, Ordering::Relaxed);
+                connector.members.cluster.store(cluster, Ordering::Relaxed);
             }
-            if self.members.knows(cluster) { Ok((client, index)) } else { Err(foreign(&addresses[index])) }
+            if connector.members.knows(cluster) {
+                Ok(client.map(|client| (client, index)))
+            } else {
+                Err(foreign(&addresses[index]))
+            }
         };
-        self.link().hosts.dial(addresses.len(), attempt).await
+        connector.link().hosts.dial(addresses.len(), attempt).await
     }
 
     fn failed(&self, fault: Fault) -> (Failure, bool) {
@@ -134,11 +159,11 @@ fn foreign(at: &Address) -> Failure {
 /// Connects to one member, and tests it with a read that needs a majority. So a member that stands still, is
 /// cut off from the others or wants a password fails before a call is sent, and the call certainly was not
 /// done.
-async fn connect(config: &EtcdConfig, at: &Address) -> Result<Client, Failure> {
-    let mut client = reach(config, at, false).await?;
+async fn connect(config: Arc<EtcdConfig>, at: Address) -> Result<Client, Failure> {
+    let mut client = reach(&config, &at, false).await?;
     let key = format!("{}w", config.prefix()).into();
     let test = RangeRequest { key, count_only: true, ..RangeRequest::default() };
-    let tested = client.call(test).await.map_err(|error| before(config, &error))?;
+    let tested = client.call(test).await.map_err(|error| before(&config, &error))?;
     Ok(client.tested(tested.header))
 }
 
@@ -149,7 +174,8 @@ pub(crate) async fn reach(config: &EtcdConfig, at: &Address, lasting: bool) -> R
     let scheme = if config.tls.is_some() { "https" } else { "http" };
     let uri = format!("{scheme}://{at}");
     let endpoint = Endpoint::from_shared(uri).map_err(|error| unsuitable(format!("{at}: {error}")))?;
-    let mut endpoint = endpoint.tcp_nodelay(true).tcp_keepalive(Some(SIGNS_OF_LIFE));
+    let mut endpoint =
+        endpoint.connect_timeout(TCP_CONNECT).tcp_nodelay(true).tcp_keepalive(Some(SIGNS_OF_LIFE));
     if lasting {
         // A member refuses clients that ask more often than every five seconds.
         endpoint = endpoint

@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Failure, Finding, Identity, IdentityState, StoreId};
-use simba_store::{Address, Deadline, Need, identity, other_store};
+use simba_store::{Address, Counted, Deadline, Demand, Need, Purpose, identity, other_store};
 
 use crate::{
     config::EtcdConfig,
@@ -25,7 +25,7 @@ pub(crate) async fn identify(
 ) -> Result<Identity, Failure> {
     let (config, deadline) = (&context.config, Deadline::after(limit));
     let state = call(connection, limit, |client| find(&context.layout, client, new)).await?;
-    let split = split(config, Need::Most { own: state.id() }, deadline.left() / 2).await;
+    let split = split(connection, Need::Most { own: state.id() }, deadline.left() / 2).await;
     let hosts: Vec<_> = config.addresses.iter().map(ToString::to_string).collect();
     let place = format!("etcd://{}, keys {}*", hosts.join(","), config.prefix());
     Ok(identity(place, state, split))
@@ -61,9 +61,16 @@ fn parse(kv: &KeyValue) -> Result<StoreId, &'static str> {
 }
 
 /// Compares the members of the URL.
-pub(crate) async fn split(config: &Arc<EtcdConfig>, need: Need, limit: Duration) -> Option<Finding> {
-    let asks = config.addresses.iter().map(|at| (at.to_string(), of_member(Arc::clone(config), at.clone())));
-    other_store(asks, need, limit).await
+pub(crate) async fn split(connection: &Connection, need: Need, limit: Duration) -> Option<Finding> {
+    let demand = Demand::new(Purpose::Survey, limit);
+    let ask = |at: Address| {
+        let connector = Arc::clone(connection.connector());
+        async move { connector.log_in(&at, demand, of_member).await.map(Counted::into_answer) }
+    };
+
+    let addresses = &connection.connector().config.addresses;
+    let asks: Vec<_> = addresses.iter().map(|at| (at.to_string(), ask(at.clone()))).collect();
+    other_store(asks.into_iter(), need, limit).await
 }
 
 /// The read needs a majority. So a member of the same cluster returns what was written before.

@@ -7,12 +7,13 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Effect, Failure, FailureKind, HintSink};
-use simba_store::{Deadline, Hosts, queue::watch_queues};
+use simba_store::{Address, Deadline, Demand, Hosts, Purpose, queue::watch_queues};
 use tokio::sync::mpsc;
 use tonic::Status;
 
 use crate::{
-    connection::reach,
+    config::EtcdConfig,
+    connection::{EtcdConnector, reach},
     context::Context,
     failure::{before, during, timed_out},
     follower::EtcdQueues,
@@ -30,27 +31,21 @@ const QUIET: Duration = Duration::from_secs(3);
 const LOGIN: Duration = Duration::from_secs(60);
 
 /// Watches one member after the other. When none is left the engine starts the watch again.
-pub(crate) async fn watch(context: &Context, sink: HintSink) -> Failure {
+pub(crate) async fn watch(context: &Context, connector: &EtcdConnector, sink: HintSink) -> Failure {
     let config = &context.config;
     let mut last = timed_out(config, Effect::None);
     let (hosts, count) = (Hosts::default(), config.addresses.len());
     let attempt = |index: usize| async move {
-        let mut client = reach(config, &config.addresses[index], true).await?;
-        // A proxy passes no progress requests on. The connection's own pings must do.
-        let is_relayed = match is_relayed(&mut client).await {
-            Ok(is_relayed) => is_relayed,
-            // A member answers no keep-alive while it is a second behind with its writes. Without watches its
-            // queues would never move.
-            Err(error) if error.message().contains("waiting for the applied index") => true,
-            Err(error) => return Err(before(config, &error)),
-        };
-        Ok((index, client, is_relayed))
+        let open =
+            connector.log_in(&config.addresses[index], Demand::new(Purpose::Watch, STEP), connect).await?;
+        Ok((index, open))
     };
     for _ in 0..count {
         loop {
             let login = Deadline::after(LOGIN);
             last = match tokio::time::timeout(STEP, hosts.dial(count, attempt)).await {
-                Ok(Ok((index, client, is_relayed))) => {
+                Ok(Ok((index, open))) => {
+                    let (client, is_relayed) = (*open).clone();
                     hosts.demote(index, count);
                     listen(context, client, is_relayed, &sink).await.err().unwrap_or_else(|| ended(context))
                 }
@@ -64,6 +59,20 @@ pub(crate) async fn watch(context: &Context, sink: HintSink) -> Failure {
         }
     }
     last
+}
+
+/// Also returns whether the connection leads through a proxy.
+async fn connect(config: Arc<EtcdConfig>, at: Address) -> Result<(Client, bool), Failure> {
+    let mut client = reach(&config, &at, true).await?;
+    // A proxy passes no progress requests on. The connection's own pings must do.
+    let is_relayed = match is_relayed(&mut client).await {
+        Ok(is_relayed) => is_relayed,
+        // A member answers no keep-alive while it is a second behind with its writes. Without watches its
+        // queues would never move.
+        Err(error) if error.message().contains("waiting for the applied index") => true,
+        Err(error) => return Err(before(&config, &error)),
+    };
+    Ok((client, is_relayed))
 }
 
 fn ended(context: &Context) -> Failure {

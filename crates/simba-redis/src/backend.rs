@@ -409,13 +409,18 @@ impl Backend for RedisBackend {
         call.arg(new.map_or_else(String::new, |id| id.to_string()));
         let (found, is_empty) = self.run(script, &call, limit).await?;
         let state = IdentityState::of(self.parsed(identity::parse(found))?, new, is_empty);
-        let split =
-            identity::split(&self.0.config, Need::Most { own: state.id() }, deadline.left() / 2).await;
+        let split = identity::split(
+            &self.0.config,
+            &self.0.link,
+            Need::Most { own: state.id() },
+            deadline.left() / 2,
+        )
+        .await;
         Ok(simba_store::identity(identity::place(&self.0.config), state, split))
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {
-        watch::watch(&self.0.config, &self.0.link.hosts, &self.0.channel, sink).await
+        watch::watch(&self.0.config, &self.0.link, &self.0.channel, sink).await
     }
 }
 

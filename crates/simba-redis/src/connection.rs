@@ -4,7 +4,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 
 use redis::RedisError;
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Connector, Deadline, Link, Pool};
+use simba_store::{Connector, Counted, Deadline, Demand, Link, Pool};
 use tokio::time::timeout_at;
 
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
     config::{RedisConfig, Topology},
     dial::Dialed,
     failure::{as_of_7, before, during, keeps_connection},
-    locate::{self, Login},
+    locate::{self, Login, Master},
 };
 
 /// The shortest time after which a server closes an idle connection: its `timeout` is in whole seconds.
@@ -38,29 +38,11 @@ impl Connector for RedisConnector {
         self.config.shown()
     }
 
-    /// Asks the master something first. If it is frozen or wants a password, the caller learns that before it
-    /// sends its call.
-    async fn connect(&self) -> Result<Self::Connection, Failure> {
-        let (config, hosts) = (&*self.config, &self.link.hosts);
-        let master = locate::master(config, hosts).await?;
-        let mut connection = locate::connect(config, &master.at, Login::UserInDatabase).await?;
-        let alone = config.topology == Topology::Alone;
-        let first = redis::cmd(if alone { "PING" } else { "ROLE" });
-        let answer =
-            first.query_async(&mut connection.commands).await.map_err(|error| before(config, &error))?;
-        let busy = |what: &str| {
-            let text = format!("{}: {} {what}; retrying", config.shown(), master.at);
-            Err(Failure::new(FailureKind::Busy, Effect::None, text))
-        };
-        // The Sentinel or node that named it may be behind.
-        if !alone && !is_master(&answer) {
-            return busy("is not the master yet");
-        }
-        // A frozen server answers when it resumes, and may have been replaced meanwhile.
-        if !alone && locate::master(config, hosts).await?.id != master.id {
-            return busy("has just been replaced");
-        }
-        Ok((connection, master.id))
+    async fn dial(connector: &Arc<Self>, demand: Demand) -> Result<Counted<Self::Connection>, Failure> {
+        let master = locate::master(&connector.config, &connector.link, demand).await?;
+
+        let login = || Arc::clone(connector).log_in(master.clone(), demand);
+        connector.link.dialer().log_in_by_name(&master.at, demand, login).await
     }
 
     fn primary((_, master): &Self::Connection) -> Option<&str> {
@@ -76,7 +58,35 @@ impl Connector for RedisConnector {
 
     fn failed(&self, error: RedisError) -> (Failure, bool) {
         let error = as_of_7(error);
-        (during(&self.config, &error), keeps_connection(&error))
+        (during(&self.config, &error), keeps_connection(&self.config, &error))
+    }
+}
+
+impl RedisConnector {
+    /// Asks the master something first. If it is frozen or wants a password, the caller learns that before it
+    /// sends its call.
+    async fn log_in(self: Arc<Self>, master: Master, demand: Demand) -> Result<(Dialed, String), Failure> {
+        let config = &self.config;
+        let mut connection = locate::connect(config, &master.at, Login::UserInDatabase).await?;
+        let alone = config.topology == Topology::Alone;
+        let first = redis::cmd(if alone { "PING" } else { "ROLE" });
+        let answer =
+            first.query_async(&mut connection.commands).await.map_err(|error| before(config, &error))?;
+        let busy = |what: &str| {
+            let text = format!("{}: {} {what}; retrying", config.shown(), master.at);
+            Err(Failure::new(FailureKind::Busy, Effect::None, text))
+        };
+        // The Sentinel or node that named it may be behind.
+        if !alone && !is_master(&answer) {
+            return busy("is not the master yet");
+        }
+        // A frozen server answers when it resumes, and may have been replaced meanwhile.
+        let again =
+            locate::master_again(config, &self.link, &master.at, &connection.commands, demand.restarted());
+        if !alone && again.await?.id != master.id {
+            return busy("has just been replaced");
+        }
+        Ok((connection.clone(), master.id.clone()))
     }
 }
 

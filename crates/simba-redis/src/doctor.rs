@@ -49,7 +49,7 @@ pub(crate) async fn examine(
     if let Ok::<(i64, i64), _>((seconds, micros)) = call(pool, deadline.left(), time).await {
         findings.extend(clock_findings(seconds.saturating_mul(1_000_000).saturating_add(micros)));
     }
-    findings.extend(split(config, Need::All, deadline.left()).await);
+    findings.extend(split(config, &pool.connector().link, Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(config, &facts)) }
 }
 

@@ -191,7 +191,14 @@ const fn of_code(code: Option<&str>) -> (FailureKind, &'static str) {
 
 /// Whether the connection is still good after this error: the server answered, and is the right one. A server
 /// that misses its replicas, or cannot serve for another reason, may have been replaced.
-pub(crate) fn keeps_connection(error: &RedisError) -> bool {
+pub(crate) fn keeps_connection(config: &RedisConfig, error: &RedisError) -> bool {
+    match error.code() {
+        Some("OOM" | "WRONGTYPE" | "NOPERM") => return true,
+        // Sentinels and Clusters replace a master in such a state.
+        Some("BUSY" | "MISCONF" | "NOREPLICAS") => return config.topology == Topology::Alone,
+        _ => {}
+    }
+
     let ErrorKind::Server(kind) = error.kind() else { return false };
     matches!(kind, ServerErrorKind::ResponseError | ServerErrorKind::NoScript | ServerErrorKind::NoPerm)
 }

@@ -1,10 +1,10 @@
 //! The identity of the store, and whether all servers of the URL lead to the same one.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use redis::InfoDict;
 use simba_backend::{Failure, Finding, StoreId};
-use simba_store::{Endpoint, Need, ServerIdentity, survey};
+use simba_store::{Counted, Demand, Endpoint, Link, Need, Purpose, ServerIdentity, survey};
 
 use crate::{
     config::{RedisConfig, Topology},
@@ -34,15 +34,34 @@ pub(crate) fn place(config: &RedisConfig) -> String {
 }
 
 /// Compares the masters that the Sentinels or the nodes of the Cluster name.
-pub(crate) async fn split(config: &RedisConfig, need: Need, limit: Duration) -> Option<Finding> {
-    let asks: Vec<_> = config.servers.iter().map(|at| (at.to_string(), behind(config, at))).collect();
+pub(crate) async fn split(
+    config: &Arc<RedisConfig>,
+    link: &Link,
+    need: Need,
+    limit: Duration,
+) -> Option<Finding> {
+    let asks: Vec<_> =
+        config.servers.iter().map(|at| (at.to_string(), behind(config, link, at, limit))).collect();
     survey(asks.into_iter(), need, limit).await
 }
 
 /// The master to which this Sentinel or node leads.
-async fn behind(config: &RedisConfig, at: &Endpoint) -> Result<ServerIdentity, Failure> {
-    let master = locate::ask(config, at).await?;
-    let mut connection = locate::connect(config, &master.at, Login::UserInDatabase).await?;
+async fn behind(
+    config: &Arc<RedisConfig>,
+    link: &Link,
+    at: &Endpoint,
+    limit: Duration,
+) -> Result<ServerIdentity, Failure> {
+    let demand = Demand::new(Purpose::Survey, limit);
+    let master = locate::ask(config, link, at, demand).await?;
+
+    let login = || of_master(Arc::clone(config), master.at.clone());
+    link.dialer().log_in_by_name(&master.at, demand, login).await.map(Counted::into_answer)
+}
+
+async fn of_master(config: Arc<RedisConfig>, at: Endpoint) -> Result<ServerIdentity, Failure> {
+    let config = &*config;
+    let mut connection = locate::connect(config, &at, Login::UserInDatabase).await?;
     let mut read = redis::cmd("HGET");
     read.arg(format!("{}terms", config.prefix())).arg("=store");
     let found: Option<String> =

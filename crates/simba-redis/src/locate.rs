@@ -4,9 +4,11 @@
 //! behind, so the caller checks the role of the server that it names. In a Cluster all keys are in one slot,
 //! and every node knows the slot's master.
 
+use std::sync::Arc;
+
 use redis::{Cmd, RedisConnectionInfo, RedisError, RedisResult, Value, aio::PubSub};
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Address, Endpoint, Hosts};
+use simba_store::{Address, Counted, Demand, Endpoint, Link};
 
 use crate::{
     commands::Commands,
@@ -94,7 +96,7 @@ async fn send_login(
     Ok(())
 }
 
-/// A connection to one server. The caller limits the time.
+/// A connection to one server. The caller runs under the dialer, which limits the time.
 pub(crate) async fn connect(config: &RedisConfig, at: &Endpoint, login: Login) -> Result<Dialed, Failure> {
     let attempt = |password| async move {
         let mut connection = Dialed::open(config, at).await?;
@@ -105,6 +107,7 @@ pub(crate) async fn connect(config: &RedisConfig, at: &Endpoint, login: Login) -
 }
 
 /// The master, as a host of the URL names it.
+#[derive(Clone)]
 pub(crate) struct Master {
     pub(crate) at: Endpoint,
     /// Its address. In a Cluster its node id, because each node may name it by another address.
@@ -118,17 +121,55 @@ impl Master {
 }
 
 /// The present master, according to the first host that knows it.
-pub(crate) async fn master(config: &RedisConfig, hosts: &Hosts) -> Result<Master, Failure> {
-    hosts.dial(config.servers.len(), |index| ask(config, &config.servers[index])).await
+pub(crate) async fn master(
+    config: &Arc<RedisConfig>,
+    link: &Link,
+    demand: Demand,
+) -> Result<Master, Failure> {
+    link.hosts.dial(config.servers.len(), |index| ask(config, link, &config.servers[index], demand)).await
+}
+
+/// As [`master`], during a login to `at`. That server gets no second login, so `open` asks it.
+pub(crate) async fn master_again(
+    config: &Arc<RedisConfig>,
+    link: &Link,
+    at: &Endpoint,
+    open: &Commands,
+    demand: Demand,
+) -> Result<Master, Failure> {
+    let attempt = |index: usize| async move {
+        let host = &config.servers[index];
+        if config.topology == Topology::Cluster && link.dialer().is_same_address(host, at, demand).await {
+            ask_cluster(config, host, &mut open.clone()).await
+        } else {
+            ask(config, link, host, demand).await
+        }
+    };
+    link.hosts.dial(config.servers.len(), attempt).await
 }
 
 /// The present master, according to one host.
-pub(crate) async fn ask(config: &RedisConfig, at: &Endpoint) -> Result<Master, Failure> {
-    match &config.topology {
-        Topology::Alone => Ok(Master::at(at.clone())),
-        Topology::Sentinel(master) => ask_sentinel(config, at, master).await.map(Master::at),
-        Topology::Cluster => ask_cluster(config, at).await,
+pub(crate) async fn ask(
+    config: &Arc<RedisConfig>,
+    link: &Link,
+    at: &Endpoint,
+    demand: Demand,
+) -> Result<Master, Failure> {
+    if config.topology == Topology::Alone {
+        return Ok(Master::at(at.clone()));
     }
+
+    let login = || log_in_and_ask(Arc::clone(config), at.clone());
+    link.dialer().log_in_by_name(at, demand.fresh(), login).await.map(Counted::into_answer)
+}
+
+async fn log_in_and_ask(config: Arc<RedisConfig>, at: Endpoint) -> Result<Master, Failure> {
+    if let Topology::Sentinel(master) = &config.topology {
+        return ask_sentinel(&config, &at, master).await.map(Master::at);
+    }
+
+    let mut connection = connect(&config, &at, Login::User).await?;
+    ask_cluster(&config, &at, &mut connection.commands).await
 }
 
 async fn ask_sentinel(config: &RedisConfig, at: &Endpoint, master: &str) -> Result<Endpoint, Failure> {
@@ -168,11 +209,14 @@ async fn log_in_to_sentinel(config: RedisConfig, mut commands: Commands) -> Resu
     }
 }
 
-async fn ask_cluster(config: &RedisConfig, at: &Endpoint) -> Result<Master, Failure> {
-    let mut connection = connect(config, at, Login::User).await?;
+async fn ask_cluster(
+    config: &RedisConfig,
+    at: &Endpoint,
+    commands: &mut Commands,
+) -> Result<Master, Failure> {
     let mut questions = redis::pipe();
     questions.cmd("CLUSTER").arg("KEYSLOT").arg(format!("{}s:", config.prefix())).cmd("CLUSTER").arg("SLOTS");
-    let answers = questions.ignore_errors().query_async(&mut connection.commands).await;
+    let answers = questions.ignore_errors().query_async(commands).await;
     let answers =
         answers.and_then(|(slot, slots): (RedisResult<i64>, RedisResult<Value>)| Ok((slot?, slots?)));
     let (slot, slots) = answers.map_err(|error| before(config, &error))?;

@@ -3,11 +3,12 @@
 //! A subscription has its own connection. A connection that was lost without notice looks like a quiet store,
 //! so the watch pings the server after a quiet time.
 
-use std::{future::poll_fn, pin::pin, time::Duration};
+use std::{future::poll_fn, pin::Pin, sync::Arc, time::Duration};
 
 use futures_core::Stream;
+use redis::aio::{PubSubSink, PubSubStream};
 use simba_backend::{Effect, Failure, FailureKind, Hint, HintSink, LeaseName};
-use simba_store::{CallAddress, Hosts, new_session_id, no_answer, read_turn};
+use simba_store::{CallAddress, Demand, Endpoint, Link, Purpose, new_session_id, no_answer, read_turn};
 
 use crate::{
     config::RedisConfig,
@@ -24,12 +25,12 @@ const QUIET: Duration = Duration::from_secs(3);
 pub(crate) type NotifyChannel = CallAddress<String>;
 
 pub(crate) async fn watch(
-    config: &RedisConfig,
-    hosts: &Hosts,
+    config: &Arc<RedisConfig>,
+    link: &Link,
     channel: &NotifyChannel,
     sink: HintSink,
 ) -> Failure {
-    match listen(config, hosts, channel, &sink).await {
+    match listen(config, link, channel, &sink).await {
         Ok(()) => {
             let text = format!("{}: the subscription was interrupted; resubscribing", config.shown());
             Failure::new(FailureKind::Unreachable, Effect::None, text)
@@ -39,24 +40,27 @@ pub(crate) async fn watch(
 }
 
 async fn listen(
-    config: &RedisConfig,
-    hosts: &Hosts,
+    config: &Arc<RedisConfig>,
+    link: &Link,
     channel: &NotifyChannel,
     sink: &HintSink,
 ) -> Result<(), Failure> {
     let late = |_| no_answer(config.shown(), Effect::None);
-    let at = tokio::time::timeout(STEP, locate::master(config, hosts)).await.map_err(late)??.at;
-    let subscriber = tokio::time::timeout(STEP, locate::subscriber(config, &at)).await.map_err(late)??;
-    let (mut commands, messages) = subscriber.split();
     let id = channel.get_or(new_session_id()?.to_string());
     let prefix = config.prefix();
     let channels = [format!("{prefix}freed"), format!("{prefix}turn:{id}")];
-    let subscribed = tokio::time::timeout(STEP, commands.subscribe(&channels)).await.map_err(late)?;
-    subscribed.map_err(|error| before(config, &error))?;
+
+    let demand = Demand::new(Purpose::Watch, STEP);
+    let at = tokio::time::timeout(STEP, locate::master(config, link, demand)).await.map_err(late)??.at;
+    let login = || subscribe(Arc::clone(config), at.clone(), channels.clone());
+    let subscribing = link.dialer().log_in_by_name(&at, demand, login);
+    let mut subscription = tokio::time::timeout(STEP, subscribing).await.map_err(late)??;
+    let (commands, messages) = &mut *subscription;
+
     let _listener = channel.listen();
     // Releases before this moment were not heard.
     sink.send(Hint::Missed);
-    let mut messages = pin!(messages);
+    let mut messages = Pin::new(messages);
     loop {
         let next = poll_fn(|context| messages.as_mut().poll_next(context));
         match tokio::time::timeout(QUIET, next).await {
@@ -75,6 +79,17 @@ async fn listen(
             }
         }
     }
+}
+
+/// Without a password, the subscription is the first thing that the server answers. So it is part of the login.
+async fn subscribe(
+    config: Arc<RedisConfig>,
+    at: Endpoint,
+    channels: [String; 2],
+) -> Result<(PubSubSink, PubSubStream), Failure> {
+    let (mut commands, messages) = locate::subscriber(&config, &at).await?.split();
+    commands.subscribe(&channels).await.map_err(|error| before(&config, &error))?;
+    Ok((commands, messages))
 }
 
 fn freed(names: &str, sink: &HintSink) {

@@ -7,14 +7,13 @@ use std::{
 };
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Deadline, Line};
+use simba_store::Deadline;
 use tokio::time::{sleep, sleep_until, timeout};
 
 /// Makes a renewal. If it is slow, `holders` asks the server whether it waits for a lock, and says who holds
 /// it and what to do. The renewal then fails shortly before `limit`, because the caller discards a later
 /// explanation.
 pub(crate) async fn explained<T, F: Future<Output = Option<String>>>(
-    line: &Line,
     limit: Duration,
     renewal: impl Future<Output = Result<T, Failure>>,
     holders: impl FnOnce(Duration) -> F,
@@ -22,11 +21,6 @@ pub(crate) async fn explained<T, F: Future<Output = Option<String>>>(
     let (last, explanation) = (Deadline::after(limit - limit / 10), OnceLock::new());
     let explain = async {
         sleep(limit / 3).await;
-        // A lock delays no login. If overload does, the question would make it worse: it logs in too, and
-        // reads all connections.
-        while line.is_logging_in() {
-            sleep(limit / 50).await;
-        }
         // In a box, because every renewal would carry its size.
         let Ok(Some(text)) = timeout(last.left(), Box::pin(holders(last.left()))).await else {
             return pending().await;

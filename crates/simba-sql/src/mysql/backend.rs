@@ -8,9 +8,7 @@ use simba_backend::{
     Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released,
     Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
 };
-use simba_store::{
-    Connector, Deadline, Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
-};
+use simba_store::{Deadline, Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
 
 use super::{
     additions, admin,
@@ -64,7 +62,7 @@ impl MysqlBackend {
         let names = StoredNames(config.namespace.clone());
         let connector = Arc::new(MysqlConnector::new(config));
         let pool = ConnectionPool::with_spare(&connector);
-        let turnstile: Arc<dyn Turnstile> = Arc::new(NamedLocks::new(&connector));
+        let turnstile: Arc<dyn Turnstile> = Arc::new(NamedLocks::new(&pool));
         let searches = Searches::default();
         let sweep = format!("call simba_keyed_sweep('{}{}')", names.prefix(), LeaseName::KEYED);
         let keyed = KeyedLocks::new(&additions::KEYED, &pool, connector.config.create, sweep);
@@ -141,10 +139,8 @@ impl Backend for MysqlBackend {
         let text = format!("call simba_keep_alive(x'{session}', {known}){signs}");
         let text = &text;
         let renew = |pool, limit| async move { run(&pool, text.clone(), Access::Write, limit).await };
-        let holders = |limit| locks::holders(&self.0.connector, limit);
-        let mut results =
-            explained(&self.0.connector.link().line, limit, self.0.pool.hedged(limit, renew), holders)
-                .await?;
+        let holders = |limit| locks::holders(&self.0.pool, limit);
+        let mut results = explained(limit, self.0.pool.hedged(limit, renew), holders).await?;
         if has_owned {
             locks::follow_signs(&self.0.pool, self.0.searches.log.clone(), &mut results, limit);
         }

@@ -1,8 +1,9 @@
-//! Connections to the primary. A call that fails closes its connection, which also ends an open transaction.
+//! Connections to the primary. After an ordinary error a connection rolls back and stays open, because a full
+//! server would give the node no other one to renew on.
 //!
 //! The server does not notice that a client has given up a call. The call would go on and hold its rows, or
 //! wait for a backup or a replica, and the next ones would do the same until the server has no connection
-//! left. So another connection kills it.
+//! left. So the connection that replaces its own kills it.
 //!
 //! A switchover sets `read_only` on the old primary, and leaves its connections open. A user with all
 //! privileges may still write there. So each write also asks for the server's role, afterwards: a write that
@@ -11,16 +12,13 @@
 use std::{iter::once, sync::Arc, time::Duration};
 
 use mysql_async::{Conn, Error, prelude::Queryable};
-use simba_backend::{Effect, Failure};
-use simba_store::{Connector, Deadline, Link, Pool};
-use tokio::{
-    runtime::Handle,
-    time::{timeout, timeout_at},
-};
+use simba_backend::{Effect, Failure, FailureKind};
+use simba_store::{Connector, Counted, Deadline, Demand, Link, Pool};
+use tokio::{runtime::Handle, time::timeout_at};
 
 use super::{
     config::MysqlConfig,
-    failure::during,
+    failure::{during, is_ordinary},
     login::{self, HAS_BECOME_READ_ONLY, ResultSets, Server, log_in, read_only},
     tables,
 };
@@ -29,7 +27,7 @@ use super::{
 /// only when it sends something.
 const QUIET: Duration = Duration::from_secs(1);
 
-/// How long the attempt to kill a call may take.
+/// How long a kill waits for a connection, and then for its reply: the default limit of a call.
 const KILLING: Duration = Duration::from_secs(5);
 
 pub(crate) type ConnectionPool = Pool<MysqlConnector>;
@@ -51,7 +49,8 @@ impl MysqlConnector {
 
 impl Connector for MysqlConnector {
     type Connection = OpenConnection;
-    type Error = Failure;
+    /// With whether the connection can be used again.
+    type Error = (Failure, bool);
 
     fn link(&self) -> &Link {
         &self.link
@@ -62,25 +61,22 @@ impl Connector for MysqlConnector {
     }
 
     /// The only host of a URL may be a replica, for commands that only read.
-    async fn connect(&self) -> Result<OpenConnection, Failure> {
+    async fn dial(connector: &Arc<Self>, demand: Demand) -> Result<Counted<OpenConnection>, Failure> {
+        let Self { hosts, link, .. } = &**connector;
         let attempt = |index: usize| async move {
-            let host = Arc::clone(&self.hosts[index]);
-            let (conn, server) = log_in(&host).await?;
-            if server.primary.is_none() && self.hosts.len() > 1 {
-                return Err(read_only(&host, Effect::None));
-            }
-            let runtime = Handle::current();
-            Ok(OpenConnection {
+            let host = Arc::clone(&hosts[index]);
+            let open = log_in(link, &host, hosts.len() > 1, demand).await?;
+
+            Ok(open.map(|(conn, server)| OpenConnection {
                 conn,
-                server,
+                server: Arc::new(server),
                 host,
-                runtime,
                 lock_wait: None,
                 has_tables: false,
-                is_calling: false,
-            })
+                has_written: false,
+            }))
         };
-        self.link.hosts.dial(self.hosts.len(), attempt).await
+        link.hosts.dial(hosts.len(), attempt).await
     }
 
     fn primary(open: &OpenConnection) -> Option<&str> {
@@ -91,22 +87,22 @@ impl Connector for MysqlConnector {
         idle < QUIET || open.conn.ping().await.is_ok()
     }
 
-    fn failed(&self, failure: Failure) -> (Failure, bool) {
-        (failure, false)
+    fn failed(&self, error: (Failure, bool)) -> (Failure, bool) {
+        error
     }
 }
 
-/// Closes when this is dropped. If a call runs, the server kills it.
+/// Closes when this is dropped.
 pub(crate) struct OpenConnection {
     conn: Conn,
-    server: Server,
+    server: Arc<Server>,
     host: Arc<MysqlConfig>,
-    runtime: Handle,
     /// The present limit of a wait for a lock, in seconds.
     lock_wait: Option<u64>,
     /// Whether the version of the tables was checked.
     has_tables: bool,
-    is_calling: bool,
+    /// Whether a write has succeeded, so that a session may depend on this connection.
+    has_written: bool,
 }
 
 impl OpenConnection {
@@ -116,31 +112,67 @@ impl OpenConnection {
         if self.lock_wait.replace(seconds) != Some(seconds) {
             text = format!("set innodb_lock_wait_timeout = {seconds}, lock_wait_timeout = {seconds}; {text}");
         }
-        self.is_calling = true;
-        let results = login::run(&mut self.conn, text).await;
-        self.is_calling = false;
-        results
+        login::run(&mut self.conn, text).await
+    }
+
+    /// Cleans up after an error. Returns whether the connection can be used again.
+    async fn recover(&mut self, error: &Error, failure: &Failure) -> bool {
+        // A new role or global privilege needs a new login.
+        let needs_login = failure.kind == FailureKind::Denied && !self.has_written;
+        if needs_login || !is_ordinary(error) {
+            return false;
+        }
+
+        if failure.kind == FailureKind::Unsuitable {
+            self.has_tables = false;
+        }
+        self.lock_wait = None;
+
+        // `use` makes new privileges on the database count.
+        let clean_up = format!("rollback; use `{}`", self.host.database.replace('`', "``"));
+        login::run(&mut self.conn, clean_up).await.is_ok()
     }
 }
 
-impl Drop for OpenConnection {
+/// A running call. If this is dropped before the call has finished, a call on `killer` kills it.
+struct RunningCall<'a> {
+    killer: Option<&'a ConnectionPool>,
+    id: u32,
+    server: Arc<Server>,
+    runtime: Handle,
+}
+
+impl<'a> RunningCall<'a> {
+    fn new(killer: &'a ConnectionPool, open: &OpenConnection) -> Self {
+        let server = Arc::clone(&open.server);
+        Self { killer: Some(killer), id: open.conn.id(), server, runtime: Handle::current() }
+    }
+
+    fn finish(mut self) {
+        self.killer = None;
+    }
+}
+
+impl Drop for RunningCall<'_> {
     fn drop(&mut self) {
-        if self.is_calling {
-            let (host, id, server) = (Arc::clone(&self.host), self.conn.id(), self.server.clone());
+        if let Some(killer) = self.killer {
             // If it fails, the server is out of reach, or the call has ended.
-            self.runtime.spawn(async move { timeout(KILLING, kill(&host, id, &server)).await });
+            self.runtime.spawn(kill(killer.clone(), self.id, Arc::clone(&self.server)));
         }
     }
 }
 
-/// Kills a connection of the same user, unless the address leads to another server now, or to one that has
+/// Kills a connection of the same user, unless the pool leads to another server now, or to one that has
 /// restarted.
-async fn kill(host: &MysqlConfig, id: u32, server: &Server) -> Option<()> {
-    let (mut conn, found) = log_in(host).await.ok()?;
-    if found.is_same_process(server) {
-        conn.query_drop(format!("kill {id}")).await.ok()?;
+async fn kill(pool: ConnectionPool, id: u32, server: Arc<Server>) -> Result<(), Failure> {
+    let mut open = pool.checkout(Deadline::after(KILLING)).await?;
+    if !open.server.is_same_process(&server) {
+        return open.finish(Ok(Ok(())));
     }
-    conn.disconnect().await.ok()
+
+    let failed = |error: Error| (during(&pool.connector().config, &error), is_ordinary(&error));
+    let killed = timeout_at(Deadline::after(KILLING).0, open.conn.query_drop(format!("kill {id}"))).await;
+    open.finish(killed.map(|result| result.map_err(failed)))
 }
 
 /// What statements need of the server.
@@ -161,25 +193,59 @@ pub(crate) async fn run(
     access: Access,
     limit: Duration,
 ) -> Result<ResultSets, Failure> {
-    let (connector, deadline) = (pool.connector(), Deadline::after(limit));
+    run_beside(pool, &pool.cancelling(), text, access, limit).await
+}
+
+/// As [`run`]. If the call is given up, a call on `killer` kills it.
+pub(crate) async fn run_beside(
+    pool: &ConnectionPool,
+    killer: &ConnectionPool,
+    text: String,
+    access: Access,
+    limit: Duration,
+) -> Result<ResultSets, Failure> {
+    let connector = pool.connector();
+    let deadline = Deadline::after(limit);
+
     let mut checkout = pool.checkout(deadline).await?;
     let open: &mut OpenConnection = &mut checkout;
     let writes = access >= Access::Write;
     if writes && open.server.primary.is_none() {
         return Err(read_only(&open.host, Effect::None));
     }
+
     if access >= Access::Read && !open.has_tables {
         // In a box, because every call would carry its size.
-        let find = Box::pin(tables::find(&open.host, &mut open.conn, access == Access::Create, deadline));
+        let find = Box::pin(tables::find(
+            &connector.link,
+            &open.host,
+            &mut open.conn,
+            access == Access::Create,
+            deadline,
+        ));
         timeout_at(deadline.0, find).await.map_err(|_| connector.timed_out(Effect::None))??;
         open.has_tables = true;
     }
+
     let call = async {
         let text = if writes { format!("{text}; {HAS_BECOME_READ_ONLY}") } else { text };
-        let mut results = open.run(text, limit).await.map_err(|error| during(&connector.config, &error))?;
+        let running = RunningCall::new(killer, open);
+        let results = open.run(text, limit).await;
+        running.finish();
+
+        let mut results = match results {
+            Ok(results) => results,
+            Err(error) => {
+                let failure = during(&connector.config, &error);
+                let is_reusable = Box::pin(open.recover(&error, &failure)).await;
+                return Err((failure, is_reusable));
+            }
+        };
+
         if writes && results.pop().and_then(|rows| rows.first()?.get::<i64, _>(0)) != Some(0) {
-            return Err(read_only(&open.host, Effect::Unknown));
+            return Err((read_only(&open.host, Effect::Unknown), false));
         }
+        open.has_written |= writes;
         Ok(results)
     };
     let outcome = timeout_at(deadline.0, call).await;

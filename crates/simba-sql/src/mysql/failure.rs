@@ -31,6 +31,18 @@ pub(crate) fn during(config: &MysqlConfig, error: &Error) -> Failure {
     Failure::new(FailureKind::Unreachable, Effect::Unknown, format!("{at}: {why}"))
 }
 
+/// Whether the server has rejected only this call, and is still the right one to talk to.
+pub(crate) fn is_ordinary(error: &Error) -> bool {
+    let Error::Server(error) = error else { return false };
+    match error.code {
+        // It is read-only, offline, or out of its cluster. The last two: the password has expired.
+        1290 | 1792 | 1836 | 3032 | 1047 | 1820 | 1862 => false,
+        // A `kill query` or a statement timeout.
+        1317 | 1969 | 3024 => true,
+        _ => of_server(error).0 != FailureKind::Unreachable,
+    }
+}
+
 /// What to do about an error of the connection.
 fn advice(config: &MysqlConfig, error: &Error) -> &'static str {
     match (error, &config.server) {
@@ -112,7 +124,7 @@ fn of_server(error: &ServerError) -> (FailureKind, Effect, &'static str) {
         1290 | 1792 | 1836 => {
             (FailureKind::Busy, NONE, "the server is a replica or read-only; put the primary in the URL")
         }
-        1205 | 1213 | 1020 => (FailureKind::Busy, NONE, "another transaction holds a lock; retrying"),
+        1205 | 1213 | 1020 | 3572 => (FailureKind::Busy, NONE, "another transaction holds a lock; retrying"),
         // The last one is ProxySQL's, which found no server in time.
         1040 | 1135 | 1203 | 1226 | 9001 => {
             (FailureKind::Busy, NONE, "the server has too many connections; retrying")

@@ -1,15 +1,17 @@
 //! Which store this is. Its identity is the row `store` of `simba_meta`, which older versions ignore.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use mysql_async::prelude::Queryable;
-use simba_backend::{Effect, Failure, FailureKind, Finding, Identity, IdentityState, SchemaState, StoreId};
-use simba_store::{Deadline, Endpoint, Need, ServerIdentity, survey, unreadable};
+use simba_backend::{Failure, FailureKind, Finding, Identity, IdentityState, SchemaState, StoreId};
+use simba_store::{
+    Connector, Deadline, Demand, Endpoint, Link, Need, Purpose, ServerIdentity, survey, unreadable,
+};
 
 use super::{
     config::MysqlConfig,
     connection::{Access, ConnectionPool, MysqlConnector, run},
-    login::{ResultSets, log_in, read_only},
+    login::{ResultSets, log_in},
     replies::{column, only},
     schema,
     tables::VERSION,
@@ -84,15 +86,20 @@ pub(crate) async fn find_schema(pool: &ConnectionPool, limit: Duration) -> Resul
 
 /// Compares the hosts of the URL that accept writes.
 pub(crate) async fn split(connector: &MysqlConnector, need: Need, limit: Duration) -> Option<Finding> {
-    let asks: Vec<_> = connector.hosts.iter().map(|host| (host.server.to_string(), of_host(host))).collect();
+    let asks: Vec<_> = connector
+        .hosts
+        .iter()
+        .map(|host| (host.server.to_string(), of_host(connector.link(), host, limit)))
+        .collect();
     survey(asks.into_iter(), need, limit).await
 }
 
-async fn of_host(host: &MysqlConfig) -> Result<ServerIdentity, Failure> {
-    let (mut conn, server) = log_in(host).await?;
-    let primary = server.primary.ok_or_else(|| read_only(host, Effect::None))?;
+async fn of_host(link: &Link, host: &Arc<MysqlConfig>, limit: Duration) -> Result<ServerIdentity, Failure> {
+    let mut open = log_in(link, host, true, Demand::new(Purpose::Survey, limit)).await?;
+    let (conn, server) = &mut *open;
+
     // It may have no tables yet.
     let store: Option<String> =
         conn.query_first("select value from simba_meta where name = 'store'").await.unwrap_or_default();
-    Ok(ServerIdentity { store: store.and_then(|text| text.parse().ok()), primary: Some(primary) })
+    Ok(ServerIdentity { store: store.and_then(|text| text.parse().ok()), primary: server.primary.take() })
 }

@@ -4,10 +4,10 @@
 //! privilege to see the server's locks. Fenced rows have no marks, which would double the application's
 //! writes. Their blockers are only reported.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use simba_backend::{Failure, Finding, Level};
-use simba_store::{Deadline, Stays};
+use simba_store::Deadline;
 
 use super::{
     connection::{Access, ConnectionPool, MysqlConnector, run},
@@ -201,10 +201,9 @@ where db = database() and id <> connection_id() and (state like 'Waiting for %lo
 having count(*) > 0";
 
 /// Says what kind of lock a renewal waits for, and who may hold it. The renewal occupies the node's
-/// connection, so a new one asks.
-pub(crate) async fn holders(connector: &Arc<MysqlConnector>, limit: Duration) -> Option<String> {
-    let pool = &ConnectionPool::new(connector, Stays::Briefly);
-    let results = run(pool, HOLDERS.to_owned(), Access::Server, limit).await.ok()?;
+/// connection, so another one asks.
+pub(crate) async fn holders(pool: &ConnectionPool, limit: Duration) -> Option<String> {
+    let results = run(&pool.diagnosing(), HOLDERS.to_owned(), Access::Server, limit).await.ok()?;
     let (is_table, others): (bool, Option<String>) =
         mysql_async::from_row_opt(results.into_iter().flatten().next()?).ok()?;
     let (lock, remedy) = if is_table {

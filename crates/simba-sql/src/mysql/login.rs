@@ -1,9 +1,10 @@
 //! Logs in to one host, and asks it whether it accepts writes and which server it is.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use mysql_async::{Conn, Error, Row, prelude::Queryable};
 use simba_backend::{Effect, Failure, FailureKind};
+use simba_store::{Counted, Demand, Link};
 
 use super::{config::MysqlConfig, failure::before, open::open};
 use crate::server::Facts;
@@ -62,10 +63,29 @@ impl Server {
     }
 }
 
-/// `host` is a configuration with one host.
-pub(crate) async fn log_in(host: &MysqlConfig) -> Result<(Conn, Server), Failure> {
+/// `host` is a configuration with one host. With `needs_primary` a replica counts as refusing the login.
+pub(crate) async fn log_in(
+    link: &Link,
+    host: &Arc<MysqlConfig>,
+    needs_primary: bool,
+    demand: Demand,
+) -> Result<Counted<(Conn, Server)>, Failure> {
+    let login = |ip| {
+        let host = Arc::clone(host);
+        async move {
+            let (conn, server) = log_in_at(&host, ip).await?;
+            if needs_primary && server.primary.is_none() {
+                return Err(read_only(&host, Effect::None));
+            }
+            Ok((conn, server))
+        }
+    };
+    link.dialer().log_in_by_ip(&host.server, demand, login).await
+}
+
+async fn log_in_at(host: &MysqlConfig, ip: Option<IpAddr>) -> Result<(Conn, Server), Failure> {
     let failed = |error: Error| before(host, &error);
-    let attempt = |password| async move { open(&host.with_password(password)).await.map_err(failed) };
+    let attempt = |password| async move { open(&host.with_password(password), ip).await.map_err(failed) };
     let mut conn = host.password_source.log_in(attempt).await?;
     let results = run(&mut conn, SET_UP.to_owned()).await.map_err(failed)?;
     let mut rows = results.into_iter().flatten();

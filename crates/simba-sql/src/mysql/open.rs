@@ -1,8 +1,18 @@
 //! Opens one connection, with the encryption that the URL wants.
 
+use std::{
+    io,
+    net::IpAddr,
+    sync::Arc,
+    task::{Context, Poll, Wake, Waker},
+};
+
 use mysql_async::{ClientIdentity, Conn, DriverError, Error, OptsBuilder, SslOpts};
 use rustls::{CertificateError::NotValidForNameContext, Error::InvalidCertificate};
-use simba_store::{Address, CertificateCheck, Endpoint, SIGNS_OF_LIFE, Tls, cryptography, tls_error};
+use simba_store::{
+    Address, CertificateCheck, Endpoint, SIGNS_OF_LIFE, TCP_CONNECT, Tls, cryptography, tls_error,
+};
+use tokio::{sync::Notify, time::timeout};
 
 use super::config::MysqlConfig;
 
@@ -15,26 +25,52 @@ const ACCESS_DENIED: u16 = 1045;
 
 /// Tries a refused login once more. The driver 0.37.1 cuts a final zero off the server's random challenge. So
 /// MariaDB refuses one of 256 right logins by `ed25519`.
-pub(crate) async fn open(config: &MysqlConfig) -> Result<Conn, Error> {
-    match open_once(config).await {
-        Err(Error::Server(error)) if error.code == ACCESS_DENIED => open_once(config).await,
+pub(crate) async fn open(config: &MysqlConfig, ip: Option<IpAddr>) -> Result<Conn, Error> {
+    match open_once(config, ip).await {
+        Err(Error::Server(error)) if error.code == ACCESS_DENIED => open_once(config, ip).await,
         opened => opened,
     }
 }
 
-async fn open_once(config: &MysqlConfig) -> Result<Conn, Error> {
-    let Some(tls) = &config.tls else { return Conn::new(options(config, None)).await };
+async fn open_once(config: &MysqlConfig, ip: Option<IpAddr>) -> Result<Conn, Error> {
+    let Some(tls) = &config.tls else { return connect(options(config, None), ip).await };
     let ssl = ssl(tls)?;
     let is_wrong_name =
         |error: &Error| matches!(tls_error(error), Some(InvalidCertificate(NotValidForNameContext { .. })));
-    let second = match Conn::new(options(config, Some(ssl.clone()))).await {
+    let second = match connect(options(config, Some(ssl.clone())), ip).await {
         Err(Error::Driver(DriverError::NoClientSslFlagFromServer)) if config.tls_is_optional => None,
         Err(error) if tls.check == CertificateCheck::Authority && is_wrong_name(&error) => {
             Some(ssl.with_danger_tls_hostname_override(Some(ANY_HOST)))
         }
         opened => return opened,
     };
-    Conn::new(options(config, second)).await
+    connect(options(config, second), ip).await
+}
+
+/// Limits the TCP connect, but not the login after it. The driver has no such setting, and accepts no socket.
+/// But with an IP address the connect is the first thing that it waits for, so its first wake-up shows the end.
+async fn connect(options: OptsBuilder, ip: Option<IpAddr>) -> Result<Conn, Error> {
+    let Some(ip) = ip else { return Conn::new(options).await };
+    let mut login = Conn::new(options.resolved_ips(Some([ip])));
+
+    let connected = Arc::new(WakeUp::default());
+    let waker = Waker::from(Arc::clone(&connected));
+    let started = login.as_mut().poll(&mut Context::from_waker(&waker));
+    if let Poll::Ready(result) = started {
+        return result;
+    }
+
+    timeout(TCP_CONNECT, connected.0.notified()).await.map_err(io::Error::from)?;
+    login.await
+}
+
+#[derive(Default)]
+struct WakeUp(Notify);
+
+impl Wake for WakeUp {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_one();
+    }
 }
 
 fn options(config: &MysqlConfig, ssl: Option<SslOpts>) -> OptsBuilder {

@@ -1,10 +1,10 @@
 //! Finds and creates the tables and procedures.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use mysql_async::{Conn, Error, prelude::Queryable};
 use simba_backend::Failure;
-use simba_store::Deadline;
+use simba_store::{Counted, Deadline, Demand, Link, Purpose};
 
 use super::{
     config::MysqlConfig,
@@ -16,7 +16,8 @@ use crate::server::not_made;
 
 /// Checks that the tables on one host are those of this version.
 pub(crate) async fn find(
-    host: &MysqlConfig,
+    link: &Link,
+    host: &Arc<MysqlConfig>,
     conn: &mut Conn,
     create: bool,
     deadline: Deadline,
@@ -24,7 +25,8 @@ pub(crate) async fn find(
     let failed = |error: Error| before(host, &error);
     let mut found = version(conn).await.map_err(failed)?;
     if found.is_none() && create {
-        create_tables(log_in(host).await?.0, deadline).await.map_err(|error| not_made(failed(error)))?;
+        let own = log_in(link, host, true, Demand::new(Purpose::Call, deadline.left())).await?;
+        create_tables(own.map(|(conn, _)| conn), deadline).await.map_err(|error| not_made(failed(error)))?;
         found = version(conn).await.map_err(failed)?;
     }
     match found.as_deref() {
@@ -69,7 +71,7 @@ const CREATING: Duration = Duration::from_secs(300);
 /// A slow disk may need longer than a call may take. If the call ended the creation, every call would start
 /// it again and none would finish. So a separate task goes on after the call was given up, and the next call
 /// finds the tables or waits for the lock.
-async fn create_tables(mut conn: Conn, deadline: Deadline) -> Result<(), Error> {
+async fn create_tables(mut conn: Counted<Conn>, deadline: Deadline) -> Result<(), Error> {
     let seconds = deadline.left().as_secs().clamp(1, 30);
     let lock = format!("select get_lock('simba_schema', {seconds})");
     let locked: Option<Option<i64>> = conn.query_first(lock).await?;

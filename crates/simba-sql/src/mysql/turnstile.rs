@@ -11,10 +11,10 @@ use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use simba_backend::{Admission, BoxFuture, Failure, LeaseName, Turnstile};
-use simba_store::{Stays, unreadable};
+use simba_store::{Purpose, Stays, unreadable};
 
 use super::{
-    connection::{Access, ConnectionPool, MysqlConnector, run},
+    connection::{Access, ConnectionPool, run_beside},
     replies,
 };
 use crate::names::StoredNames;
@@ -29,15 +29,16 @@ const CALL: Duration = Duration::from_secs(1);
 type LockConnection = Arc<tokio::sync::Mutex<Option<ConnectionPool>>>;
 
 pub(super) struct NamedLocks {
-    connector: Arc<MysqlConnector>,
+    /// The pool of the node, which kills a wait that was given up.
+    node: ConnectionPool,
     names: StoredNames,
     connections: Mutex<HashMap<LeaseName, LockConnection>>,
 }
 
 impl NamedLocks {
-    pub(super) fn new(connector: &Arc<MysqlConnector>) -> Self {
-        let names = StoredNames(connector.config.namespace.clone());
-        Self { connector: Arc::clone(connector), names, connections: Mutex::default() }
+    pub(super) fn new(node: &ConnectionPool) -> Self {
+        let names = StoredNames(node.connector().config.namespace.clone());
+        Self { node: node.clone(), names, connections: Mutex::default() }
     }
 
     /// Returns `None` if other names use all connections.
@@ -64,19 +65,23 @@ impl NamedLocks {
         let Ok(mut connection) = tokio::time::timeout(CALL, connection.lock_owned()).await else {
             return Ok(None);
         };
-        let pool = connection.take().unwrap_or_else(|| ConnectionPool::new(&self.connector, Stays::Briefly));
+        let pool = connection.take().unwrap_or_else(|| {
+            ConnectionPool::with_purpose(self.node.connector(), Purpose::Turnstile, Stays::Briefly)
+        });
         let lock = self.lock_of(name);
         let enter = format!(
             "set wait_timeout = 1; select is_used_lock({lock}) is not null, get_lock({lock}, {seconds}) <=> 1"
         );
-        let results = run(&pool, enter, Access::Server, wait.saturating_add(CALL)).await?;
-        let (has_waited, is_admitted) =
-            replies::admission(&results).map_err(|what| unreadable(self.connector.config.shown(), what))?;
+        let results = run_beside(&pool, &self.node, enter, Access::Server, wait.saturating_add(CALL)).await?;
+        let (has_waited, is_admitted) = replies::admission(&results)
+            .map_err(|what| unreadable(self.node.connector().config.shown(), what))?;
+
+        let node = self.node.clone();
         let leave: BoxFuture<'static, ()> = Box::pin(async move {
             let leave = format!("do release_lock({lock}); set wait_timeout = default");
-            // A call that fails closes its connection, which frees the lock too.
-            drop(run(&pool, leave, Access::Server, CALL).await);
-            *connection = Some(pool);
+            let left = run_beside(&pool, &node, leave, Access::Server, CALL).await;
+            // After a failure the connection closes, which frees the lock too.
+            *connection = left.is_ok().then_some(pool);
         });
         if !is_admitted {
             // So the next visit finds the connection open.
@@ -99,6 +104,6 @@ impl Turnstile for NamedLocks {
 
 impl fmt::Debug for NamedLocks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "NamedLocks({})", self.connector.config.shown())
+        write!(f, "NamedLocks({})", self.node.connector().config.shown())
     }
 }

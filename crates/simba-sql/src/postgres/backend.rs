@@ -12,7 +12,7 @@ use simba_backend::{
     Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_store::{
-    Connector, Deadline, LastUse, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
+    Deadline, LastUse, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
 };
 use tokio_postgres::{Row, types::Type};
 
@@ -212,9 +212,8 @@ impl Backend for PostgresBackend {
         );
         let call = |client: Arc<MarkedClient>| async move { client.query_either(RENEW, params).await };
         let renew = |pool, limit| async move { connection::call(&pool, false, limit, call).await };
-        let holders = |limit| locks::holders(&self.0.connector, limit);
-        let rows = explained(&self.0.connector.link().line, limit, self.0.pool.hedged(limit, renew), holders)
-            .await?;
+        let holders = |limit| locks::holders(&self.0.pool, limit);
+        let rows = explained(limit, self.0.pool.hedged(limit, renew), holders).await?;
         if rows.first().is_some_and(|row| row.try_get(4).unwrap_or(false)) {
             tokio::spawn(locks::unblock_rows(self.0.pool.clone(), self.0.searches.log.clone(), limit));
         }

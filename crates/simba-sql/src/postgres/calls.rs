@@ -70,13 +70,9 @@ impl MarkedClient {
         self.client.batch_execute(&self.marked(sql)).await
     }
 
-    /// Cancels the calls of another connection. After each one the server starts the next that it has
-    /// received.
-    pub(crate) async fn cancel(&self, connection: SessionId) -> Result<(), Error> {
-        while self.cancel_where(&format!("starts_with(query, '/* simba {connection} ')")).await? {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        Ok(())
+    /// Cancels the running call of another connection. Returns whether there was one.
+    pub(crate) async fn cancel(&self, connection: SessionId) -> Result<bool, Error> {
+        self.cancel_where(&format!("starts_with(query, '/* simba {connection} ')")).await
     }
 
     /// Cancels the calls whose limits have passed for a second, if the user may.

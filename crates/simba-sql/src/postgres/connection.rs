@@ -9,16 +9,19 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Effect, Failure};
-use simba_store::{Checkout, Connector, Deadline, Link, Pool, no_answer};
-use tokio::time::timeout_at;
+use simba_backend::{Effect, Failure, SessionId};
+use simba_store::{Checkout, Connector, Counted, Deadline, Demand, Link, Pool, no_answer};
+use tokio::{
+    runtime::Handle,
+    time::{sleep, timeout, timeout_at},
+};
 use tokio_postgres::Error;
 
 use super::{
-    calls::MarkedClient,
+    calls::{CANCELLING, MarkedClient},
     config::PostgresConfig,
-    failure::{before, during, keeps_connection},
-    login::{Logins, OpenConnection, RunningCall},
+    failure::{before, doubts_tables, during, keeps_connection},
+    login::{Logins, OnClose, OpenConnection},
     tables,
 };
 
@@ -28,11 +31,17 @@ pub(crate) struct PostgresConnector {
     pub(crate) logins: Arc<Logins>,
     /// Whether the last connection found tables without queues, or none that its user may use.
     lacks_queues: AtomicBool,
+    /// Whether an error suggests that the tables or the privileges have changed.
+    doubts_tables: AtomicBool,
 }
 
 impl PostgresConnector {
     pub(crate) fn new(config: PostgresConfig) -> Result<Self, Failure> {
-        Ok(Self { logins: Arc::new(Logins::new(config)?), lacks_queues: AtomicBool::new(false) })
+        Ok(Self {
+            logins: Arc::new(Logins::new(config)?),
+            lacks_queues: AtomicBool::new(false),
+            doubts_tables: AtomicBool::new(false),
+        })
     }
 
     pub(crate) fn config(&self) -> &PostgresConfig {
@@ -57,8 +66,8 @@ impl Connector for PostgresConnector {
         self.config().shown()
     }
 
-    async fn connect(&self) -> Result<OpenConnection, Failure> {
-        self.logins.to_primary().await
+    async fn dial(connector: &Arc<Self>, demand: Demand) -> Result<Counted<OpenConnection>, Failure> {
+        connector.logins.to_primary(demand).await
     }
 
     fn primary(open: &OpenConnection) -> Option<&str> {
@@ -70,6 +79,7 @@ impl Connector for PostgresConnector {
     }
 
     fn failed(&self, error: Error) -> (Failure, bool) {
+        self.doubts_tables.fetch_or(doubts_tables(&error), Ordering::Relaxed);
         (during(self.config(), &error), keeps_connection(&error))
     }
 }
@@ -87,7 +97,7 @@ where
 {
     let deadline = Deadline::after(limit);
     let mut open = checkout(pool, create, deadline).await?;
-    let running = RunningCall::new(&pool.connector().logins, &open);
+    let running = RunningCall::new(pool, &open);
     if open.pipelines {
         open.pipeline();
     }
@@ -105,8 +115,9 @@ pub(crate) async fn checkout(
     deadline: Deadline,
 ) -> Result<Checkout<'_, PostgresConnector>, Failure> {
     let (connector, mut open) = (pool.connector(), pool.checkout(deadline).await?);
-    if open.checked < Some(create) {
-        let running = RunningCall::new(&connector.logins, &open);
+    let is_in_doubt = connector.doubts_tables.swap(false, Ordering::Relaxed);
+    if is_in_doubt || open.checked < Some(create) {
+        let running = RunningCall::new(pool, &open);
         let client = open.client.within(deadline.left());
         // In a box, because every call would carry its size.
         let found = timeout_at(deadline.0, Box::pin(tables::find(&connector.logins, &client, create))).await;
@@ -119,6 +130,83 @@ pub(crate) async fn checkout(
     Ok(open)
 }
 
+/// Runs a statement about other connections. It does not look at the tables, which may be locked.
+pub(crate) async fn call_server<T, F>(
+    pool: &ConnectionPool,
+    limit: Duration,
+    act: impl FnOnce(MarkedClient) -> F,
+) -> Result<T, Failure>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let deadline = Deadline::after(limit);
+    let open = pool.checkout(deadline).await?;
+
+    let outcome = timeout_at(deadline.0, act(open.client.within(deadline.left()))).await;
+    open.finish(outcome)
+}
+
+/// A running call. If this is dropped before the call has finished, the server cancels the call when the
+/// connection closes: see `calls.rs`.
+struct RunningCall<'a> {
+    pool: &'a ConnectionPool,
+    connection: SessionId,
+    runtime: Handle,
+    /// `None` once the call has finished.
+    on_close: Option<OnClose>,
+}
+
+impl<'a> RunningCall<'a> {
+    fn new(pool: &'a ConnectionPool, open: &OpenConnection) -> Self {
+        let on_close = Some(Arc::clone(&open.cancellation));
+        Self { pool, connection: open.client.id, runtime: Handle::current(), on_close }
+    }
+
+    fn finish(mut self) {
+        self.on_close = None;
+    }
+}
+
+impl Drop for RunningCall<'_> {
+    fn drop(&mut self) {
+        let Some(on_close) = &self.on_close else { return };
+        self.pool.connector().logins.may_be_overdue.store(true, Ordering::Relaxed);
+
+        let pool = self.pool.cancelling();
+        let runtime = self.runtime.clone();
+        on_close.get_or_init(|| Box::new(Cancellation { pool, connection: self.connection, runtime }));
+    }
+}
+
+/// Cancels the calls of a connection when it is dropped.
+struct Cancellation {
+    pool: ConnectionPool,
+    connection: SessionId,
+    runtime: Handle,
+}
+
+impl Drop for Cancellation {
+    fn drop(&mut self) {
+        self.runtime.spawn(cancel(self.pool.clone(), self.connection));
+    }
+}
+
+/// The time that the server gets to stop a cancelled call, and to start the next one that it has received.
+const NEXT_CANCEL: Duration = Duration::from_millis(50);
+
+/// If it fails, the server is out of reach, and the next connection cancels what is overdue.
+async fn cancel(pool: ConnectionPool, connection: SessionId) {
+    let deadline = Deadline::after(CANCELLING);
+    while !deadline.left().is_zero() {
+        let found =
+            call_server(&pool, CANCELLING, |client| async move { client.cancel(connection).await }).await;
+        if found != Ok(true) {
+            return;
+        }
+        sleep(NEXT_CANCEL).await;
+    }
+}
+
 /// The limit of each statement on the listening connection.
 pub(crate) const STEP: Duration = Duration::from_secs(5);
 
@@ -126,7 +214,6 @@ pub(crate) async fn step<T>(
     config: &PostgresConfig,
     call: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Failure> {
-    let result =
-        tokio::time::timeout(STEP, call).await.map_err(|_| no_answer(config.shown(), Effect::None))?;
+    let result = timeout(STEP, call).await.map_err(|_| no_answer(config.shown(), Effect::None))?;
     result.map_err(|error| before(config, &error))
 }

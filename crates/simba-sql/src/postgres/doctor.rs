@@ -11,7 +11,7 @@ use super::{
     connection::{ConnectionPool, call},
     failure::before,
     identity::split,
-    login::{Listening, OpenConnection},
+    login::Listening,
     pooler::{is_direct, notification_arrives},
     schema,
     tables::find_schema,
@@ -192,7 +192,7 @@ async fn hears_releases(pool: &ConnectionPool, deadline: Deadline) -> Result<boo
     }
     let late = || no_answer(config.shown(), Effect::None);
     let step: Deadline = Deadline::after(limit);
-    let open: OpenConnection = pool.connector().logins.until(step).await?;
+    let open = pool.connector().logins.until(step).await?;
     let (client, mut heard): Listening = open.listen(limit).ok_or_else(late)?;
     let listens = tokio::time::timeout_at(step.0, client.run_short(LISTEN)).await;
     listens.map_err(|_| late())?.map_err(|error| before(config, &error))?;

@@ -86,9 +86,14 @@ fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
     }
 }
 
-/// Whether the connection is still good after this error: the server answered, is the right one, and its
-/// functions are unchanged.
+/// Whether the server has rejected only this call. Class 25 is a standby or an aborted transaction, class 57 a
+/// shutdown unless the statement was only cancelled, and class 08 a pooler that closes the connection.
 pub(crate) fn keeps_connection(error: &Error) -> bool {
-    let code = error.code().map_or("", SqlState::code);
-    error.as_db_error().is_some() && code != "25006" && !code.starts_with("57") && !code.starts_with("42")
+    let Some(code) = error.code() else { return false };
+    *code == SqlState::QUERY_CANCELED || !matches!(code.code().get(..2), Some("08" | "25" | "57"))
+}
+
+/// Whether a table, a function or a privilege is missing.
+pub(crate) fn doubts_tables(error: &Error) -> bool {
+    error.code().is_some_and(|code| code.code().starts_with("42"))
 }

@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Failure, FailureKind, Finding, Identity, IdentityState, SchemaState, StoreId};
-use simba_store::{Deadline, Need, ServerIdentity, identity, survey, unreadable};
+use simba_store::{Deadline, Demand, Need, Purpose, ServerIdentity, identity, survey, unreadable};
 use tokio_postgres::{Error, Row, types::Type};
 
 use super::{
@@ -87,11 +87,11 @@ fn found(rows: &[Row], new: Option<StoreId>) -> Parsed<(IdentityState, String)> 
 /// Compares the hosts of the URL that accept writes.
 pub(crate) async fn split(logins: &Logins, need: Need, limit: Duration) -> Option<Finding> {
     let hosts = 0..logins.config.hosts.len();
-    survey(hosts.map(|host| (logins.config.address(host), of_host(logins, host))), need, limit).await
+    survey(hosts.map(|host| (logins.config.address(host), of_host(logins, host, limit))), need, limit).await
 }
 
-async fn of_host(logins: &Logins, host: usize) -> Result<ServerIdentity, Failure> {
-    let open = logins.to_host(host).await?;
+async fn of_host(logins: &Logins, host: usize, limit: Duration) -> Result<ServerIdentity, Failure> {
+    let open = logins.to_host(host, Demand::new(Purpose::Survey, limit)).await?;
     // It may have no tables yet.
     let store = id(&open.client).await.unwrap_or_default();
     Ok(ServerIdentity { store, primary: Some(open.server.clone()) })

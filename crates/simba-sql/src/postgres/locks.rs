@@ -5,7 +5,7 @@ use std::time::Duration;
 use simba_backend::{Failure, Finding};
 use simba_store::Deadline;
 
-use super::connection::{ConnectionPool, PostgresConnector, call};
+use super::connection::{ConnectionPool, PostgresConnector, call, call_server};
 use crate::{
     blockers::{BlockedWrites, Dialect, Scope, describe, unblock},
     statements::postgres::{LEASE_MARK, MARK_HELD, MARK_PAIR},
@@ -117,20 +117,21 @@ pub(crate) async fn unblock_rows(pool: ConnectionPool, log: BlockedWrites, limit
     log.found(unblock(&pool, &Scope::Rows, limit).await.err().map(|blocked| blocked.message));
 }
 
-/// Says who holds the locks for which calls on the sessions wait. A new connection asks, without a look at
-/// the tables, which may be locked.
-pub(crate) async fn holders(connector: &PostgresConnector, limit: Duration) -> Option<String> {
+/// Says who holds the locks for which calls on the sessions wait.
+pub(crate) async fn holders(pool: &ConnectionPool, limit: Duration) -> Option<String> {
     let sql = format!(
         "select string_agg(format('connection %s (%s)', pid, {CLIENT}), ', ') from (
             select distinct unnest(pg_blocking_pids(pid)) as pid from pg_locks where relation = to_regclass('simba_session')
             except select pid from pg_stat_activity where starts_with(query, '/* simba ')
         ) b"
     );
-    let open = connector.logins.until(Deadline::after(limit)).await.ok()?;
-    let holders: String = open.client.query_typed(&sql, &[]).await.ok()?.first()?.try_get(0).ok()?;
+    let rows =
+        call_server(&pool.diagnosing(), limit, |client| async move { client.query_typed(&sql, &[]).await })
+            .await;
+    let holders: String = rows.ok()?.first()?.try_get(0).ok()?;
     Some(format!(
         "{}: the renewal waits for a lock on simba_session, held by {holders}; finish that transaction or terminate it with \
          pg_terminate_backend, and keep Simba's tables out of LOCK TABLE, VACUUM FULL and migrations",
-        connector.config().shown()
+        pool.connector().config().shown()
     ))
 }

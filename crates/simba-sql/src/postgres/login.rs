@@ -8,6 +8,7 @@
 //! tables. So each login checks it.
 
 use std::{
+    any::Any,
     future::poll_fn,
     net::IpAddr,
     sync::{
@@ -18,14 +19,12 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use simba_backend::{Effect, Failure, FailureKind, SessionId};
-use simba_store::{Deadline, Hosts, Link, no_answer};
+use simba_backend::{Effect, Failure, FailureKind};
+use simba_store::{Counted, Deadline, Demand, Endpoint, Link, Purpose, TCP_CONNECT, no_answer};
 use tokio::{
-    net::lookup_host,
-    runtime::Handle,
     sync::mpsc::{self, UnboundedReceiver, UnboundedSender},
     task::JoinSet,
-    time::{timeout, timeout_at},
+    time::timeout_at,
 };
 use tokio_postgres::{
     AsyncMessage, Client, Config, Error, Socket,
@@ -36,7 +35,7 @@ use tokio_postgres::{
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::{
-    calls::{CANCELLING, MarkedClient},
+    calls::MarkedClient,
     config::{PostgresConfig, is_socket},
     failure::before,
     role,
@@ -46,14 +45,18 @@ use super::{
 const OPTIONS: &str = r"-c default_transaction_isolation=read\ committed";
 
 pub(crate) struct Logins {
-    pub(crate) config: PostgresConfig,
+    pub(crate) config: Arc<PostgresConfig>,
     pub(crate) link: Link,
+    handshake: Arc<Handshake>,
+    /// Whether this client has yet to look for overdue calls, or has given up a call since.
+    pub(crate) may_be_overdue: AtomicBool,
+}
+
+/// What a login needs, also after its caller has left.
+struct Handshake {
+    config: Arc<PostgresConfig>,
     /// What each host accepted last.
     negotiated: Vec<Mutex<Negotiated>>,
-    /// Held while a call is cancelled: a server that answers late may have too many connections.
-    cancelling: tokio::sync::Mutex<()>,
-    /// Whether this client has yet to look for overdue calls, or has given up a call since.
-    may_be_overdue: AtomicBool,
 }
 
 /// What an address accepts.
@@ -72,8 +75,9 @@ impl Logins {
     pub(crate) fn new(config: PostgresConfig) -> Result<Self, Failure> {
         config.tls.load()?;
         let negotiated = config.hosts.iter().map(|_| Mutex::default()).collect();
-        let (link, cancelling) = Default::default();
-        Ok(Self { config, link, negotiated, cancelling, may_be_overdue: AtomicBool::new(true) })
+        let config = Arc::new(config);
+        let handshake = Arc::new(Handshake { config: Arc::clone(&config), negotiated });
+        Ok(Self { config, link: Link::default(), handshake, may_be_overdue: AtomicBool::new(true) })
     }
 
     /// For a new connection. The search reads the state of all server processes, so a client must not repeat
@@ -85,28 +89,38 @@ impl Logins {
     }
 
     /// A connection that belongs to no pool.
-    pub(crate) async fn until(&self, deadline: Deadline) -> Result<OpenConnection, Failure> {
-        timeout_at(deadline.0, self.to_primary())
+    pub(crate) async fn until(&self, deadline: Deadline) -> Result<Counted<OpenConnection>, Failure> {
+        timeout_at(deadline.0, self.to_primary(Demand::new(Purpose::Call, deadline.left())))
             .await
             .map_err(|_| no_answer(self.config.shown(), Effect::None))?
     }
 
-    pub(crate) async fn to_primary(&self) -> Result<OpenConnection, Failure> {
-        self.link.hosts.dial(self.negotiated.len(), |host| self.to_host(host)).await
+    pub(crate) async fn to_primary(&self, demand: Demand) -> Result<Counted<OpenConnection>, Failure> {
+        self.link.hosts.dial(self.config.hosts.len(), |host| self.to_host(host, demand)).await
     }
 
     /// Fails unless the host is a primary.
-    pub(crate) async fn to_host(&self, host: usize) -> Result<OpenConnection, Failure> {
+    pub(crate) async fn to_host(
+        &self,
+        host: usize,
+        demand: Demand,
+    ) -> Result<Counted<OpenConnection>, Failure> {
         let at = &self.config.hosts[host];
-        let addresses =
-            if is_socket(at) { None } else { lookup_host((at.host.as_str(), at.port)).await.ok() };
-        let addresses: Vec<IpAddr> = addresses.into_iter().flatten().map(|address| address.ip()).collect();
-        // Without an address it is a socket, or the driver says why the name has none.
-        let attempt = |index: usize| {
-            let address: Option<IpAddr> = addresses.get(index).copied();
-            self.config.password_source.log_in(move |password| self.to_address(host, address, password))
-        };
-        Hosts::default().dial(addresses.len().max(1), attempt).await
+        let at =
+            if is_socket(at) { Endpoint::Socket(at.to_string().into()) } else { Endpoint::Tcp(at.clone()) };
+
+        let login = |address| Arc::clone(&self.handshake).log_in(host, address);
+        self.link.dialer().log_in_by_ip(&at, demand, login).await
+    }
+}
+
+impl Handshake {
+    async fn log_in(
+        self: Arc<Self>,
+        host: usize,
+        address: Option<IpAddr>,
+    ) -> Result<OpenConnection, Failure> {
+        self.config.password_source.log_in(|password| self.to_address(host, address, password)).await
     }
 
     async fn to_address(
@@ -126,7 +140,7 @@ impl Logins {
         let (client, wire, negotiated) =
             way.connect(server).await.map_err(|error| self.not_connected(&error))?;
         *last() = negotiated;
-        let mut open = OpenConnection::new(MarkedClient::new(client)?, wire, host);
+        let mut open = OpenConnection::new(MarkedClient::new(client)?, wire);
         open.server = role::of_primary(config, &open.client).await?;
         open.pipelines = config.broadcast && !negotiated.pooled;
         Ok(open)
@@ -144,6 +158,11 @@ impl Logins {
             );
             return Failure::new(FailureKind::Unsuitable, Effect::None, text);
         }
+
+        // A full PgBouncer reports a broken connection. It has answered, so the node backs off.
+        if failure.kind == FailureKind::Unreachable && error.as_db_error().is_some() {
+            return Failure { kind: FailureKind::Busy, ..failure };
+        }
         failure
     }
 }
@@ -152,8 +171,6 @@ impl Logins {
 #[derive(Clone)]
 pub(crate) struct OpenConnection {
     pub(crate) client: MarkedClient,
-    /// The index of its host in the URL.
-    host: usize,
     /// What tells its server from others.
     pub(crate) server: String,
     /// Whether the version of the tables was checked, and if so, whether that check was allowed to create and
@@ -163,11 +180,13 @@ pub(crate) struct OpenConnection {
     /// request is half sent.
     pub(crate) pipelines: bool,
     _driver: Arc<JoinSet<()>>,
-    /// Set once a call was given up.
-    cancellation: Arc<OnceLock<Cancellation>>,
+    pub(crate) cancellation: OnClose,
     /// It ends with the driver.
     listeners: Weak<Listeners>,
 }
+
+/// A value that is dropped when the connection closes. It is set once a call was given up.
+pub(crate) type OnClose = Arc<OnceLock<Box<dyn Any + Send + Sync>>>;
 
 /// Where the driver sends notifications.
 type Listeners = Mutex<Vec<UnboundedSender<String>>>;
@@ -176,7 +195,7 @@ type Listeners = Mutex<Vec<UnboundedSender<String>>>;
 pub(crate) type Listening = (MarkedClient, UnboundedReceiver<String>);
 
 impl OpenConnection {
-    fn new(client: MarkedClient, mut wire: Wire, host: usize) -> Self {
+    fn new(client: MarkedClient, mut wire: Wire) -> Self {
         let hears: Arc<Listeners> = Arc::default();
         let listeners: Weak<Listeners> = Arc::downgrade(&hears);
         let driver = async move {
@@ -195,7 +214,6 @@ impl OpenConnection {
         };
         Self {
             client,
-            host,
             server: String::new(),
             checked: None,
             pipelines: false,
@@ -220,57 +238,6 @@ impl OpenConnection {
 /// failover would lose it.
 fn lacks_the_standby(notice: &DbError) -> bool {
     notice.routine() == Some("SyncRepWaitForLSN")
-}
-
-/// A running call. If this is dropped before the call has finished, the server cancels the call when the
-/// connection closes: see `calls.rs`.
-pub(crate) struct RunningCall<'a> {
-    logins: &'a Arc<Logins>,
-    connection: (SessionId, usize),
-    runtime: Handle,
-    /// `None` once the call has finished.
-    cancellation: Option<Arc<OnceLock<Cancellation>>>,
-}
-
-impl<'a> RunningCall<'a> {
-    pub(crate) fn new(logins: &'a Arc<Logins>, open: &OpenConnection) -> Self {
-        let cancellation = Some(Arc::clone(&open.cancellation));
-        Self { logins, connection: (open.client.id, open.host), runtime: Handle::current(), cancellation }
-    }
-
-    pub(crate) fn finish(mut self) {
-        self.cancellation = None;
-    }
-}
-
-impl Drop for RunningCall<'_> {
-    fn drop(&mut self) {
-        if let Some(cancellation) = &self.cancellation {
-            self.logins.may_be_overdue.store(true, Ordering::Relaxed);
-            let (logins, runtime) = (Arc::clone(self.logins), self.runtime.clone());
-            cancellation.get_or_init(|| Cancellation { logins, connection: self.connection, runtime });
-        }
-    }
-}
-
-/// Cancels the calls of a connection when it is dropped. One login serves all of them.
-struct Cancellation {
-    logins: Arc<Logins>,
-    /// Its id, and the index of its host.
-    connection: (SessionId, usize),
-    runtime: Handle,
-}
-
-impl Drop for Cancellation {
-    fn drop(&mut self) {
-        let (logins, (id, host)) = (Arc::clone(&self.logins), self.connection);
-        // If it fails, the server is out of reach.
-        let cancel = async move {
-            let _turn = logins.cancelling.lock().await;
-            logins.to_host(host).await.ok()?.client.cancel(id).await.ok()
-        };
-        self.runtime.spawn(async { timeout(CANCELLING, cancel).await });
-    }
 }
 
 /// How to connect to an address.
@@ -332,6 +299,10 @@ fn only(config: &PostgresConfig, index: usize, address: Option<IpAddr>) -> Confi
     one.host(&at.host).port(at.port);
     if let Some(address) = address {
         one.hostaddr(address);
+    }
+    // The driver applies it to the TCP connect alone.
+    if one.get_connect_timeout().is_none() {
+        one.connect_timeout(TCP_CONNECT);
     }
     // A socket leads to this host, and knows no TLS.
     if is_socket(at) {

@@ -56,6 +56,18 @@ impl Deadline {
     }
 }
 
+pub(crate) fn now() -> Instant {
+    Instant::now()
+}
+
+/// Waits for an event, but not past `until`.
+pub(crate) async fn wait_until(until: Option<Instant>, event: impl Future<Output = ()>) {
+    match until {
+        Some(until) => tokio::time::timeout_at(until, event).await.unwrap_or_default(),
+        None => event.await,
+    }
+}
+
 /// Makes a call, and repeats it once if the server had closed the connection. The repetition has the rest of
 /// the limit.
 ///

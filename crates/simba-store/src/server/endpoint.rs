@@ -1,11 +1,18 @@
 //! Where a server listens.
 
-use std::{fmt, io, path::PathBuf};
+use std::{fmt, io, path::PathBuf, time::Duration};
 
 use futures_util::future::select_ok;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::{
+    net::{TcpStream, lookup_host},
+    time::timeout,
+};
 
 use super::store_url::Address;
+
+/// The limit that a login must put on its TCP connect. An unanswered connect costs the server nothing, and
+/// Linux repeats it after 1 s and 3 s, but then ever more rarely.
+pub const TCP_CONNECT: Duration = Duration::from_secs(4);
 
 /// A port of a host, or a socket file of this host.
 ///
@@ -38,14 +45,14 @@ impl Address {
     /// connection.
     ///
     /// # Errors
-    /// The host has no address, or all refuse.
+    /// The host has no address, or none accepts within [`TCP_CONNECT`].
     pub async fn connect(&self) -> io::Result<TcpStream> {
         let found = lookup_host((self.host.as_str(), self.port)).await?;
         let attempts: Vec<_> = found.map(|address| Box::pin(TcpStream::connect(address))).collect();
         if attempts.is_empty() {
             return Err(io::ErrorKind::AddrNotAvailable.into());
         }
-        let (stream, _) = select_ok(attempts).await?;
+        let (stream, _) = timeout(TCP_CONNECT, select_ok(attempts)).await??;
         stream.set_nodelay(true).map(|()| stream)
     }
 }

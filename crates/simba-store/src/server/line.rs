@@ -1,4 +1,4 @@
-//! The way to a server, which may be cut without a word.
+//! Detects half-open connections, and hedges a late renewal.
 //!
 //! # The problem
 //! A firewall, a router or a load balancer forgets an open connection. Nobody tells the client: its next call
@@ -11,9 +11,7 @@
 //!   So this changes no promise.
 //! * If the new connection is the first with a reply, no old connection of the store is used any more.
 //!   Neither is one that was quiet for a minute.
-//! * While another login waits for the server, the server is probably overloaded, and more logins would delay
-//!   all renewals. Then the second renewal waits for half of the limit. A slow login also makes later
-//!   renewals count as late less soon.
+//! * A slow login or reply shows an overloaded server, so later renewals count as late less soon.
 //!
 //! Only renewals are sent again: [`Pace`] says when one is late. A large batch of acquires may well take
 //! seconds.
@@ -21,17 +19,14 @@
 use std::{
     future::Future,
     pin::pin,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 
 use simba_backend::{Effect, Failure, FailureKind};
 use tokio::time::Instant;
 
-use super::call::Deadline;
+use super::{call::Deadline, dial::Dialer};
 use crate::pace::Pace;
 
 /// Firewalls forget connections that were quiet for some minutes.
@@ -40,25 +35,36 @@ pub(crate) const QUIET: Duration = Duration::from_secs(60);
 /// After this time a quiet connection sends signs of life, so that firewalls do not forget it.
 pub const SIGNS_OF_LIFE: Duration = Duration::from_secs(15);
 
+/// How long a connection stays open at least.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stays {
+    /// For calls that may never come again.
+    Briefly,
+    /// For calls that come again and again, such as renewals.
+    Long,
+}
+
+impl Stays {
+    pub(crate) const fn least(self) -> Duration {
+        match self {
+            Self::Briefly => Duration::from_secs(3),
+            Self::Long => QUIET,
+        }
+    }
+
+    /// How long a connection stays open after a call that came `pause` after the one before.
+    pub(crate) fn after(self, pause: Duration) -> Duration {
+        if pause < QUIET { (pause * 2).clamp(self.least(), QUIET) } else { self.least() }
+    }
+}
+
 /// What the connections of a store know together of the way to its server.
 #[derive(Debug, Default)]
 pub struct Line {
     /// How often it was found cut.
     cuts: AtomicU64,
-    pace: Pace,
-    /// Each running login has a clone.
-    logins: Arc<()>,
-    /// How many logins have succeeded.
-    logged_in: AtomicU64,
-    /// How many renewals were answered.
-    renewed: AtomicU64,
-}
-
-/// The counts of a [`Line`] when a login began.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LoginStart {
-    logged_in: u64,
-    renewed: u64,
+    pub(crate) pace: Pace,
+    pub(crate) dialer: Dialer,
 }
 
 /// When a connection was used last.
@@ -106,11 +112,8 @@ impl Line {
     {
         let deadline = Deadline::after(limit);
         let mut first = pin!(self.timed(first(limit)));
-        let half = Deadline::after(limit / 2);
-        let mut answered = tokio::time::timeout(self.pace.late(limit), &mut first).await;
-        if answered.is_err() && self.is_logging_in() {
-            answered = tokio::time::timeout_at(half.0, &mut first).await;
-        }
+
+        let answered = tokio::time::timeout(self.pace.late(limit), &mut first).await;
         let failed = match answered {
             Ok(Err(failure))
                 if failure.kind == FailureKind::Unreachable && failure.effect == Effect::Unknown =>
@@ -120,6 +123,7 @@ impl Line {
             Ok(answered) => return answered,
             Err(_) => None,
         };
+
         let mut again = pin!(again(deadline.left()));
         let answered = match failed {
             Some(failure) => again.await.map_err(|_| failure),
@@ -134,47 +138,17 @@ impl Line {
                 },
             },
         };
+
         if answered.is_ok() {
             self.cuts.fetch_add(1, Ordering::Relaxed);
         }
         answered
     }
 
-    /// Runs a login, which takes about four round trips.
-    pub(crate) async fn log_in<T>(
-        &self,
-        login: impl Future<Output = Result<T, Failure>>,
-    ) -> Result<T, Failure> {
-        let (_running, start) = (Arc::clone(&self.logins), Instant::now());
-        let connection: T = login.await?;
-        self.pace.took(start.elapsed() / 4);
-        self.logged_in.fetch_add(1, Ordering::Relaxed);
-        Ok(connection)
-    }
-
     /// Whether a login waits for the server. Another one would add to its load.
     #[must_use]
     pub fn is_logging_in(&self) -> bool {
-        Arc::strong_count(&self.logins) > 1
-    }
-
-    /// After which time a reply is late.
-    pub(crate) fn late(&self, limit: Duration) -> Duration {
-        self.pace.late(limit)
-    }
-
-    pub(crate) fn login_starts(&self) -> LoginStart {
-        LoginStart {
-            logged_in: self.logged_in.load(Ordering::Relaxed),
-            renewed: self.renewed.load(Ordering::Relaxed),
-        }
-    }
-
-    /// Whether an unfinished login seems to wait in the server's queue: the server has answered since, and no
-    /// other login has overtaken it.
-    pub(crate) fn is_queued(&self, start: LoginStart) -> bool {
-        let now: LoginStart = self.login_starts();
-        now.renewed != start.renewed && now.logged_in == start.logged_in
+        self.dialer.is_logging_in()
     }
 
     /// Makes a call, and remembers how long it took.
@@ -183,7 +157,6 @@ impl Line {
         let answered = call.await;
         if answered.is_ok() {
             self.pace.took(start.elapsed());
-            self.renewed.fetch_add(1, Ordering::Relaxed);
         }
         answered
     }
@@ -236,19 +209,6 @@ mod tests {
         assert_eq!(renew(&line, Some(slow), None).await, (Some(1), slow));
         assert_eq!(renew(&line, Some(slow), Some(slow)).await, (Some(1), slow));
         assert!(line.is_fresh(other));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_server_with_slow_logins_gets_no_more_for_a_late_renewal() {
-        let (line, slow) = (Line::default(), Duration::from_secs(2));
-        assert_eq!(renew(&line, Some(FAST), None).await, (Some(1), FAST));
-        let login = line.log_in(server(Some(slow * 2), LIMIT));
-        let (_, during) = tokio::join!(login, renew(&line, Some(slow), Some(FAST)));
-        assert_eq!(during, (Some(1), slow));
-
-        let line = Line::default();
-        line.log_in(server(Some(LATE * 2), LIMIT)).await.unwrap();
-        assert_eq!(renew(&line, None, Some(FAST)).await, (Some(2), slow + FAST));
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,5 +1,9 @@
 //! Public items of earlier versions that no store uses any more.
 
+#![expect(deprecated, reason = "they refer to each other")]
+
+mod kept;
+
 use std::{
     convert::Infallible,
     future::{Future, pending},
@@ -8,7 +12,8 @@ use std::{
 
 use tokio::{sync::watch, time::sleep};
 
-use super::{Kept, KeptGuard, Pool, STALLED, ServerIdentity};
+pub use self::kept::{Kept, KeptGuard};
+use super::{Pool, STALLED, ServerIdentity};
 
 /// The former name of [`Pool`].
 #[deprecated(since = "0.1.2", note = "use `Pool`")]

@@ -14,33 +14,11 @@ use tokio::{
     task::JoinHandle,
 };
 
-use super::line::{LastUse, Line, QUIET};
-
-/// How long a connection stays open at least.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stays {
-    /// For calls that may never come again.
-    Briefly,
-    /// For calls that come again and again, such as renewals.
-    Long,
-}
-
-impl Stays {
-    const fn least(self) -> Duration {
-        match self {
-            Self::Briefly => Duration::from_secs(3),
-            Self::Long => QUIET,
-        }
-    }
-
-    /// How long a connection stays open after a call that came `pause` after the one before.
-    fn after(self, pause: Duration) -> Duration {
-        if pause < QUIET { (pause * 2).clamp(self.least(), QUIET) } else { self.least() }
-    }
-}
+use crate::server::line::{LastUse, Line, QUIET, Stays};
 
 /// Keeps a connection for calls that take it one at a time.
 #[derive(Debug)]
+#[deprecated(since = "0.1.2", note = "use `Pool`")]
 pub struct Kept<C> {
     line: Arc<Line>,
     stays: Stays,
@@ -59,6 +37,7 @@ struct State<C> {
 
 /// Exclusive access for one call. The connection is the call's own until it puts it back.
 #[derive(Debug)]
+#[deprecated(since = "0.1.2", note = "use `Checkout`")]
 pub struct KeptGuard<C> {
     line: Arc<Line>,
     state: OwnedMutexGuard<State<C>>,
@@ -93,15 +72,10 @@ impl<C: Send + 'static> Kept<C> {
 
     /// Takes over the connection that another one keeps, unless a call is running here.
     pub fn inherit(&self, from: &Self) {
-        drop(self.try_inherit(from));
-    }
-
-    /// Like [`inherit`](Self::inherit), and returns the connection if a call is running here.
-    pub(super) fn try_inherit(&self, from: &Self) -> Option<C> {
-        let (connection, _) = from.try_lock()?.state.idle.take()?;
-        let Some(mut guard) = self.try_lock() else { return Some(connection) };
-        guard.put(connection);
-        None
+        let taken = from.try_lock().and_then(|mut guard| guard.state.idle.take());
+        if let Some(((connection, _), mut guard)) = taken.zip(self.try_lock()) {
+            guard.put(connection);
+        }
     }
 }
 
@@ -110,11 +84,6 @@ impl<C: Send + 'static> KeptGuard<C> {
     #[must_use]
     pub fn take(&mut self) -> Option<C> {
         self.state.idle.take().filter(|(_, last)| self.line.is_fresh(*last)).map(|(connection, _)| connection)
-    }
-
-    /// The connection, also if it is too old to be used again.
-    pub(super) fn peek(&self) -> Option<&C> {
-        self.state.idle.as_ref().map(|(connection, _)| connection)
     }
 
     /// Announces that the next call comes within this time. [`put`](Self::put) then keeps the connection for

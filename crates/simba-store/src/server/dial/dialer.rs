@@ -1,0 +1,225 @@
+//! Runs the logins that the policy of each address allows, each in a task of its own.
+
+use std::{
+    any::{Any, TypeId},
+    collections::BTreeMap,
+    fmt,
+    future::Future,
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+    ops::{Deref, DerefMut},
+    panic::AssertUnwindSafe,
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use simba_backend::{BoxFuture, Failure};
+use tokio::{
+    sync::{Notify, oneshot},
+    time::{Instant, sleep, timeout},
+};
+
+use super::{
+    demand::{Demand, Purpose},
+    policy::{Id, LONGEST_PATIENCE, Policy, Step},
+};
+use crate::server::call::{now, wait_until};
+
+type AnyConnection = Box<dyn Any + Send>;
+type Login = BoxFuture<'static, Result<AnyConnection, Failure>>;
+
+/// Limits a node to three connections to each address, and to one login in progress.
+#[derive(Default)]
+pub struct Dialer {
+    servers: AssertUnwindSafe<Mutex<BTreeMap<String, Arc<Server>>>>,
+}
+
+/// One address. Its login and its unused connections close when it is dropped.
+struct Server {
+    policy: Mutex<Policy<AnyConnection>>,
+    changed: Notify,
+    /// Dropping this abandons the login in progress.
+    login: Mutex<Option<oneshot::Sender<()>>>,
+    known_since: Instant,
+}
+
+impl Dialer {
+    /// Returns the result of `login`, or of another caller's login to `address` with the same type of result.
+    /// It never times out. If this future is dropped, the login continues, and serves the next caller.
+    ///
+    /// A login must last until the server has answered something, and must limit its TCP connect to
+    /// [`TCP_CONNECT`](crate::TCP_CONNECT).
+    ///
+    /// # Errors
+    /// Those of the login. During the backoff after a refusal, that refusal.
+    pub async fn log_in<T, F>(
+        &self,
+        address: String,
+        demand: Demand,
+        login: impl Fn() -> F + Sync,
+    ) -> Result<Counted<T>, Failure>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    {
+        let erased = || -> Login {
+            let login = Box::pin(login());
+            Box::pin(async move { Ok(Box::new(login.await?) as AnyConnection) })
+        };
+
+        let server = Arc::clone(self.servers.lock().entry(address).or_insert_with(Server::new));
+        let counted = server.serve(TypeId::of::<T>(), demand, &erased).await?;
+        Ok(counted.map(|any| *any.downcast().expect("the policy compares the types")))
+    }
+
+    pub(crate) fn is_logging_in(&self) -> bool {
+        self.servers.lock().values().any(|server| server.policy.lock().is_logging_in())
+    }
+}
+
+impl fmt::Debug for Dialer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.servers.lock().keys()).finish()
+    }
+}
+
+impl Server {
+    fn new() -> Arc<Self> {
+        let policy = Mutex::new(Policy::new());
+        Arc::new(Self { policy, changed: Notify::new(), login: Mutex::default(), known_since: now() })
+    }
+
+    async fn serve(
+        self: &Arc<Self>,
+        kind: TypeId,
+        demand: Demand,
+        login: &(dyn Fn() -> Login + Sync),
+    ) -> Result<Counted<AnyConnection>, Failure> {
+        let request = self.policy.lock().request(kind, demand);
+        let _request = self.on_drop(End::Request(request));
+
+        loop {
+            let changed = self.changed.notified();
+            let step = self.policy.lock().step(request, now());
+            match step {
+                Step::Take(finished) => {
+                    return Ok(Counted {
+                        connection: finished.connection,
+                        logged_in_at: finished.at,
+                        login_took: finished.took,
+                        place: Arc::new(self.on_drop(End::Connection(demand.purpose))),
+                    });
+                }
+                Step::LogIn(id) => self.start(id, login()),
+                Step::Fail(failure) => return Err(failure),
+                Step::Wait(until) => wait_until(until, changed).await,
+            }
+        }
+    }
+
+    fn start(self: &Arc<Self>, id: Id, login: Login) {
+        let (wanted, abandoned) = oneshot::channel();
+        *self.login.lock() = Some(wanted);
+        self.changed.notify_waiters();
+
+        // The policy also learns of a task that panics, or whose runtime stops.
+        let end = self.on_drop(End::Login(id));
+        tokio::spawn(async move {
+            let result = tokio::select! {
+                biased;
+                _ = abandoned => return,
+                result = timeout(LONGEST_PATIENCE, login) => result,
+            };
+            let Ok(result) = result else { return };
+
+            let waits = end.server.upgrade().map(|server| server.finish(id, result));
+            sleep(waits.unwrap_or_default()).await;
+            drop(end);
+        });
+    }
+
+    /// Returns how long the connection waits for a caller.
+    fn finish(&self, id: Id, result: Result<AnyConnection, Failure>) -> Duration {
+        let waits = match result {
+            Ok(connection) => self.policy.lock().succeeded(id, connection, now()),
+            Err(failure) => {
+                self.policy.lock().failed(id, failure, self.jitter(), now());
+                Duration::ZERO
+            }
+        };
+
+        self.changed.notify_waiters();
+        waits
+    }
+
+    /// The nanoseconds differ among real nodes, and repeat in a simulation.
+    fn jitter(&self) -> u8 {
+        BuildHasherDefault::<DefaultHasher>::default().hash_one(now() - self.known_since).to_le_bytes()[0]
+    }
+
+    fn on_drop(self: &Arc<Self>, end: End) -> ReportOnDrop {
+        ReportOnDrop { server: Arc::downgrade(self), end }
+    }
+}
+
+#[derive(Debug)]
+enum End {
+    Request(Id),
+    Login(Id),
+    Connection(Purpose),
+}
+
+#[derive(Debug)]
+struct ReportOnDrop {
+    server: Weak<Server>,
+    end: End,
+}
+
+impl Drop for ReportOnDrop {
+    fn drop(&mut self) {
+        let Some(server) = self.server.upgrade() else { return };
+
+        match self.end {
+            End::Request(id) => server.policy.lock().withdraw(id),
+            End::Login(id) => server.policy.lock().forget(id),
+            End::Connection(purpose) => server.policy.lock().closed(purpose),
+        }
+        server.changed.notify_waiters();
+    }
+}
+
+/// A connection that counts towards the limit of its address until its last clone is dropped.
+#[derive(Clone, Debug)]
+pub struct Counted<T> {
+    connection: T,
+    pub(crate) logged_in_at: Instant,
+    pub(crate) login_took: Duration,
+    place: Arc<ReportOnDrop>,
+}
+
+impl<T> Counted<T> {
+    /// Wraps or converts the connection.
+    pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> Counted<U> {
+        let Self { connection, logged_in_at, login_took, place } = self;
+        Counted { connection: convert(connection), logged_in_at, login_took, place }
+    }
+
+    /// Stops counting, for a login that has asked a question and closed its connection.
+    pub fn into_answer(self) -> T {
+        self.connection
+    }
+}
+
+impl<T> Deref for Counted<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.connection
+    }
+}
+
+impl<T> DerefMut for Counted<T> {
+    fn deref_mut(&mut self) -> &mut T {
+        &mut self.connection
+    }
+}

@@ -1,0 +1,334 @@
+//! The state machine that decides when a node connects to one address. It has no clock, task or socket.
+//!
+//! # The problem
+//! A client cannot tell a stalled server from a connection that a firewall has dropped. A new connection
+//! cures the second, and makes the first worse: the server queues each login, also one that its client has
+//! abandoned. A pooler runs out of places, and MySQL bans the host.
+//!
+//! # The idea
+//! Whoever needs a connection files a request here, and gets a [`Step`]. A login belongs to the address and
+//! not to a call, so it outlives the call's limit, and serves the best claim when it ends.
+//!
+//! ```text
+//!               a request, and room for it
+//!     Ready ---------------------------------> LoggingIn <--+ silent for too long:
+//!       ^                                       |  |  ^     | abandon it, and wait
+//!       +------ succeeded, or unreachable ------+  |  |-----+ longer for the next
+//!                                          refused v  | a request after the pause
+//!                                               BackingOff
+//! ```
+//!
+//! # Limits
+//! A proxy that accepts a login and never answers looks like a stalled server. It delays the recovery until
+//! the login is abandoned.
+
+use std::{any::TypeId, time::Duration};
+
+use simba_backend::{Failure, FailureKind};
+use tokio::time::Instant;
+
+use super::demand::{Demand, Purpose};
+use crate::server::hosts::is_final;
+
+/// The connections of a node to one address, logins included: the usual one, a spare or a subscription, and
+/// one for a late renewal.
+const MOST_CONNECTIONS: usize = 3;
+
+/// The first silent login gets three limits of the call that waits, which is the lease duration by default.
+/// So the last renewal of a session, whose limit is shorter, can still try another login.
+const FIRST_PATIENCE_IN_LIMITS: u32 = 3;
+
+/// The least wait for the first silent login. A login on a slow link needs that, however short the lease is.
+const LEAST_PATIENCE: Duration = Duration::from_secs(4);
+
+/// The longest wait for the first silent login: the default lease duration.
+const FIRST_PATIENCE: Duration = Duration::from_secs(15);
+
+/// The waits for the second and third silent login. The fourth starts after the first minute.
+const LATER_PATIENCE: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(50)];
+
+/// The wait for each further one, and so the longest delay of a recovery.
+pub(super) const LONGEST_PATIENCE: Duration = Duration::from_secs(90);
+
+/// The pause after one refusal. It is short, because a full server often has room again at once.
+const FIRST_BACKOFF: Duration = Duration::from_millis(100);
+
+/// The longest pause after refusals: what the guarantee on recovery allows beyond the lease duration.
+const LONGEST_BACKOFF: Duration = Duration::from_secs(3);
+
+/// A slow login shows an overloaded server. Optional connections then wait so many times as long as it took.
+const REST_IN_LOGINS: u32 = 4;
+
+/// The longest such rest: two default renew intervals. A login that outlasted a stall says little about now.
+const LONGEST_REST: Duration = Duration::from_secs(10);
+
+/// How long a node's only connection waits for its first call. A candidate that has backed off returns by
+/// then.
+const ONLY_WAITS: Duration = Duration::from_secs(15);
+
+/// How long any other waits. Its caller was served otherwise, unless it is just starting its search again.
+const EXTRA_WAITS: Duration = Duration::from_secs(3);
+
+/// Identifies a request or a login.
+pub(super) type Id = u64;
+
+#[derive(Debug)]
+enum State {
+    /// A login may start.
+    Ready,
+    /// The one login is in progress, whether or not a request still waits for it.
+    LoggingIn { id: Id, kind: TypeId, since: Instant },
+    /// The server has refused the last login.
+    BackingOff { until: Instant, refusal: Failure },
+}
+
+/// What the owner of a request does next.
+pub(super) enum Step<T> {
+    /// Uses this connection, and reports when it is [closed](Policy::closed).
+    Take(Finished<T>),
+    /// Abandons the login in progress, if any. Starts one with this id, and reports its end.
+    LogIn(Id),
+    Fail(Failure),
+    /// Asks again after any change, or at this time.
+    Wait(Option<Instant>),
+}
+
+/// A step before it has changed anything.
+enum Plan {
+    Take(usize),
+    LogIn,
+    Fail(Failure),
+    Wait(Option<Instant>),
+}
+
+/// The result of a login that no request has taken yet.
+pub(super) struct Finished<T> {
+    pub(super) connection: T,
+    pub(super) at: Instant,
+    pub(super) took: Duration,
+    id: Id,
+    kind: TypeId,
+}
+
+struct Request {
+    id: Id,
+    /// The type of connection. A subscription cannot serve a call.
+    kind: TypeId,
+    demand: Demand,
+    failure: Option<Failure>,
+}
+
+pub(super) struct Policy<T> {
+    state: State,
+    /// In the order of their claims.
+    requests: Vec<Request>,
+    finished: Vec<Finished<T>>,
+    in_use: Vec<Purpose>,
+    /// The logins that were abandoned since the server last answered one.
+    abandoned: usize,
+    /// The refusals since the last success.
+    refusals: u32,
+    rests_until: Option<Instant>,
+    /// Whether a late connection answered before the last login ended. Then the server was slow, and hedges
+    /// from all nodes would keep it so.
+    was_needless: bool,
+    last_id: Id,
+}
+
+/// What callers report.
+impl<T> Policy<T> {
+    pub(super) const fn new() -> Self {
+        Self {
+            state: State::Ready,
+            requests: Vec::new(),
+            finished: Vec::new(),
+            in_use: Vec::new(),
+            abandoned: 0,
+            refusals: 0,
+            rests_until: None,
+            was_needless: false,
+            last_id: 0,
+        }
+    }
+
+    pub(super) fn request(&mut self, kind: TypeId, demand: Demand) -> Id {
+        self.last_id += 1;
+
+        let place = self.requests.partition_point(|other| other.demand.purpose <= demand.purpose);
+        self.requests.insert(place, Request { id: self.last_id, kind, demand, failure: None });
+        self.last_id
+    }
+
+    /// Ends a request, served or not. Its login continues.
+    pub(super) fn withdraw(&mut self, request: Id) {
+        self.requests.retain(|other| other.id != request);
+    }
+
+    pub(super) fn closed(&mut self, purpose: Purpose) {
+        if let Some(index) = self.in_use.iter().position(|other| *other == purpose) {
+            self.in_use.swap_remove(index);
+        }
+    }
+}
+
+/// What logins report.
+impl<T> Policy<T> {
+    /// Returns after which time to [forget](Self::forget) the login.
+    pub(super) fn succeeded(&mut self, login: Id, connection: T, now: Instant) -> Duration {
+        let Some((kind, since)) = self.end_login(login) else { return Duration::ZERO };
+        let took = now - since;
+
+        self.abandoned = 0;
+        self.refusals = 0;
+        self.rests_until = Some(now + (took * REST_IN_LOGINS).min(LONGEST_REST));
+        self.was_needless = self.requests.is_empty() && !self.in_use.is_empty();
+        self.finished.push(Finished { connection, at: now, took, id: login, kind });
+
+        if self.in_use.is_empty() { ONLY_WAITS } else { EXTRA_WAITS }
+    }
+
+    /// `jitter` is random, so that nodes do not return together.
+    pub(super) fn failed(&mut self, login: Id, failure: Failure, jitter: u8, now: Instant) {
+        let Some((kind, since)) = self.end_login(login) else { return };
+        let is_refusal = failure.kind == FailureKind::Busy || is_final(&failure);
+
+        // An unreachable server may be back, so a call that came later gets an attempt of its own.
+        for request in &mut self.requests {
+            if request.kind == kind && (is_refusal || request.demand.since <= since) {
+                request.failure = Some(failure.clone());
+            }
+        }
+
+        if is_refusal {
+            let doubled = FIRST_BACKOFF.saturating_mul(2_u32.saturating_pow(self.refusals));
+            let half = doubled.min(LONGEST_BACKOFF) / 2;
+            let until = now + half + half * u32::from(jitter) / 256;
+
+            self.abandoned = 0;
+            self.refusals = self.refusals.saturating_add(1);
+            self.state = State::BackingOff { until, refusal: failure };
+        }
+    }
+
+    /// The login is abandoned if it was still in progress. Its connection closes if nobody has taken it.
+    pub(super) fn forget(&mut self, login: Id) {
+        let in_progress = self.end_login(login);
+        self.abandoned += usize::from(in_progress.is_some());
+        self.finished.retain(|finished| finished.id != login);
+    }
+
+    /// Returns its kind and its start, if it was in progress.
+    fn end_login(&mut self, login: Id) -> Option<(TypeId, Instant)> {
+        let State::LoggingIn { id, kind, since } = self.state else { return None };
+        if id != login {
+            return None;
+        }
+
+        self.state = State::Ready;
+        Some((kind, since))
+    }
+}
+
+/// Decisions.
+impl<T> Policy<T> {
+    pub(super) const fn is_logging_in(&self) -> bool {
+        matches!(self.state, State::LoggingIn { .. })
+    }
+
+    pub(super) fn step(&mut self, request: Id, now: Instant) -> Step<T> {
+        let place = self.requests.iter().position(|other| other.id == request).expect("it is not withdrawn");
+        let can_act = |other: &Request| !matches!(self.plan(other, now), Plan::Wait(_));
+        if self.requests[..place].iter().any(can_act) {
+            return Step::Wait(None);
+        }
+
+        let Request { kind, demand, .. } = self.requests[place];
+        match self.plan(&self.requests[place], now) {
+            Plan::Take(index) => {
+                self.in_use.push(demand.purpose);
+                Step::Take(self.finished.remove(index))
+            }
+            Plan::LogIn => Step::LogIn(self.start_login(kind, now)),
+            Plan::Fail(failure) => Step::Fail(failure),
+            Plan::Wait(until) => Step::Wait(until),
+        }
+    }
+
+    fn plan(&self, request: &Request, now: Instant) -> Plan {
+        let demand = &request.demand;
+        if let Some(failure) = &request.failure {
+            return Plan::Fail(failure.clone());
+        }
+        if !self.has_room(demand.purpose) {
+            return Plan::Wait(None);
+        }
+
+        let fits = |finished: &Finished<T>| {
+            finished.kind == request.kind && (!demand.wants_fresh || finished.at >= demand.since)
+        };
+        if let Some(index) = self.finished.iter().position(fits) {
+            return Plan::Take(index);
+        }
+
+        let mut start = match &self.state {
+            State::Ready => now,
+            State::LoggingIn { since, .. } => *since + self.patience(demand),
+            State::BackingOff { .. }
+                if matches!(demand.purpose, Purpose::Renewal | Purpose::Hedge | Purpose::Survey) =>
+            {
+                now
+            }
+            // The refusal says more than the timeout that would probably follow.
+            State::BackingOff { until, refusal } if *until > now.max(demand.since + demand.limit() / 2) => {
+                return Plan::Fail(refusal.clone());
+            }
+            State::BackingOff { until, .. } => *until,
+        };
+
+        let is_optional = matches!(demand.purpose, Purpose::Diagnosis | Purpose::Spare);
+        if is_optional || (demand.purpose == Purpose::Hedge && self.was_needless) {
+            start = start.max(self.rests_until.unwrap_or(now));
+        }
+
+        if start <= now { Plan::LogIn } else { Plan::Wait(Some(start)) }
+    }
+
+    fn start_login(&mut self, kind: TypeId, now: Instant) -> Id {
+        // An unused connection of this kind was too old. Those of other kinds stay if there is room.
+        self.finished.retain(|finished| finished.kind != kind);
+        self.finished.truncate((MOST_CONNECTIONS - 1).saturating_sub(self.counted()));
+
+        self.abandoned += usize::from(self.is_logging_in());
+        self.last_id += 1;
+        self.state = State::LoggingIn { id: self.last_id, kind, since: now };
+        self.last_id
+    }
+
+    /// How long the login in progress is awaited.
+    fn patience(&self, demand: &Demand) -> Duration {
+        match self.abandoned {
+            0 => {
+                demand.limit().saturating_mul(FIRST_PATIENCE_IN_LIMITS).clamp(LEAST_PATIENCE, FIRST_PATIENCE)
+            }
+            abandoned => LATER_PATIENCE.get(abandoned - 1).copied().unwrap_or(LONGEST_PATIENCE),
+        }
+    }
+
+    fn has_room(&self, purpose: Purpose) -> bool {
+        match purpose {
+            Purpose::Turnstile => true,
+            Purpose::Spare => self.counted() + 1 < MOST_CONNECTIONS,
+            Purpose::Renewal
+            | Purpose::Hedge
+            | Purpose::Survey
+            | Purpose::Call
+            | Purpose::Watch
+            | Purpose::Diagnosis => self.counted() < MOST_CONNECTIONS,
+        }
+    }
+
+    fn counted(&self) -> usize {
+        let for_calls = |purpose: &&Purpose| !matches!(purpose, Purpose::Watch | Purpose::Turnstile);
+        self.in_use.iter().filter(for_calls).count() + usize::from(self.in_use.contains(&Purpose::Watch))
+    }
+}
