@@ -81,7 +81,8 @@ async fn listen(
     }
 }
 
-/// Without a password, the subscription is the first thing that the server answers. So it is part of the login.
+/// Without a password, the subscription is the first thing that the server answers. So it is part of the
+/// login.
 async fn subscribe(
     config: Arc<RedisConfig>,
     at: Endpoint,

@@ -48,7 +48,8 @@ async fn open_once(config: &MysqlConfig, ip: Option<IpAddr>) -> Result<Conn, Err
 }
 
 /// Limits the TCP connect, but not the login after it. The driver has no such setting, and accepts no socket.
-/// But with an IP address the connect is the first thing that it waits for, so its first wake-up shows the end.
+/// But with an IP address the connect is the first thing that it waits for, so its first wake-up shows the
+/// end.
 async fn connect(options: OptsBuilder, ip: Option<IpAddr>) -> Result<Conn, Error> {
     let Some(ip) = ip else { return Conn::new(options).await };
     let mut login = Conn::new(options.resolved_ips(Some([ip])));

@@ -86,8 +86,8 @@ fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
     }
 }
 
-/// Whether the server has rejected only this call. Class 25 is a standby or an aborted transaction, class 57 a
-/// shutdown unless the statement was only cancelled, and class 08 a pooler that closes the connection.
+/// Whether the server has rejected only this call. Class 25 is a standby or an aborted transaction, class 57
+/// a shutdown unless the statement was only cancelled, and class 08 a pooler that closes the connection.
 pub(crate) fn keeps_connection(error: &Error) -> bool {
     let Some(code) = error.code() else { return false };
     *code == SqlState::QUERY_CANCELED || !matches!(code.code().get(..2), Some("08" | "25" | "57"))

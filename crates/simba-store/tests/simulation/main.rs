@@ -124,8 +124,8 @@ fn broken<const N: usize>(rules: [(&'static str, bool); N]) -> Vec<&'static str>
     rules.into_iter().filter(|(_, holds)| !holds).map(|(rule, _)| rule).collect()
 }
 
-// Guarantee: A node has at most three connections to a server and one login in progress, and opens at most four
-// in the first minute of silence.
+// Guarantee: A node has at most three connections to a server and one login in progress, and opens at most
+// four in the first minute of silence.
 #[tokio::test(start_paused = true)]
 async fn nodes_back_off_from_a_stalled_server() {
     let fleet = Fleet::on(&[Server::new(240 * 7)], 240, SHIPPED).await;

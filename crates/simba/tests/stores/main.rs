@@ -11,6 +11,8 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+#[cfg(target_os = "linux")]
+mod backoff;
 mod connections;
 mod contenders;
 mod cost;

@@ -15,8 +15,8 @@ use super::{
 use crate::server::{endpoint::Endpoint, hosts::Hosts, store_url::Address};
 
 impl Dialer {
-    /// As [`log_in`](Self::log_in), to the first IP address of `at` that succeeds. `login` gets no address for
-    /// a socket file, or for a name that has none: then the driver says why.
+    /// As [`log_in`](Self::log_in), to the first IP address of `at` that succeeds. `login` gets no address
+    /// for a socket file, or for a name that has none: then the driver says why.
     ///
     /// # Errors
     /// If all logins fail, the failure that says most.

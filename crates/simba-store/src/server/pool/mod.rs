@@ -6,8 +6,8 @@
 //! A call that is dropped or times out *retires* its connection. The other calls in flight still get their
 //! replies, and the last one closes it.
 //!
-//! The pool never logs in. A call without a connection asks the [`Dialer`](super::Dialer), and takes whichever
-//! comes first: a new connection, or an open one that answers again.
+//! The pool never logs in. A call without a connection asks the [`Dialer`](super::Dialer), and takes
+//! whichever comes first: a new connection, or an open one that answers again.
 
 mod checkout;
 mod connections;
@@ -64,8 +64,8 @@ impl<C: Connector> Pool<C> {
         Self { connections: Arc::new(connections), role: Role::Ordinary { may_use_spare: false } }
     }
 
-    /// A pool that keeps one connection, and opens a second one while a call blocks the first. That helps on an
-    /// SQL server, which runs the calls of a connection one after the other.
+    /// A pool that keeps one connection, and opens a second one while a call blocks the first. That helps on
+    /// an SQL server, which runs the calls of a connection one after the other.
     pub fn with_spare(connector: &Arc<C>) -> Self {
         Self::new(connector, Stays::Long).with_role(Role::Ordinary { may_use_spare: true })
     }
@@ -82,8 +82,8 @@ impl<C: Connector> Pool<C> {
         self.with_role(Role::Cancel)
     }
 
-    /// A handle for asking why a renewal is late, on a connection without other calls. It gets no new one from
-    /// a server whose logins are slow.
+    /// A handle for asking why a renewal is late, on a connection without other calls. It gets no new one
+    /// from a server whose logins are slow.
     #[must_use]
     pub fn diagnosing(&self) -> Self {
         self.with_role(Role::Diagnosis)

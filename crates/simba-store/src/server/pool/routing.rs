@@ -245,8 +245,8 @@ impl<T> Routing<T> {
     }
 
     /// Takes the connection of [`Route::Use`], unless the call has too little time left: its timeout would
-    /// close a healthy connection. On a slow link, where a call fits its limit only without a login, that would
-    /// repeat forever. So after such a timeout only a call with nearly all of its time is sent.
+    /// close a healthy connection. On a slow link, where a call fits its limit only without a login, that
+    /// would repeat forever. So after such a timeout only a call with nearly all of its time is sent.
     pub(super) fn send(&mut self, index: usize, call: Call, now: Instant) -> Option<(T, Sent)> {
         let is_too_late = match call.role.renewal() {
             Some(_) => self.hurried_renewals >= HURRIED_RENEWALS && call.has_spent(1, now),
