@@ -52,7 +52,9 @@ impl Address {
         if attempts.is_empty() {
             return Err(io::ErrorKind::AddrNotAvailable.into());
         }
-        let (stream, _) = timeout(TCP_CONNECT, select_ok(attempts)).await??;
+
+        let unanswered = |_| io::Error::new(io::ErrorKind::HostUnreachable, "connection timed out");
+        let (stream, _) = timeout(TCP_CONNECT, select_ok(attempts)).await.map_err(unanswered)??;
         stream.set_nodelay(true).map(|()| stream)
     }
 }

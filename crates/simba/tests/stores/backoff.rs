@@ -100,7 +100,7 @@ fn an_error_keeps_the_connection_on_postgres() {
                  $$ begin raise 'not today' using errcode = '{code}'; end $$; \
                  create or replace trigger no before insert on simba_lease for each row execute function no()"
             );
-            assert_eq!(server.0.sql("postgres", &trigger), "");
+            assert_eq!(server.0.sql("leases", &trigger), "");
 
             client.fails_to_acquire("not today").await;
             client.renews().await;
