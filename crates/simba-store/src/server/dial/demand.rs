@@ -24,7 +24,7 @@ pub enum Purpose {
     Watch,
     /// A wait at a turnstile. The store limits these connections, so they do not count.
     Turnstile,
-    /// The question why a renewal is late. It waits after a slow login.
+    /// The question why a renewal is late. It gets no login after a slow one.
     Diagnosis,
     /// Calls whose connection is blocked. They wait after a slow login, and never get the last connection.
     Spare,

@@ -56,6 +56,9 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 /// The longest pause after refusals: what the guarantee on recovery allows beyond the lease duration.
 const LONGEST_BACKOFF: Duration = Duration::from_secs(3);
 
+/// A lock delays no login. After one that took longer, overload explains a late renewal, and nobody asks.
+const SLOW_LOGIN: Duration = Duration::from_secs(1);
+
 /// A slow login shows an overloaded server. Optional connections then wait so many times as long as it took.
 const REST_IN_LOGINS: u32 = 4;
 
@@ -128,7 +131,8 @@ pub(super) struct Policy<T> {
     abandoned: usize,
     /// The refusals since the last success.
     refusals: u32,
-    rests_until: Option<Instant>,
+    /// When the last successful login ended, and how long it took.
+    last_login: Option<(Instant, Duration)>,
     /// Whether a late connection answered before the last login ended. Then the server was slow, and hedges
     /// from all nodes would keep it so.
     was_needless: bool,
@@ -145,7 +149,7 @@ impl<T> Policy<T> {
             in_use: Vec::new(),
             abandoned: 0,
             refusals: 0,
-            rests_until: None,
+            last_login: None,
             was_needless: false,
             last_id: 0,
         }
@@ -180,7 +184,7 @@ impl<T> Policy<T> {
 
         self.abandoned = 0;
         self.refusals = 0;
-        self.rests_until = Some(now + (took * REST_IN_LOGINS).min(LONGEST_REST));
+        self.last_login = Some((now, took));
         self.was_needless = self.requests.is_empty() && !self.in_use.is_empty();
         self.finished.push(Finished { connection, at: now, took, id: login, kind });
 
@@ -270,7 +274,7 @@ impl<T> Policy<T> {
             return Plan::Take(index);
         }
 
-        let mut start = match &self.state {
+        let start = match &self.state {
             State::Ready => now,
             State::LoggingIn { since, .. } => *since + self.patience(demand),
             State::BackingOff { .. }
@@ -285,10 +289,14 @@ impl<T> Policy<T> {
             State::BackingOff { until, .. } => *until,
         };
 
-        let is_optional = matches!(demand.purpose, Purpose::Diagnosis | Purpose::Spare);
-        if is_optional || (demand.purpose == Purpose::Hedge && self.was_needless) {
-            start = start.max(self.rests_until.unwrap_or(now));
-        }
+        let (ended, took) = self.last_login.unwrap_or((now, Duration::ZERO));
+        let rested = ended + (took * REST_IN_LOGINS).min(LONGEST_REST);
+        let start = match demand.purpose {
+            Purpose::Diagnosis if took > SLOW_LOGIN => return Plan::Wait(None),
+            Purpose::Hedge if self.was_needless => start.max(rested),
+            Purpose::Spare => start.max(rested),
+            _ => start,
+        };
 
         if start <= now { Plan::LogIn } else { Plan::Wait(Some(start)) }
     }

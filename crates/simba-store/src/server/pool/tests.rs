@@ -134,3 +134,23 @@ async fn the_call_behind_a_late_keep_alive_gets_the_connection_of_the_hedge() {
     let (renewed, behind) = tokio::join!(pool.hedged(LIMIT, call), call(pool.clone(), LIMIT));
     assert_eq!((renewed.ok(), behind.ok()), (Some(1), Some(1)));
 }
+
+/// Logins and replies take 3 s, so each renewal is late, and is answered before its hedge has a connection.
+#[tokio::test(start_paused = true)]
+async fn a_needless_slow_login_delays_the_next_hedge() {
+    let pool = Pool::new(&Arc::new(Server(Link::default(), 3_000)), Stays::Long);
+    pool.checkout(Deadline::after(LIMIT)).await.unwrap().finish(Ok(Ok(()))).unwrap();
+    let call = |pool: Pool<Server>, limit| async move {
+        let open = pool.checkout(Deadline::after(limit)).await?;
+        sleep(Duration::from_secs(3)).await;
+        open.finish(Ok(Ok(())))
+    };
+
+    let mut has_logged_in = Vec::new();
+    for _ in 0..4 {
+        pool.hedged(LIMIT, call).await.unwrap();
+        has_logged_in.push(pool.connector().link().line.is_logging_in());
+        sleep(Duration::from_secs(3)).await;
+    }
+    assert_eq!(has_logged_in, [true, false, false, true]);
+}
