@@ -76,7 +76,8 @@ impl<C: Connector> Pool<C> {
         self.with_role(Role::Urgent)
     }
 
-    /// A handle for cancelling an abandoned call. It goes first, on a connection without other calls.
+    /// A handle for cancelling an abandoned call. It goes after the renewal, on a connection without other
+    /// calls.
     #[must_use]
     pub fn cancelling(&self) -> Self {
         self.with_role(Role::Cancel)

@@ -24,10 +24,10 @@ pub(super) type Id = u64;
 /// What a call is for. An earlier variant goes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
+    Renewal(Renewal),
     /// Stops an abandoned call, which may hold the row that the renewal needs.
     Cancel,
-    Renewal(Renewal),
-    /// Repeats that renewal on another connection.
+    /// Repeats a renewal on another connection.
     Hedge(Renewal),
     Diagnosis,
     /// Stays on the oldest connection.
