@@ -72,6 +72,49 @@ pub async fn write(
     timeout(limit, write).await.map_err(|_| no_answer(bucket.place(), Effect::Unknown))?
 }
 
+/// Records `token` for the object `key` without changing its value, unless it has accepted a higher token.
+///
+/// Call it before you read a value that you will write back. Otherwise a stale owner can write between your
+/// read and your write, and you would overwrite that.
+///
+/// The token is part of the object. So this downloads and uploads all of it, and creates a missing object
+/// with an empty value.
+///
+/// # Errors
+/// As for [`write()`].
+///
+/// # Cancel safety
+/// As for [`write()`].
+pub async fn admit(
+    bucket: &Bucket,
+    key: &str,
+    token: FencingToken,
+    limit: Duration,
+) -> Result<Written, Failure> {
+    let path = Bucket::parse(key)?;
+    let admit = async {
+        loop {
+            let found = bucket.read(&path, GetOptions::default()).await?;
+            let value = match found.as_ref().map(|(bytes, _)| split(key, bytes)).transpose()? {
+                Some((highest, _)) if token < highest => return Ok(Written::Stale { highest }),
+                Some((highest, _)) if token == highest => return Ok(Written::Accepted),
+                Some((_, value)) => value,
+                None => &[],
+            };
+
+            // If a stale owner has written since the read, this fails, and the next round keeps that value.
+            let bytes = [format!("{token}\n").as_bytes(), value].concat();
+            let revision = found.as_ref().map(|(_, read)| &read.revision);
+            let written = bucket.write(&path, bytes, revision).await?;
+            if written.is_some() {
+                return Ok(Written::Accepted);
+            }
+        }
+    };
+
+    timeout(limit, admit).await.map_err(|_| no_answer(bucket.place(), Effect::Unknown))?
+}
+
 /// Reads the value that [`write()`] has written; `None` if the object does not exist.
 ///
 /// # Errors

@@ -29,6 +29,11 @@ impl FencedResource for Ledger {
         Ok(written.map_err(|failure| failure.message)?.into())
     }
 
+    fn admit(&self, token: FencingToken) -> Result<Option<Written>, String> {
+        let admitted = wait(fence::admit(&self.0, &self.1, token, PLENTY));
+        Ok(Some(admitted.map_err(|error| error.to_string())?.into()))
+    }
+
     fn read(&self) -> Result<Option<String>, String> {
         let bytes = wait(fence::read(&self.0, &self.1, PLENTY)).map_err(|failure| failure.message)?;
         Ok(bytes.map(|bytes| String::from_utf8(bytes).unwrap()))
@@ -48,6 +53,9 @@ fn the_fenced_writer_refuses_a_lower_token(url: &str) {
     assert_eq!([write(FencingToken::FIRST, b""), write(highest, b"\n\xff")], [fence::Written::Accepted; 2]);
     assert_eq!(write(FencingToken::FIRST, b"late"), fence::Written::Stale { highest });
     assert_eq!(wait(fence::read(&bucket, "ledger/eu", PLENTY)).unwrap().unwrap(), b"\n\xff");
+
+    let judged = fencing::judge_admit(Box::new(Ledger(bucket, "ledger/us".to_owned())));
+    assert_eq!(judged.unwrap().verdict, Ok(()));
 }
 
 fn the_fenced_writer_leaves_an_object_without_a_token_alone(url: &str) {

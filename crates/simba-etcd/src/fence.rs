@@ -58,11 +58,36 @@ pub async fn write(
     value: &str,
     limit: Duration,
 ) -> Result<Written, Failure> {
+    refuse_reserved(key)?;
+    store.call(limit, |client| write_fenced(client, key, token, Some(value))).await
+}
+
+/// Records `token` for the key `key` without changing its value, unless it has accepted a higher token.
+///
+/// Call it before you read a value that you will write back. Otherwise a stale owner can write between your
+/// read and your write, and you would overwrite that.
+///
+/// # Errors
+/// As for [`write()`].
+///
+/// # Cancel safety
+/// As for [`write()`].
+pub async fn admit(
+    store: &EtcdBackend,
+    key: &str,
+    token: FencingToken,
+    limit: Duration,
+) -> Result<Written, Failure> {
+    refuse_reserved(key)?;
+    store.call(limit, |client| write_fenced(client, key, token, None)).await
+}
+
+fn refuse_reserved(key: &str) -> Result<(), Failure> {
     if key.ends_with(TOKEN) {
         let why = format!("{key:?} holds the highest token of another key; choose another key");
         return Err(Failure::new(FailureKind::Unsuitable, Effect::None, why));
     }
-    store.call(limit, |client| write_fenced(client, key, token, value)).await
+    Ok(())
 }
 
 /// Reads a key; `None` if it does not exist.
@@ -81,7 +106,7 @@ async fn write_fenced(
     mut client: Client,
     key: &str,
     token: FencingToken,
-    value: &str,
+    value: Option<&str>,
 ) -> Result<Written, Fault> {
     let beside = format!("{key}{TOKEN}");
     loop {
@@ -98,9 +123,12 @@ async fn write_fenced(
                 None => return Err("the key of the fencing token does not hold a valid token".into()),
             }
         }
+
+        let mut success = vec![put(&beside, token.to_string(), 0)];
+        success.extend(value.map(|value| put(key, value, 0)));
         let request = TxnRequest {
             compare: vec![written_at(&beside, recorded.map_or(0, |recorded| recorded.mod_revision))],
-            success: vec![put(&beside, token.to_string(), 0), put(key, value, 0)],
+            success,
             failure: Vec::new(),
         };
         if client.call(request).await?.succeeded {

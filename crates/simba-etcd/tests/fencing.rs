@@ -48,6 +48,11 @@ impl FencedResource for Ledger {
         Ok(written.map_err(|failure| failure.message)?.into())
     }
 
+    fn admit(&self, token: FencingToken) -> Result<Option<Written>, String> {
+        let admitted = RUNTIME.block_on(fence::admit(self.store(), KEY, token, LIMIT));
+        Ok(Some(admitted.map_err(|error| error.to_string())?.into()))
+    }
+
     fn read(&self) -> Result<Option<String>, String> {
         let read = RUNTIME.block_on(fence::read(self.store(), KEY, LIMIT));
         let bytes = read.map_err(|failure| failure.message)?;

@@ -72,3 +72,21 @@ pub async fn write(
             .into()),
     }
 }
+
+/// Records `token` for the hash `key` without changing your fields, unless it has accepted a higher token.
+///
+/// Call it before you read a value that you will write back. Otherwise a stale owner can write between your
+/// read and your write, and you would overwrite that.
+///
+/// # Errors
+/// As for [`write()`].
+///
+/// # Cancel safety
+/// As for [`write()`].
+pub async fn admit(
+    connection: &mut impl ConnectionLike,
+    key: &str,
+    token: FencingToken,
+) -> redis::RedisResult<Written> {
+    write(connection, key, token, &[]).await
+}

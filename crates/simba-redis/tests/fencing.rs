@@ -43,6 +43,12 @@ impl FencedResource for Ledger {
         Ok(written.map_err(|error| error.to_string())?.into())
     }
 
+    fn admit(&self, token: FencingToken) -> Result<Option<Written>, String> {
+        let admitted =
+            RUNTIME.block_on(async { fence::admit(&mut self.connection().await?, "ledger", token).await });
+        Ok(Some(admitted.map_err(|error| error.to_string())?.into()))
+    }
+
     fn read(&self) -> Result<Option<String>, String> {
         let read = RUNTIME.block_on(async { self.connection().await?.hget("ledger", "value").await });
         read.map_err(|error| error.to_string())

@@ -12,6 +12,25 @@ pub enum LeaseCheck {
     Over,
 }
 
+impl LeaseCheck {
+    /// Turns [`Over`](Self::Over) into an error, for `?`.
+    ///
+    /// # Errors
+    /// [`LeaseOver`] if the term does not own its lease.
+    pub const fn into_result(self) -> Result<(), LeaseOver> {
+        match self {
+            Self::Owned => Ok(()),
+            Self::Over => Err(LeaseOver),
+        }
+    }
+}
+
+/// [`LeaseCheck::Over`] as an error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this term does not own its lease any more; roll the transaction back, and stop writing")]
+#[non_exhaustive]
+pub struct LeaseOver;
+
 /// Why a fenced write failed. It says nothing about the token.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]

@@ -45,6 +45,11 @@ impl FencedResource for Ledger {
         Ok(written.into())
     }
 
+    fn admit(&self, token: FencingToken) -> Result<Option<Written>, String> {
+        let admitted = FencedTable::new("ledger", "id").write(&self.open()?, &"main", token, &[]);
+        Ok(Some(admitted.map_err(|error| error.to_string())?.into()))
+    }
+
     fn read(&self) -> Result<Option<String>, String> {
         self.open()?.query_row("select value from ledger", [], |row| row.get(0)).map_err(|e| e.to_string())
     }

@@ -47,7 +47,7 @@ mod table;
 mod token;
 
 pub use simba_backend::StaleWrite;
-pub use simba_sql::fence::{LeaseCheck, Written};
+pub use simba_sql::fence::{LeaseCheck, LeaseOver, Written};
 use sqlx::{Arguments, Database, Encode, Type, error::BoxDynError};
 pub use token::Token;
 

@@ -30,6 +30,10 @@ macro_rules! fenced_table {
             /// transaction ends. If the leases are in the same PostgreSQL database, that owner terminates the
             /// transaction's connection at its next renewal.
             ///
+            /// Call it before the transaction reads anything. Otherwise a stale owner can commit between your
+            /// read and your write. Without a transaction, a [`write`](Self::write) of no columns records the
+            /// token alone.
+            ///
             /// # Errors
             /// As [`write`](Self::write).
             pub async fn admit(

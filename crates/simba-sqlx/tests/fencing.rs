@@ -59,6 +59,12 @@ macro_rules! on {
                     Ok(self.call(write).map_err(|error| error.to_string())?.into())
                 }
 
+                fn admit(&self, token: FencingToken) -> Result<Option<fencing::Written>, String> {
+                    let table = $fence::FencedTable::new("ledger", "id");
+                    let admit = async |db: &mut _| table.write(db, &"main", token, &[]).await;
+                    Ok(Some(self.call(admit).map_err(|error| error.to_string())?.into()))
+                }
+
                 fn read(&self) -> Result<Option<String>, String> {
                     let read =
                         async |db: &mut _| query_scalar("select value from ledger").fetch_one(db).await;

@@ -3,10 +3,13 @@
 //! The resource accepts a write exactly if its token is at least the highest one that it has accepted. Then
 //! it records the token. Check, write and record must be one atomic step.
 //!
+//! An owner that reads a value and writes it back must record its token before the read. If your resource
+//! implements [`FencedResource::admit`], the kit tests that too.
+//!
 //! ```
 //! use simba_backend::FencingToken;
 //! use simba_tck::fencing::{FencedResource, Written};
-//! use parking_lot::Mutex;
+//! use std::sync::Mutex;
 //!
 //! #[derive(Default)]
 //! struct Ledger(Mutex<(u64, String)>);
@@ -71,6 +74,16 @@ pub trait FencedResource: Send + Sync {
     /// # Errors
     /// Describes the failure.
     fn read(&self) -> Result<Option<String>, String>;
+
+    /// Records a token without changing the value, and commits that. The default returns `None`, and the kit
+    /// leaves that case out.
+    ///
+    /// # Errors
+    /// Describes the failure, if the resource neither accepted nor refused the token.
+    fn admit(&self, token: FencingToken) -> Result<Option<Written>, String> {
+        let _unused = token;
+        Ok(None)
+    }
 }
 
 type Resource = Arc<dyn FencedResource>;
@@ -101,7 +114,9 @@ const CASES: &[Case] = &[
     Case { name: "an_accepted_write_is_never_undone", body: an_accepted_write_is_never_undone },
 ];
 
-/// The names of all cases, in their order.
+const ADMIT_CASE: &str = "nobody_writes_between_a_fenced_read_and_its_write";
+
+/// The names of the cases for every resource, in their order. That of [`judge_admit`] follows them.
 #[must_use]
 pub fn names() -> Vec<&'static str> {
     CASES.iter().map(|case| case.name).collect()
@@ -113,7 +128,10 @@ pub fn run(make: impl Fn() -> Box<dyn FencedResource> + Clone + Send + 'static) 
         let make = make.clone();
         (case.name, Box::new(move || (case.body)(make().into())))
     };
-    conclude(CASES.iter().map(ready), None)
+
+    // Only running the optional case shows whether it applies.
+    let optional = judge_admit(make()).map(|judged| -> Ready { (judged.name, Box::new(|| judged.verdict)) });
+    conclude(CASES.iter().map(ready).chain(optional), None)
 }
 
 /// Runs all cases, and returns their results.
@@ -124,7 +142,21 @@ pub fn judge(make: impl Fn() -> Box<dyn FencedResource>) -> Vec<Judged> {
 /// As [`judge`], but runs each case only when the iterator reaches it, so that a slow resource shows its
 /// first results early.
 pub fn judge_each(make: impl Fn() -> Box<dyn FencedResource>) -> impl Iterator<Item = Judged> {
-    CASES.iter().map(move |case| Judged { name: case.name, verdict: (case.body)(make().into()) })
+    (0..=CASES.len()).filter_map(move |position| match CASES.get(position) {
+        Some(case) => Some(Judged { name: case.name, verdict: (case.body)(make().into()) }),
+        None => judge_admit(make()),
+    })
+}
+
+/// Runs only the optional case, on a fresh resource. Returns `None` if that does not implement
+/// [`FencedResource::admit`].
+#[must_use]
+pub fn judge_admit(resource: Box<dyn FencedResource>) -> Option<Judged> {
+    let first = resource.admit(token(7)).transpose()?;
+    let verdict =
+        first.and_then(|first| nobody_writes_between_a_fenced_read_and_its_write(&resource.into(), first));
+
+    Some(Judged { name: ADMIT_CASE, verdict })
 }
 
 fn token(value: u64) -> FencingToken {
@@ -196,6 +228,29 @@ fn a_refusal_does_not_lower_what_is_remembered(resource: Resource) -> Verdict {
     refused(&resource, 5)?;
     refused(&resource, 8)?;
     accepted(&resource, 9, "nine again")
+}
+
+/// A paused owner resumes after the next one has read. If its write were accepted, the next write would undo
+/// it. `first` is the result of admitting token 7.
+fn nobody_writes_between_a_fenced_read_and_its_write(resource: &Resource, first: Written) -> Verdict {
+    ensure!(first == Written::Accepted, "a fresh resource did not admit token 7");
+    refused(resource, 6)?;
+    accepted(resource, 7, "100")?;
+
+    // The second time is a retry after a lost reply.
+    for _ in 0..2 {
+        let admitted = resource.admit(token(8))?;
+        ensure!(admitted == Some(Written::Accepted), "token 8 was not admitted");
+    }
+    let read = resource.read()?;
+    ensure!(read.as_deref() == Some("100"), "admitting a token changed the value to {}", shown(&read));
+    refused(resource, 7)?;
+
+    let stale = resource.admit(token(7))?;
+    ensure!(stale == Some(Written::Refused), "token 7 was admitted after a higher one");
+    refused(resource, 7)?;
+
+    accepted(resource, 8, "110")
 }
 
 /// Floating point numbers round above 2^53, and signed columns end at 2^63.

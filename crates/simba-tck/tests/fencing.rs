@@ -12,7 +12,7 @@ use std::{
 use simba_backend::FencingToken;
 use simba_tck::{
     failed,
-    fencing::{FencedResource, Written, judge, names},
+    fencing::{FencedResource, Written, judge, judge_admit, names},
 };
 
 /// The resource, and the mistake in it.
@@ -112,5 +112,46 @@ fn each_mistake_is_caught_by_its_case() {
         // Some are races, which a busy machine does not show each time.
         let is_caught = (0..20).any(|_| faults(mistake).contains(&case));
         assert!(is_caught, "{case} does not catch its mistake");
+    }
+}
+
+/// A right resource with its own way to record a token alone.
+struct Admitting(Resource, Admit);
+
+type Admit = fn(&mut (u64, Option<String>), u64);
+
+impl FencedResource for Admitting {
+    fn write(&self, token: FencingToken, value: &str) -> Result<Written, String> {
+        self.0.write(token, value)
+    }
+
+    fn read(&self) -> Result<Option<String>, String> {
+        self.0.read()
+    }
+
+    fn admit(&self, token: FencingToken) -> Result<Option<Written>, String> {
+        let mut state = self.0.state.lock().unwrap();
+        let written = if token.get() < state.0 { Written::Refused } else { Written::Accepted };
+        self.1(&mut state, token.get());
+        Ok(Some(written))
+    }
+}
+
+#[test]
+fn the_case_for_admit_is_optional_and_catches_its_mistakes() {
+    let plain = || Resource { mistake: Mistake::None, state: Mutex::default(), highest: AtomicU64::new(0) };
+    assert!(judge_admit(Box::new(plain())).is_none());
+
+    let judged = judge(|| Box::new(Admitting(plain(), |state, token| state.0 = state.0.max(token))));
+    assert_eq!((judged.len(), failed(&judged).len()), (names().len() + 1, 0));
+
+    let mistakes: [(&str, Admit); 4] = [
+        ("only checks", |_, _| {}),
+        ("lowers the token", |state, token| state.0 = token),
+        ("clears the value", |state, token| *state = (state.0.max(token), None)),
+        ("needs a value", |state, token| state.0 = state.1.as_ref().map_or(0, |_| state.0.max(token))),
+    ];
+    for (mistake, admit) in mistakes {
+        assert!(judge_admit(Box::new(Admitting(plain(), admit))).unwrap().verdict.is_err(), "{mistake}");
     }
 }

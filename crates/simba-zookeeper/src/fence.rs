@@ -58,6 +58,37 @@ pub async fn write(
     data: &[u8],
     acls: Acls<'_>,
 ) -> Result<Written, Error> {
+    write_fenced(client, path, token, Some(data), acls).await
+}
+
+/// Records `token` for the znode `path` without changing its data, unless it has accepted a higher token.
+///
+/// Call it before you read a value that you will write back. Otherwise a stale owner can write between your
+/// read and your write, and you would overwrite that.
+///
+/// Read with the same client, because the server of another one may be behind.
+///
+/// # Errors
+/// As for [`write()`].
+///
+/// # Cancel safety
+/// As for [`write()`].
+pub async fn admit(
+    client: &Client,
+    path: &str,
+    token: FencingToken,
+    acls: Acls<'_>,
+) -> Result<Written, Error> {
+    write_fenced(client, path, token, None, acls).await
+}
+
+async fn write_fenced(
+    client: &Client,
+    path: &str,
+    token: FencingToken,
+    data: Option<&[u8]>,
+    acls: Acls<'_>,
+) -> Result<Written, Error> {
     if path.ends_with(".fence") {
         return Err(Error::Reserved);
     }
@@ -84,10 +115,10 @@ pub async fn write(
             Some((_, version)) => multi.add_set_data(&fence, token.to_string().as_bytes(), Some(version))?,
             None => multi.add_create(&fence, token.to_string().as_bytes(), &create)?,
         }
-        if exists {
-            multi.add_set_data(path, data, None)?;
-        } else {
-            multi.add_create(path, data, &create)?;
+        match data {
+            Some(data) if exists => multi.add_set_data(path, data, None)?,
+            Some(data) => multi.add_create(path, data, &create)?,
+            None => {}
         }
         match multi.commit().await {
             Ok(_) => return Ok(Written::Accepted),

@@ -53,6 +53,11 @@ impl FencedResource for Ledger {
         Ok(RUNTIME.block_on(write).map_err(|error| error.to_string())?.into())
     }
 
+    fn admit(&self, token: FencingToken) -> Result<Option<Written>, String> {
+        let admitted = RUNTIME.block_on(fence::admit(self.client(), &self.path, token, Acls::anyone_all()));
+        Ok(Some(admitted.map_err(|error| error.to_string())?.into()))
+    }
+
     fn read(&self) -> Result<Option<String>, String> {
         match RUNTIME.block_on(self.client().get_data(&self.path)) {
             Ok((data, _)) => Ok(Some(String::from_utf8_lossy(&data).into_owned())),

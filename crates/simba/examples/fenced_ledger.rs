@@ -3,7 +3,8 @@
 
 use simba::{FencedCell, Simba};
 
-/// Two owners write one after the other. Then the first one writes again. Returns what the ledger holds.
+/// Two owners write one after the other. The first one writes again between the read and the write of the
+/// second. Returns what the ledger holds.
 pub(crate) async fn run(url: &str) -> Result<Vec<String>, Box<dyn std::error::Error>> {
     let ledger = FencedCell::new(Vec::new());
     let simba = Simba::connect(url).await?;
@@ -15,11 +16,16 @@ pub(crate) async fn run(url: &str) -> Result<Vec<String>, Box<dyn std::error::Er
 
     let second = simba.lock("ledger")?.acquire().await?;
     let token = second.token();
-    ledger.write(token, |entries| entries.push(format!("second owner, token {token}")))?;
+    // Fence before reading. Otherwise the late write below would be accepted, and then overwritten.
+    ledger.admit(token)?;
+    let mut updated = ledger.read(Clone::clone);
 
     // A process that was paused before its release does not know that its term is over.
     let late = ledger.write(old, |entries| entries.push("late".to_owned()));
     println!("the late write: {}", late.expect_err("its token is lower"));
+
+    updated.push(format!("second owner, token {token}"));
+    ledger.write(token, |entries| *entries = updated)?;
     second.release().await?;
     simba.close().await;
     Ok(ledger.read(Clone::clone))

@@ -69,6 +69,17 @@ impl<T> FencedCell<T> {
         Ok(change(&mut fenced.state))
     }
 
+    /// Records the token without changing the state, unless a higher token has written before.
+    ///
+    /// Call it before you [read](Self::read) a value that you will write back. Otherwise a stale owner can
+    /// write between your read and your write, and you would overwrite that.
+    ///
+    /// # Errors
+    /// [`Stale`].
+    pub fn admit(&self, token: FencingToken) -> Result<(), Stale> {
+        self.write(token, |_| ())
+    }
+
     /// Calls `look` with the state.
     pub fn read<R>(&self, look: impl FnOnce(&T) -> R) -> R {
         look(&self.0.lock().unwrap_or_else(PoisonError::into_inner).state)

@@ -223,6 +223,10 @@ pub(crate) enum ConfigCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct FenceTestArgs {
+    /// Also test "ADAPTER admit TOKEN", which must record a token without changing the value, and exit as
+    /// a write does.
+    #[arg(long)]
+    pub(crate) admit: bool,
     /// Program that reads and writes the resource, followed by any fixed arguments.
     #[arg(last = true, value_name = "ADAPTER")]
     pub(crate) adapter: Vec<OsString>,

@@ -2,7 +2,8 @@
 //!
 //! The adapter is a program of the user. `ADAPTER write TOKEN VALUE` exits with 0 if the resource accepted
 //! the write, and with 10 if it refused it. `ADAPTER read` prints the present value, or nothing before the
-//! first write. `SIMBA_FENCE_RESOURCE` names the resource, another one for each rule.
+//! first write. `SIMBA_FENCE_RESOURCE` names the resource, another one for each rule. With `--admit`,
+//! `ADAPTER admit TOKEN` records a token alone, and exits as a write does.
 
 use std::{
     ffi::OsString,
@@ -30,6 +31,7 @@ const REFUSED: i32 = 10;
 struct Adapter {
     command: Vec<OsString>,
     resource: String,
+    can_admit: bool,
 }
 
 impl Adapter {
@@ -69,6 +71,15 @@ impl FencedResource for Adapter {
         Ok(if code == REFUSED { Written::Refused } else { Written::Accepted })
     }
 
+    fn admit(&self, token: FencingToken) -> Result<Option<Written>, String> {
+        if !self.can_admit {
+            return Ok(None);
+        }
+
+        let (code, _) = self.call(&["admit", &token.to_string()])?;
+        Ok(Some(if code == REFUSED { Written::Refused } else { Written::Accepted }))
+    }
+
     fn read(&self) -> Result<Option<String>, String> {
         let (_, value) = self.call(&["read"])?;
         Ok(Some(value).filter(|value| !value.is_empty()))
@@ -94,8 +105,11 @@ pub(crate) fn fence_test(args: &FenceTestArgs, format: Format) -> Result<ExitCod
         let text = "no adapter specified; put it after --, as in: simba fence-test -- ./adapter";
         return Err(Exit::new(USAGE, text));
     }
-    let first =
-        Adapter { command: args.adapter.clone(), resource: format!("fence-test-{}", std::process::id()) };
+    let first = Adapter {
+        command: args.adapter.clone(),
+        can_admit: args.admit,
+        resource: format!("fence-test-{}", std::process::id()),
+    };
     // An adapter that cannot start breaks no rule.
     if let Err(error) = first.command(&["read"]).stdout(Stdio::null()).stderr(Stdio::null()).status() {
         let text = format!("cannot start the adapter {:?}: {error}; nothing was tested", args.adapter[0]);
@@ -105,7 +119,7 @@ pub(crate) fn fence_test(args: &FenceTestArgs, format: Format) -> Result<ExitCod
     let judged = judge_each(|| {
         let number = count.fetch_add(1, Ordering::Relaxed);
         let resource = format!("fence-test-{}-{number}", std::process::id());
-        Box::new(Adapter { command: args.adapter.clone(), resource })
+        Box::new(Adapter { command: args.adapter.clone(), can_admit: args.admit, resource })
     });
     let kept = match format {
         Format::Json => {

@@ -203,11 +203,11 @@ int main(int count, char **given) {
     flock(fileno(file), LOCK_EX);
     unsigned long long last = 0;
     char value[64] = "";
-    fscanf(file, "%llu %63[^\n]", &last, value);
+    fscanf(file, "%llu%*c%63[^\n]", &last, value);
     if (!strcmp(given[2], "read")) return printf("%s", value) < 0;
     if (!strcmp(given[1], "compares") && strtoull(given[3], 0, 10) < last) return 10;
     rewind(file);
-    return fprintf(file, "%s %s\n", given[3], given[4]) < 0;
+    return fprintf(file, "%s %s\n", given[3], count > 4 ? given[4] : value) < 0;
 }
 "#;
 
@@ -216,7 +216,8 @@ int main(int count, char **given) {
 fn fence_test_tells_which_rule_a_resource_breaks() {
     let stage = Stage::new();
     stage.compile("resource", RESOURCE);
-    let kept = stage.run(&["fence-test", "--", "./resource", "compares"]);
+    let kept = stage.run(&["fence-test", "--admit", "--", "./resource", "compares"]);
+    assert!(kept.out.contains("a fenced read"), "{kept:?}");
     assert_eq!(kept.code, Some(0), "{kept:?}");
     assert!(
         kept.out.lines().count() >= 9 && kept.out.lines().all(|line| line.starts_with("ok ")),
@@ -226,6 +227,7 @@ fn fence_test_tells_which_rule_a_resource_breaks() {
     assert_eq!(broken.code, Some(1), "{broken:?}");
     let json = broken.json();
     let rules = json["rules"].as_array().expect("rules");
+    assert_eq!(rules.len(), 9, "the case for admit is optional: {json}");
     let lower = rules.iter().find(|rule| rule["rule"] == "a_lower_token_is_refused_and_changes_nothing");
     assert_eq!(lower.expect("the rule")["kept"], false, "{json}");
     let none = stage.run(&["fence-test"]);

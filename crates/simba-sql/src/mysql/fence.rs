@@ -36,7 +36,7 @@
 use mysql_async::{Params, Row, Transaction, Value, prelude::Queryable};
 use simba_backend::{FencingToken, LeaseName, Namespace};
 
-pub use crate::fence::{LeaseCheck, Written};
+pub use crate::fence::{LeaseCheck, LeaseOver, Written};
 use crate::statements::{Names, mysql as statements};
 
 /// Why a fenced write failed. Nothing was written.
@@ -110,6 +110,10 @@ impl FencedTable {
     /// Records `token` for the row of `key`, to protect the other writes of the transaction. After
     /// [`Written::Stale`], roll the transaction back. A later owner's write waits until the transaction ends.
     /// If the leases are in the same database, that owner logs which connection it waits for.
+    ///
+    /// Call it before the transaction reads anything. Otherwise a stale owner can commit between your
+    /// read and your write. Without a transaction, a [`write`](Self::write) of no columns records the
+    /// token alone.
     ///
     /// # Errors
     /// As [`write`](Self::write).

@@ -36,7 +36,7 @@
 use simba_backend::{FencingToken, LeaseName, Namespace};
 use tokio_postgres::{GenericClient, Transaction, types::ToSql};
 
-pub use crate::fence::{LeaseCheck, Written};
+pub use crate::fence::{LeaseCheck, LeaseOver, Written};
 use crate::statements::{Names, postgres as statements};
 
 /// Why a fenced write failed. Nothing was written.
@@ -107,6 +107,10 @@ impl FencedTable {
     /// [`Written::Stale`], roll the transaction back. A later owner's write waits until the transaction ends.
     /// If the leases are in the same database, that owner terminates the transaction's connection at its next
     /// renewal.
+    ///
+    /// Call it before the transaction reads anything. Otherwise a stale owner can commit between your
+    /// read and your write. Without a transaction, a [`write`](Self::write) of no columns records the
+    /// token alone.
     ///
     /// # Errors
     /// As [`write`](Self::write).

@@ -91,6 +91,10 @@ impl FencedTable {
     /// Records `token` for the row of `key`, to protect the other writes of your transaction. After
     /// [`Written::Stale`], roll the transaction back.
     ///
+    /// Call it before the transaction reads anything. Otherwise a stale owner can commit between your
+    /// read and your write. Without a transaction, a [`write`](Self::write) of no columns records the
+    /// token alone.
+    ///
     /// # Errors
     /// `FenceError::NoTransaction` outside a transaction, where a later owner could write in between.
     /// Otherwise as [`write`](Self::write).

@@ -11,7 +11,7 @@ use simba_sql::mysql::{
 };
 use simba_tck::{
     failed,
-    fencing::{FencedResource, Written, judge_each, names},
+    fencing::{FencedResource, Written, judge_admit, judge_each, names},
     rig::{PLENTY, again, grant, name, wait},
 };
 
@@ -53,6 +53,13 @@ impl<B: Brand> FencedResource for Ledger<B> {
         Ok(written.map_err(|error| error.to_string())?.into())
     }
 
+    fn admit(&self, token: FencingToken) -> Result<Option<Written>, String> {
+        let admitted = self.call(async |db| {
+            FencedTable::new("ledger", "id").write(db, "main".into(), token, Vec::new()).await
+        });
+        Ok(Some(admitted.map_err(|error| error.to_string())?.into()))
+    }
+
     fn read(&self) -> Result<Option<String>, String> {
         let row = self.call(async |db| db.query_first("select value from ledger").await);
         row.map(Option::flatten).map_err(|error: mysql_async::Error| error.to_string())
@@ -60,7 +67,10 @@ impl<B: Brand> FencedResource for Ledger<B> {
 }
 
 fn passes_the_kit<B: Brand>(cases: usize) {
-    let judged: Vec<_> = judge_each(|| Box::new(Ledger::<B>::new())).take(cases).collect();
+    let judged: Vec<_> = judge_each(|| Box::new(Ledger::<B>::new()))
+        .take(cases)
+        .chain(judge_admit(Box::new(Ledger::<B>::new())))
+        .collect();
     assert_eq!(failed(&judged), [] as [&str; 0], "{judged:#?}");
 }
 

@@ -9,7 +9,7 @@ use simba_sql::postgres::{
 };
 use simba_tck::{
     failed,
-    fencing::{FencedResource, Written, judge_each, names},
+    fencing::{FencedResource, Written, judge_admit, judge_each, names},
     rig::{PLENTY, grant, name, wait},
 };
 
@@ -50,6 +50,12 @@ impl FencedResource for Ledger {
         Ok(written.map_err(|error| error.to_string())?.into())
     }
 
+    fn admit(&self, token: FencingToken) -> Result<Option<Written>, String> {
+        let admitted =
+            self.call(async |db| FencedTable::new("ledger", "id").write(db, &"main", token, &[]).await);
+        Ok(Some(admitted.map_err(|error| error.to_string())?.into()))
+    }
+
     fn read(&self) -> Result<Option<String>, String> {
         let row = self.call(async |db| db.query_one("select value from ledger", &[]).await);
         row.and_then(|row| row.try_get(0)).map_err(|error| error.to_string())
@@ -57,7 +63,10 @@ impl FencedResource for Ledger {
 }
 
 fn passes_the_kit(cases: usize) {
-    let judged: Vec<_> = judge_each(|| Box::new(Ledger::new())).take(cases).collect();
+    let judged: Vec<_> = judge_each(|| Box::new(Ledger::new()))
+        .take(cases)
+        .chain(judge_admit(Box::new(Ledger::new())))
+        .collect();
     assert_eq!(failed(&judged), [] as [&str; 0], "{judged:#?}");
 }
 

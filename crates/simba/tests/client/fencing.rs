@@ -16,6 +16,10 @@ impl FencedResource for Cell {
         }
     }
 
+    fn admit(&self, token: FencingToken) -> Result<Option<Written>, String> {
+        Ok(Some(self.0.admit(token).map_or(Written::Refused, |()| Written::Accepted)))
+    }
+
     fn read(&self) -> Result<Option<String>, String> {
         Ok(self.0.read(Clone::clone))
     }
