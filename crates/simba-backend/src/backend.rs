@@ -4,8 +4,8 @@ use crate::{
     Acquired, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken, Forced,
     ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection,
     KeepAlive, LeaseName, LeaseQuery, Listing, MissingAdditions, Opened, Owner, PlannedInstant, Profile,
-    RecordPage, RecordQuery, RecordVersion, RecordWrite, Released, Repeat, Schema, SchemaState, SessionId,
-    StoreId, Turnstile, Version, record::unsupported,
+    RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema,
+    SchemaState, SessionId, StoreId, Turnstile, Version, record::unsupported,
 };
 use alloc::sync::Arc;
 use core::{fmt, future::Future, time::Duration};
@@ -128,6 +128,22 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         grants: &[Grant],
         limit: Duration,
     ) -> impl Future<Output = Result<Released, Failure>> + Send;
+
+    /// Like [`release`](Self::release), and reports which grants the session had lost before. The client
+    /// calls this one, to tell the holder of a lock. The default reports none.
+    ///
+    /// A backend that sends the request a second time must report none: the first may have freed them.
+    ///
+    /// # Errors
+    /// A [`Failure`] of the whole call.
+    fn release_and_report(
+        &self,
+        session: SessionId,
+        grants: &[Grant],
+        limit: Duration,
+    ) -> impl Future<Output = Result<ReleaseReport, Failure>> + Send {
+        async move { self.release(session, grants, limit).await.map(ReleaseReport::from) }
+    }
 
     /// Ends a session and frees all its leases at once. Closing a session that is over changes nothing.
     ///

@@ -19,6 +19,8 @@ macro_rules! with_calls {
                 -> $crate::Acquired = self.acquire(session, names, limit).await;
             leave_queues(session: $crate::SessionId, names: &$a [$crate::LeaseName]) -> () = Ok(());
             release(session: $crate::SessionId, grants: &$a [$crate::Grant]) -> $crate::Released;
+            release_and_report(session: $crate::SessionId, grants: &$a [$crate::Grant]) -> $crate::ReleaseReport
+                = self.release(session, grants, limit).await.map(Into::into);
             close(session: $crate::SessionId) -> ();
             inspect(query: &$a $crate::InspectQuery) -> $crate::Inspection;
             list_leases(query: &$a $crate::LeaseQuery) -> $crate::Listing = self.inspect(&query.names, limit).await.map(Into::into);

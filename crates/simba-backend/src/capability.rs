@@ -60,6 +60,10 @@ pub struct Profile {
     pub batches_key_releases: bool,
     /// The store announces no releases, but [`Backend::watch`] polls the leases for which this client waits.
     pub polls_awaited: bool,
+    /// An application's transaction can block the release of its lease, which then fails as
+    /// [`Busy`](crate::FailureKind::Busy) with an unknown effect. Repeating such a release is cheap, so the
+    /// client does not wait for its next keep-alive.
+    pub blocks_releases: bool,
 }
 
 impl Profile {

@@ -20,6 +20,7 @@
 //! * **C4 conditional release.** A release changes the store only if name, session and token all match.
 //!   Otherwise it succeeds without effect. A crash of the store may undo a release if it undoes the version
 //!   (C8) too, so that the owner notices and repeats it. A crash never undoes a grant.
+//!   A store may [report](ReleaseReport) the grants that did not match, but never one that this call freed.
 //! * **C5 close.** A close frees all leases of the session at once, and no others. Closing again is harmless.
 //! * **C6 durable tokens.** A token is greater than zero, and rises with each new grant of its name. Release,
 //!   expiry, close, clean-up and restart never reset it. A store may forget the last token of a free name, if
@@ -124,7 +125,7 @@ pub use record::{
 };
 pub use reply::{
     Acquired, Forced, Grant, Held, HeldRecord, InspectQuery, Inspection, KeepAlive, LeaseRecord, Opened,
-    Outcome, Owned, Released, Version, VersionStep,
+    Outcome, Owned, ReleaseReport, Released, Version, VersionStep,
 };
 pub use schema::{MissingAdditions, Schema, SchemaState};
 pub use session::{Owner, SessionId, SessionIdError};

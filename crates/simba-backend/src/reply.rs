@@ -121,6 +121,43 @@ pub struct Released {
     pub step: Option<VersionStep>,
 }
 
+/// The reply to a release, with the leases that their owner had lost before it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReleaseReport {
+    /// The session's versions.
+    pub released: Released,
+    /// Grants that a live session did not own any more when the call began. If the store cannot tell, it
+    /// lists none.
+    pub lost: Vec<Grant>,
+}
+
+impl ReleaseReport {
+    /// Creates a report.
+    #[must_use]
+    pub const fn new(released: Released, lost: Vec<Grant>) -> Self {
+        Self { released, lost }
+    }
+
+    /// The report for a session that is over.
+    #[must_use]
+    pub const fn expired() -> Self {
+        Self::new(Released { step: None }, Vec::new())
+    }
+}
+
+impl From<Released> for ReleaseReport {
+    fn from(released: Released) -> Self {
+        Self::new(released, Vec::new())
+    }
+}
+
+impl AsMut<Self> for ReleaseReport {
+    fn as_mut(&mut self) -> &mut Self {
+        self
+    }
+}
+
 /// The reply to a forced release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Forced {

@@ -15,9 +15,12 @@ use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Exactly, Examination, Failure, FailureKind,
     FencingToken, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection,
     KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion,
-    RecordWrite, Released, Repeat, Schema, SessionId, StoreId, Version,
+    RecordWrite, ReleaseReport, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
-use simba_store::{Deadline, NameGuard, NameOrder, Pool, Retries, Retry, Stays, again_if_cut, queue::Places};
+use simba_store::{
+    Deadline, NameGuard, NameOrder, Pool, Retries, Retry, Stays, again_if_cut, queue::Places,
+    release_again_if_cut,
+};
 
 use crate::{
     admin,
@@ -254,12 +257,21 @@ impl Backend for EtcdBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<Released, Failure> {
-        let Some(lease) = lease_of(session) else { return Ok(Released { step: None }) };
+        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
+    }
+
+    async fn release_and_report(
+        &self,
+        session: SessionId,
+        grants: &[Grant],
+        limit: Duration,
+    ) -> Result<ReleaseReport, Failure> {
+        let Some(lease) = lease_of(session) else { return Ok(ReleaseReport::expired()) };
         let (_order, limit) =
             self.in_order(grants.iter().map(|grant| grant.name.clone()).collect(), limit).await?;
         let Inner { context, pool, .. } = &*self.0;
         let call = |limit| call(pool, limit, |client| lease::release(context, client, lease, grants));
-        again_if_cut(limit, call).await
+        release_again_if_cut(limit, call).await
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {

@@ -6,7 +6,9 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Acquired, FencingToken, Grant, Held, LeaseName, Outcome, Released, Version};
+use simba_backend::{
+    Acquired, FencingToken, Grant, Held, LeaseName, Outcome, ReleaseReport, Released, Version,
+};
 use simba_store::{
     Era, Steps,
     queue::{Place, Waiter},
@@ -439,7 +441,7 @@ pub(crate) async fn release(
     client: Client,
     lease: i64,
     grants: &[Grant],
-) -> Result<Released, Fault> {
+) -> Result<ReleaseReport, Fault> {
     // A grant that is given twice is released once.
     let once: Vec<&Grant> = grants.iter().collect::<BTreeSet<_>>().into_iter().collect();
     let parts = parts(&once);
@@ -449,16 +451,25 @@ pub(crate) async fn release(
         part.iter().enumerate().map(one).collect()
     };
     let Some(results) = commit(context, &client, lease, parts.iter().map(each).collect()).await? else {
-        return Ok(Released { step: None });
+        return Ok(ReleaseReport::expired());
     };
     context.session(lease, |own| once.iter().for_each(|grant| own.remove(grant)));
+
     let mut steps = Steps::default();
+    let mut lost = Vec::new();
     for (part, result) in parts.into_iter().zip(&results) {
-        let freed = (0..part.len()).filter_map(|n| nested_at(&result.responses, n));
-        let freed = freed.map(|nested| u64::from(innermost(nested).succeeded)).sum();
+        let mut freed = 0;
+        for (n, &grant) in part.iter().enumerate() {
+            match nested_at(&result.responses, n).map(|nested| innermost(nested).succeeded) {
+                Some(true) => freed += 1,
+                Some(false) => lost.push(grant.clone()),
+                None => {}
+            }
+        }
         steps.add(freed, after(context, lease, result, part.len())?.0);
     }
-    Ok(Released { step: Some(steps.step().unwrap_or_default()) })
+
+    Ok(ReleaseReport::new(Released { step: Some(steps.step().unwrap_or_default()) }, lost))
 }
 
 /// Records the last token of a name. A keyed lock keeps none.

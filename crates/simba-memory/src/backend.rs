@@ -15,8 +15,8 @@ use std::{
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Finding, Forced,
     Grant, GuardedClaim, Hint, HintSink, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Level,
-    Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released,
-    Repeat, SessionId, Survives, TokenPromise, Version,
+    Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    ReleaseReport, Released, Repeat, SessionId, Survives, TokenPromise, Version,
 };
 use simba_store::{new_session_id, next_token};
 
@@ -153,9 +153,18 @@ impl Backend for MemoryBackend {
         &self,
         session: SessionId,
         grants: &[Grant],
-        _limit: Duration,
+        limit: Duration,
     ) -> Result<Released, Failure> {
-        Ok(self.with_store(|store, now| store.release(now, session, grants)))
+        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
+    }
+
+    async fn release_and_report(
+        &self,
+        session: SessionId,
+        grants: &[Grant],
+        _limit: Duration,
+    ) -> Result<ReleaseReport, Failure> {
+        Ok(self.with_store(|store, now| store.release_and_report(now, session, grants)))
     }
 
     async fn close(&self, session: SessionId, _limit: Duration) -> Result<(), Failure> {

@@ -14,7 +14,7 @@ use std::{
 use simba_backend::{
     Acquired, Claim, Claimed, FencingToken, Forced, Grant, GuardedClaim, Held, HeldRecord, InspectQuery,
     Inspection, KeepAlive, LeaseName, LeaseRecord, Opened, Outcome, Owned, Owner, PlannedInstant,
-    RecordVersion, Released, Repeat, SessionId, Turn, Version, VersionStep,
+    RecordVersion, ReleaseReport, Released, Repeat, SessionId, Turn, Version, VersionStep,
 };
 
 use crate::{queue::Queues, records::Records};
@@ -217,6 +217,21 @@ impl Store {
             }
         }
         Released { step: Some(VersionStep { before, after: self.version(session) }) }
+    }
+
+    /// Like [`release`](Self::release), and reports the grants that the session did not own.
+    pub fn release_and_report(&mut self, now: u64, session: SessionId, grants: &[Grant]) -> ReleaseReport {
+        if !self.live(now, session) {
+            return ReleaseReport::expired();
+        }
+
+        let is_lost = |grant: &&Grant| {
+            let lease = self.leases.get(&grant.name);
+            lease.is_none_or(|lease| lease.session != Some(session) || lease.token != grant.token)
+        };
+        let lost = grants.iter().filter(is_lost).cloned().collect();
+
+        ReleaseReport::new(self.release(now, session, grants), lost)
     }
 
     /// Takes a session out of the queues of these names.

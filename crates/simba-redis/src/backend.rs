@@ -7,10 +7,11 @@ use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Forced, ForgetQuery,
     Forgotten, Grant, GuardedClaim, HintSink, Identity, IdentityState, IfRecords, InspectQuery, Inspection,
     KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion,
-    RecordWrite, Released, Repeat, Schema, SessionId, StoreId, Version,
+    RecordWrite, ReleaseReport, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
 use simba_store::{
-    Deadline, Link, Need, Pool, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
+    Deadline, Link, Need, Pool, Stays, again_if_cut, lease_micros, new_session_id, next_token,
+    release_again_if_cut, unreadable,
 };
 
 use crate::{
@@ -217,6 +218,15 @@ impl Backend for RedisBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<Released, Failure> {
+        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
+    }
+
+    async fn release_and_report(
+        &self,
+        session: SessionId,
+        grants: &[Grant],
+        limit: Duration,
+    ) -> Result<ReleaseReport, Failure> {
         let script = &self.0.scripts.release;
         let mut call = self.call(script);
         // The server has one thread for all clients, so the client builds the texts.
@@ -225,9 +235,14 @@ impl Backend for RedisBackend {
         for Grant { name, token } in grants {
             call.write_arg_fmt(format_args!("={name} {}", token.get()));
         }
-        let answer = self.repeatable(script, &call, limit).await?;
-        let answer = self.parsed(replies::released(&answer, grants.len()))?;
-        Ok(self.doubts_master_if(answer.step.is_none(), answer))
+
+        let call = &call;
+        let release = |limit| async move {
+            let answer = self.run(script, call, limit).await?;
+            self.parsed(replies::released(&answer, grants))
+        };
+        let report = release_again_if_cut(limit, release).await?;
+        Ok(self.doubts_master_if(report.released.step.is_none(), report))
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {

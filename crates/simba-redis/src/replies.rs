@@ -1,11 +1,11 @@
 //! Parses the replies of the scripts into the types of the contract.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use redis::Value;
 use simba_backend::{
     Acquired, Claim, Claimed, FencingToken, Grant, Held, KeepAlive, LeaseName, NodeLabel, Outcome, Owned,
-    Owner, PlannedInstant, Record, RecordVersion, Released, Version, VersionStep,
+    Owner, PlannedInstant, Record, RecordVersion, ReleaseReport, Released, Version, VersionStep,
 };
 
 /// A value, or what is wrong with the reply.
@@ -105,19 +105,29 @@ fn holder(reply: Value) -> Parsed<(Duration, Arc<Owner>)> {
     }
 }
 
-/// The reply is nothing, the version before if all grants were released, or the versions before and after.
-pub(crate) fn released(reply: &Value, grants: usize) -> Parsed<Released> {
+/// The reply is nothing, the version before if all grants were released, or the versions before and after
+/// with the names that were.
+pub(crate) fn released(reply: &Value, grants: &[Grant]) -> Parsed<ReleaseReport> {
     let number = |value: i64| u64::try_from(value).map_err(|_| "a version is negative");
-    let (before, after) = match reply {
-        Value::Nil => return Ok(Released { step: None }),
-        Value::Int(before) => (number(*before)?, number(*before)? + grants as u64),
-        Value::Array(versions) => match versions.as_slice() {
-            [Value::Int(before), Value::Int(after)] => (number(*before)?, number(*after)?),
-            _ => return Err("a version is not a number"),
-        },
-        _ => return Err("the result of a release is unknown"),
+    let released = |before, after| Released {
+        step: Some(VersionStep { before: Version(before), after: Version(after) }),
     };
-    Ok(Released { step: Some(VersionStep { before: Version(before), after: Version(after) }) })
+
+    match reply {
+        Value::Nil => Ok(ReleaseReport::expired()),
+        Value::Int(before) => Ok(released(number(*before)?, number(*before)? + grants.len() as u64).into()),
+        Value::Array(parts) => {
+            let [Value::Int(before), Value::Int(after), freed] = parts.as_slice() else {
+                return Err("a version is not a number");
+            };
+            let freed: HashSet<String> =
+                redis::from_redis_value(freed.clone()).map_err(|_| "the freed leases are not a list")?;
+            let lost = grants.iter().filter(|grant| !freed.contains(grant.name.as_str())).cloned().collect();
+
+            Ok(ReleaseReport::new(released(number(*before)?, number(*after)?), lost))
+        }
+        _ => Err("the result of a release is unknown"),
+    }
 }
 
 pub(crate) fn claimed(reply: Option<Vec<String>>) -> Parsed<Claimed> {

@@ -16,12 +16,12 @@ use std::{
 
 use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{
-    Acquired, Effect, Failure, FailureKind, Finding, Grant, LeaseName, Level, Outcome, Released,
+    Acquired, Effect, Failure, FailureKind, Finding, Grant, LeaseName, Level, Outcome, ReleaseReport,
 };
 use simba_store::{Connector, Deadline, Pool};
 use tokio::time::sleep;
 
-use crate::names::StoredNames;
+use crate::{names::StoredNames, parts};
 
 /// The time for a running transaction to finish, and for a terminated one to roll back.
 const SETTLE: Duration = Duration::from_millis(100);
@@ -29,6 +29,10 @@ const SETTLE: Duration = Duration::from_millis(100);
 const INTERVAL: Duration = Duration::from_millis(250);
 /// A client that has had this many grants at once always counts as an owner.
 const REMEMBERED: usize = 64;
+
+/// Whether another transaction has locked the lease `l`.
+pub(crate) const LEASE_IS_LOCKED: &str =
+    "(select 1 from simba_lease p where p.name = l.name for update skip locked) is null";
 
 /// The statements of one kind of server.
 pub(crate) trait Dialect: Connector + Sized {
@@ -246,6 +250,26 @@ pub(crate) async fn unblock<D: Dialect>(
     Err(Failure::new(FailureKind::Busy, Effect::None, format!("{}: {text}; {advice}", server.shown())))
 }
 
+/// Those of the grants that are not released, and whose rows are locked. It waits for none.
+async fn still_blocked<D: Dialect>(
+    pool: &Pool<D>,
+    stored: &StoredNames,
+    mut grants: HashSet<Grant>,
+    limit: Duration,
+) -> Result<HashSet<Grant>, Failure> {
+    let keys: Vec<String> = grants.iter().map(|grant| stored.key(&grant.name)).collect();
+    let is_wanted = format!("l.name in ('{}') and l.session is not null", keys.join("', '"));
+    // The `case` keeps the server from locking other rows.
+    let sql = format!(
+        "select concat(l.name, ' ', l.token) from simba_lease l \
+         where {is_wanted} and case when {is_wanted} then {LEASE_IS_LOCKED} end"
+    );
+    let locked: HashSet<String> = D::query(pool, sql, limit).await?.into_iter().flatten().collect();
+
+    grants.retain(|grant| locked.contains(&format!("{} {}", stored.key(&grant.name), grant.token)));
+    Ok(grants)
+}
+
 fn is_busy<T>(result: &Result<T, Failure>) -> bool {
     result.as_ref().is_err_and(|failure| failure.kind == FailureKind::Busy)
 }
@@ -325,36 +349,62 @@ impl Searches {
 
     /// Makes a release. If transactions have blocked it for a while, the work hangs in them, and the session
     /// would keep the leases for ever.
-    pub(crate) async fn release<D: Dialect, F: Future<Output = Result<Released, Failure>>>(
+    pub(crate) async fn release<D: Dialect, F: Future<Output = Result<ReleaseReport, Failure>>>(
         &self,
         pool: &Pool<D>,
         (stored, grants): (&StoredNames, &[Grant]),
         limit: Duration,
-        call: impl Fn(Duration) -> F,
-    ) -> Result<Released, Failure> {
+        call: impl Fn(Vec<Grant>, Duration) -> F,
+    ) -> Result<ReleaseReport, Failure> {
         let deadline = Deadline::after(limit);
-        let released = call(limit).await;
+
+        // A release waits 100 ms for a locked row, and stalls the node's connection meanwhile. The engine
+        // repeats a blocked one often, so those that would wait again are left out.
+        let mut blocked = self.blocked_before(grants);
+        if !blocked.is_empty() {
+            blocked = Box::pin(still_blocked(pool, stored, blocked, limit)).await?;
+        }
+        let others: Vec<Grant> = grants.iter().filter(|grant| !blocked.contains(grant)).cloned().collect();
+
+        let mut released = Ok(ReleaseReport::default());
+        if blocked.is_empty() || !others.is_empty() {
+            released = call(others, deadline.left()).await;
+        }
+        if released.is_ok() && !blocked.is_empty() {
+            released = Err(parts::blocked(&pool.connector().shown(), blocked.len()));
+        }
         if !is_busy(&released) {
             return released;
         }
+
         let overdue = self.overdue(grants, limit).map(|grant| (stored.key(&grant.name), grant.token.get()));
         let overdue: Vec<_> = overdue.collect();
         if overdue.is_empty() {
             return released;
         }
+
         match Box::pin(unblock(pool, &Scope::Released(overdue), deadline.left() / 2)).await {
             Ok(false) => released,
-            // The first call may have released the other leases.
-            Ok(true) => Box::pin(call(deadline.left())).await.map_err(with_unknown_effect),
+            // The first call may have released the other leases, so they are not lost.
+            Ok(true) => {
+                let again = Box::pin(call(grants.to_vec(), deadline.left())).await;
+                again.map(|report| report.released.into()).map_err(with_unknown_effect)
+            }
             Err(blocked) => Err(with_unknown_effect(blocked)),
         }
+    }
+
+    /// Those of the grants that were part of a blocked release.
+    fn blocked_before(&self, grants: &[Grant]) -> HashSet<Grant> {
+        let periods = self.grace_periods.lock();
+        grants.iter().filter(|grant| periods.contains_key(grant)).cloned().collect()
     }
 
     /// Those of the grants whose release was first blocked more than half a call limit ago.
     fn overdue<'a>(&self, grants: &'a [Grant], limit: Duration) -> impl Iterator<Item = &'a Grant> + use<'a> {
         let mut periods = self.grace_periods.lock();
         let (now, end) = (Deadline::after(Duration::ZERO).0, Deadline::after(limit / 2));
-        // The engine repeats a release after each keep-alive, so these have succeeded.
+        // The engine repeats a release within a renew interval, so these have succeeded.
         periods.retain(|_, end| now.saturating_duration_since(end.0) / 10 < limit);
         let is_overdue = |grant: &&Grant| periods.entry((*grant).clone()).or_insert(end).0 <= now;
         grants.iter().filter(is_overdue).collect::<Vec<_>>().into_iter()

@@ -5,10 +5,10 @@
 //! transaction has a part of the leases. What is done stays done if the rest does not fit into the limit of
 //! the call.
 
-use std::{future::Future, time::Duration};
+use std::{fmt::Display, future::Future, time::Duration};
 
-use simba_backend::{Acquired, Effect, Failure, FailureKind, Grant, LeaseName, Released};
-use simba_store::{Deadline, Steps};
+use simba_backend::{Acquired, Effect, Failure, FailureKind, Grant, LeaseName, ReleaseReport, Released};
+use simba_store::{Deadline, Steps, release_again_if_cut};
 
 /// The most leases in one transaction. It takes some milliseconds, and about as long as a round trip to a
 /// distant server.
@@ -48,32 +48,75 @@ where
     Ok(Acquired::Judged { step, outcomes: all })
 }
 
-/// `call` also returns how many leases it did not release because transactions use them. It does not say
-/// which, so the engine must learn it from the list of the next keep-alive, and release them again.
+/// The reply to one transaction of a release.
+#[derive(Clone)]
+pub(crate) struct ReleasedPart {
+    report: ReleaseReport,
+    /// How many leases it did not release because transactions use them. The server does not say which.
+    busy: i64,
+}
+
+impl ReleasedPart {
+    /// The procedures only count the leases. If that does not show which ones were lost, `unowned` returns
+    /// those that the session did not own just before the release.
+    pub(crate) fn new<E>(
+        grants: &[Grant],
+        (released, busy): (Released, i64),
+        unowned: impl FnOnce() -> Result<Vec<Grant>, E>,
+    ) -> Result<Self, E> {
+        let freed = released.step.map(|step| step.after.0.saturating_sub(step.before.0));
+        let lost = match freed.filter(|_| busy == 0) {
+            Some(0) => grants.to_vec(),
+            Some(freed) if freed < grants.len() as u64 => unowned()?,
+            Some(_) | None => Vec::new(),
+        };
+
+        Ok(Self { report: ReleaseReport::new(released, lost), busy })
+    }
+}
+
+impl AsMut<ReleaseReport> for ReleasedPart {
+    fn as_mut(&mut self) -> &mut ReleaseReport {
+        &mut self.report
+    }
+}
+
+/// Fails if a transaction blocks any of the leases, so that the engine releases all of them again.
 pub(crate) async fn release<'a, F>(
     at: &str,
     grants: &'a [Grant],
     limit: Duration,
     call: impl Fn(&'a [Grant], Duration) -> F,
-) -> Result<Released, Failure>
+) -> Result<ReleaseReport, Failure>
 where
-    F: Future<Output = Result<(Released, i64), Failure>>,
+    F: Future<Output = Result<ReleasedPart, Failure>>,
 {
     let deadline = Deadline::after(limit);
-    let (mut steps, mut all_busy) = (Steps::default(), 0);
+    let mut steps = Steps::default();
+    let mut lost = Vec::new();
+    let mut all_busy = 0;
+
     for part in parts(grants) {
-        let (released, busy) =
-            call(part, deadline.left()).await.map_err(|failure| failed(failure, &steps))?;
-        let Some(step) = released.step else { return Ok(released) };
+        let reply = release_again_if_cut(deadline.left(), |limit| call(part, limit)).await;
+        let ReleasedPart { report, busy } = reply.map_err(|failure| failed(failure, &steps))?;
+        let Some(step) = report.released.step else { return Ok(report) };
+
         steps.add(step.after.0.saturating_sub(step.before.0), step.after);
+        lost.extend(report.lost);
         all_busy += busy;
     }
-    if all_busy == 0 {
-        return Ok(Released { step: steps.step() });
+
+    if all_busy > 0 {
+        return Err(blocked(at, all_busy));
     }
+    Ok(ReleaseReport::new(Released { step: steps.step() }, lost))
+}
+
+/// The failure of a release in which transactions block `count` leases.
+pub(crate) fn blocked(at: &str, count: impl Display) -> Failure {
     let text =
-        format!("{at}: an open transaction works under {all_busy} of the leases; retrying until it finishes");
-    Err(Failure::new(FailureKind::Busy, Effect::Unknown, text))
+        format!("{at}: an open transaction works under {count} of the leases; retrying until it finishes");
+    Failure::new(FailureKind::Busy, Effect::Unknown, text)
 }
 
 #[cfg(test)]
@@ -107,9 +150,9 @@ mod tests {
             |name: &LeaseName| Grant { name: name.clone(), token: simba_backend::FencingToken::FIRST };
         let grants: Vec<Grant> = names.iter().map(grant).collect();
         let calls = AtomicUsize::new(0);
-        let released = (Released { step: Some(step) }, 0);
+        let released = ReleasedPart { report: Released { step: Some(step) }.into(), busy: 0 };
         let failure =
-            release("here", &grants, limit, |_, _| second_fails(&calls, released)).await.unwrap_err();
+            release("here", &grants, limit, |_, _| second_fails(&calls, released.clone())).await.unwrap_err();
         assert_eq!(failure.effect, Effect::Unknown);
     }
 }

@@ -12,7 +12,7 @@ use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken,
     Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive,
     LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
-    Released, Repeat, Schema, SessionId, StoreId, Version,
+    ReleaseReport, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
 use simba_store::{Deadline, Era, again_if_cut, queue::Places};
 
@@ -190,9 +190,18 @@ impl Backend for ZooKeeperBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<Released, Failure> {
+        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
+    }
+
+    async fn release_and_report(
+        &self,
+        session: SessionId,
+        grants: &[Grant],
+        limit: Duration,
+    ) -> Result<ReleaseReport, Failure> {
         match self.session(session) {
             Some(session) => session.release(grants, Deadline::after(limit)).await,
-            None => Ok(Released { step: None }),
+            None => Ok(ReleaseReport::expired()),
         }
     }
 

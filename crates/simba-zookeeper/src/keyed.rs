@@ -114,13 +114,15 @@ impl Session {
         Err(Fault::contended())
     }
 
+    ///
+    /// Returns the grants that the session did not own.
     pub(crate) async fn release_keys(
         &self,
         connection: &Connection,
         grants: &[Grant],
         steps: &mut Steps,
         deadline: Deadline,
-    ) -> Result<(), Fault> {
+    ) -> Result<Vec<Grant>, Fault> {
         for Grant { name, token } in grants {
             let mut owned = self.owned();
             if owned.get(name).is_some_and(|lease| lease.token == *token) {
@@ -143,8 +145,12 @@ impl Session {
             let mut ops =
                 vec![Op::Check(session.clone(), ANY), Op::Check(set.clone(), all), Op::Check(session, own)];
             let mut freed = 0;
+            let mut lost = Vec::new();
             for (grant, nodes) in grants.iter().zip(found) {
-                let Some(queue) = nodes.owned_by(self.id, grant.token) else { continue };
+                let Some(queue) = nodes.owned_by(self.id, grant.token) else {
+                    lost.push(grant.clone());
+                    continue;
+                };
                 ops.extend(self.own_changes(1));
                 ops.extend([
                     Op::Delete(self.layout.held(&grant.name), ANY),
@@ -156,7 +162,7 @@ impl Session {
                 freed += 1;
             }
             if freed == 0 {
-                return Ok(());
+                return Ok(lost);
             }
             match connection.commit(&ops, deadline).await {
                 Ok(written) => {
@@ -164,7 +170,7 @@ impl Session {
                         steps.add(freed, after);
                         self.count(after);
                     }
-                    return Ok(());
+                    return Ok(lost);
                 }
                 Err(Fault::Node { at: 0, .. }) => return Err(Fault::Over),
                 Err(Fault::Node { .. }) => {}

@@ -6,7 +6,8 @@ use std::{
 };
 
 use simba_backend::{
-    Acquired, Effect, Failure, FailureKind, Grant, Held, LeaseName, Outcome, Released, Version, VersionStep,
+    Acquired, Effect, Failure, FailureKind, Grant, Held, LeaseName, Outcome, ReleaseReport, Released,
+    Version, VersionStep,
 };
 use simba_store::{Deadline, Era, NameGuard, Retries, Retry, Steps, queue::Reservation};
 use tokio::sync::SemaphorePermit;
@@ -429,11 +430,16 @@ impl Session {
         Ok(())
     }
 
-    pub(crate) async fn release(&self, grants: &[Grant], deadline: Deadline) -> Result<Released, Failure> {
-        let Some(connection) = self.connection() else { return Ok(Released { step: None }) };
+    pub(crate) async fn release(
+        &self,
+        grants: &[Grant],
+        deadline: Deadline,
+    ) -> Result<ReleaseReport, Failure> {
+        let Some(connection) = self.connection() else { return Ok(ReleaseReport::expired()) };
         let _order = self.in_order(grants.iter().map(|grant| grant.name.clone()).collect(), deadline).await?;
         let grants: Vec<Grant> = grants.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect();
         let mut steps = Steps::default();
+        let mut lost = Vec::new();
         // Keyed locks sort last.
         let (named, keys) = grants.split_at(grants.partition_point(|grant| !grant.name.is_keyed()));
         for batch in named.chunks(BATCH).chain(keys.chunks(BATCH)) {
@@ -442,30 +448,36 @@ impl Session {
             } else {
                 self.release_batch(&connection, batch, &mut steps, deadline).await
             };
-            if let Err(fault) = released {
-                return self.over(fault, Released { step: None });
+            match released {
+                Ok(unowned) => lost.extend(unowned),
+                Err(fault) => return self.over(fault, ReleaseReport::expired()),
             }
         }
         if let Some(step) = steps.step() {
-            return Ok(Released { step: Some(step) });
+            return Ok(ReleaseReport::new(Released { step: Some(step) }, lost));
         }
         match self.look(&connection, &[], deadline).await {
-            Ok((version, _)) => Ok(Released { step: Some(unchanged(version)) }),
-            Err(fault) => self.over(fault, Released { step: None }),
+            Ok((version, _)) => Ok(ReleaseReport::new(Released { step: Some(unchanged(version)) }, lost)),
+            Err(fault) => self.over(fault, ReleaseReport::expired()),
         }
     }
 
+    /// Returns the grants that the session did not own.
     async fn release_batch(
         &self,
         connection: &Connection,
         batch: &[Grant],
         steps: &mut Steps,
         deadline: Deadline,
-    ) -> Result<(), Fault> {
+    ) -> Result<Vec<Grant>, Fault> {
         let _writes = self.lock_writes(batch.len(), deadline).await.map_err(Fault::Failed)?;
         let mut open = batch.to_vec();
+        let mut lost = Vec::new();
         for round in 0..ROUNDS {
             let owned = self.forget_owned(connection, &open, deadline).await?;
+            if owned.len() < open.len() {
+                lost.extend(open.drain(..).filter(|grant| owned.iter().all(|(own, _)| own != grant)));
+            }
             open.clear();
             let size = if round < WHOLE { BATCH } else { 1 };
             for part in owned.chunks(size) {
@@ -500,7 +512,7 @@ impl Session {
                 break;
             }
         }
-        Ok(())
+        Ok(lost)
     }
 
     /// Those of the grants that the session owns, each with the state of its lease.

@@ -1,5 +1,6 @@
 -- ARGV: session, the names with spaces between them, `=<name> <token>` for each lease...
--- Answers nothing if the session is over; the version before, if each lease was freed; or the versions before and after.
+-- Answers nothing if the session is over; the version before, if each lease was freed; or the versions before and after, and the
+-- names that were freed.
 local mine, before = live(ARGV[1])
 if not mine then
   return false
@@ -9,10 +10,11 @@ for from = 3, #ARGV, PART do
   ended = ended + redis.call('HDEL', mine, unpack(ARGV, from, math.min(from + PART - 1, #ARGV)))
 end
 local keys = string.find(ARGV[2], '~', 1, true) and release_keys(ARGV[1], 3)
+local freed = {}
 if ended == count and (not keys or #keys == count) and not has_queues() then
   tell_all(keys and 0 or count, ARGV[2])
 elseif ended > 0 then
-  local freed, seen = {}, {}
+  local seen = {}
   for i = 3, #ARGV do
     local name, token = string.match(ARGV[i], '^=(%S+)( .*)')
     -- If some terms had ended before, their leases may have new owners.
@@ -22,4 +24,4 @@ elseif ended > 0 then
   end
   publish(freed)
 end
-return ended == count and before or { before, before + ended }
+return ended == count and before or { before, before + ended, freed }

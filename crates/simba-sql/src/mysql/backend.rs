@@ -5,8 +5,8 @@ use std::{fmt, sync::Arc, time::Duration};
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Finding, Forced,
     Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName,
-    Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released,
-    Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
+    Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
 };
 use simba_store::{Deadline, Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
 
@@ -109,6 +109,7 @@ impl Backend for MysqlBackend {
     fn profile(&self) -> Profile {
         let mut profile = Profile::with_keyed_locks(self);
         profile.polls_awaited = self.config().broadcast;
+        profile.blocks_releases = true;
         profile
     }
 
@@ -184,9 +185,19 @@ impl Backend for MysqlBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<Released, Failure> {
-        let at = self.config().shown();
-        let call =
-            |limit| parts::release(&at, grants, limit, |part, limit| self.release_part(session, part, limit));
+        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
+    }
+
+    async fn release_and_report(
+        &self,
+        session: SessionId,
+        grants: &[Grant],
+        limit: Duration,
+    ) -> Result<ReleaseReport, Failure> {
+        let at = &self.config().shown();
+        let call = |grants: Vec<Grant>, limit| async move {
+            parts::release(at, &grants, limit, |part, limit| self.release_part(session, part, limit)).await
+        };
         self.0.searches.release(&self.0.pool, (&self.0.names, grants), limit, call).await
     }
 
@@ -374,7 +385,7 @@ impl MysqlBackend {
         session: SessionId,
         grants: &[Grant],
         limit: Duration,
-    ) -> Result<(Released, i64), Failure> {
+    ) -> Result<parts::ReleasedPart, Failure> {
         let has_keys = grants.iter().any(|grant| grant.name.is_keyed());
         let text = if let ([grant], false) = (grants, has_keys) {
             let key = self.key(&grant.name);
@@ -385,7 +396,25 @@ impl MysqlBackend {
             let procedure = if has_keys { "simba_keyed_release" } else { "simba_release" };
             format!("call {procedure}(x'{session}', '[{}]')", list.join(","))
         };
-        let results = self.repeatable(limit, text).await?;
-        self.parsed(replies::released(&results))
+
+        let mut owned = Vec::new();
+        let results = if grants.len() > 1 {
+            // The procedure only counts, and afterwards a lost lease looks like a released one.
+            let keys: Vec<String> = grants.iter().map(|grant| self.key(&grant.name)).collect();
+            let select = format!(
+                "select name, token from simba_lease where name in ('{}') and session = x'{session}'",
+                keys.join("','")
+            );
+            let mut results = self.call(limit, format!("{select}; {text}")).await?.into_iter();
+            owned = results.next().unwrap_or_default();
+            results.collect()
+        } else {
+            self.call(limit, text).await?
+        };
+
+        let counts = self.parsed(replies::released(&results))?;
+        self.parsed(parts::ReleasedPart::new(grants, counts, || {
+            replies::unowned(grants, &owned, &self.0.names)
+        }))
     }
 }

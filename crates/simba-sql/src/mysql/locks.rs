@@ -14,7 +14,7 @@ use super::{
     login::ResultSets,
 };
 use crate::{
-    blockers::{BlockedWrites, Dialect, Scope},
+    blockers::{BlockedWrites, Dialect, LEASE_IS_LOCKED, Scope},
     statements::mysql::NOW,
 };
 
@@ -22,11 +22,9 @@ use crate::{
 const MARKS: &str = "simba_session where id >= x'ffffffff' and lease_us = 0";
 /// The next statement also sees what open transactions have written.
 const DIRTY: &str = "set transaction isolation level read uncommitted; start transaction";
-/// Whether another transaction has locked the mark `m`, and the lease `l`.
+/// Whether another transaction has locked the mark `m`.
 const MARK_IS_LOCKED: &str =
     "(select 1 from simba_session p where p.id = m.id for update skip locked) is null";
-const LEASE_IS_LOCKED: &str =
-    "(select 1 from simba_lease p where p.name = l.name for update skip locked) is null";
 /// The lease of a mark.
 const LEASE: &str = "concat_ws('/', nullif(host, ''), node)";
 /// Whether the connection `w` has waited for the row of a fenced table for a second.

@@ -1,6 +1,6 @@
 //! Parses the replies of the procedures into the types of the contract.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use mysql_async::{FromValueError, Row, prelude::FromValue};
 use simba_backend::{
@@ -95,6 +95,15 @@ fn outcome(row: &Row) -> Parsed<Outcome> {
 /// The result, and how many leases were not released because transactions use them.
 pub(crate) fn released(results: &ResultSets) -> Parsed<(Released, i64)> {
     Ok((Released { step: steps(results)? }, column(only(results)?, 2)?))
+}
+
+/// The grants that are not among the rows, each of which has a name and a token.
+pub(crate) fn unowned(grants: &[Grant], owned: &[Row], keys: &StoredNames) -> Parsed<Vec<Grant>> {
+    let parse = |row| Ok((column(row, 0)?, column(row, 1)?));
+    let owned: HashSet<(String, u64)> = owned.iter().map(parse).collect::<Parsed<_>>()?;
+
+    let is_unowned = |grant: &&Grant| !owned.contains(&(keys.key(&grant.name), grant.token.get()));
+    Ok(grants.iter().filter(is_unowned).cloned().collect())
 }
 
 /// Whether another client was in the turnstile, and whether this one is now.

@@ -8,8 +8,8 @@ use parking_lot::Mutex;
 use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Finding, Forced,
     Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName,
-    Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released,
-    Repeat, Schema, SchemaState, SessionId, StoreId, Version,
+    Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_store::{
     Deadline, LastUse, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
@@ -158,7 +158,9 @@ impl Backend for PostgresBackend {
     }
 
     fn profile(&self) -> Profile {
-        Profile::with_keyed_locks(self).pipelining(self.config().broadcast)
+        let mut profile = Profile::with_keyed_locks(self).pipelining(self.config().broadcast);
+        profile.blocks_releases = true;
+        profile
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
@@ -285,10 +287,20 @@ impl Backend for PostgresBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<Released, Failure> {
+        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
+    }
+
+    async fn release_and_report(
+        &self,
+        session: SessionId,
+        grants: &[Grant],
+        limit: Duration,
+    ) -> Result<ReleaseReport, Failure> {
         self.0.searches.forget(grants);
-        let at = self.config().shown();
-        let call =
-            |limit| parts::release(&at, grants, limit, |part, limit| self.release_part(session, part, limit));
+        let at = &self.config().shown();
+        let call = |grants: Vec<Grant>, limit| async move {
+            parts::release(at, &grants, limit, |part, limit| self.release_part(session, part, limit)).await
+        };
         self.0.searches.release(&self.0.pool, (&self.0.names, grants), limit, call).await
     }
 

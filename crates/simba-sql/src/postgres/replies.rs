@@ -148,6 +148,15 @@ pub(crate) fn released(rows: &[Row]) -> Parsed<(Released, i64)> {
     Ok((Released { step: Some(step(column(row, 0)?, column(row, 1)?)?) }, column(row, 2)?))
 }
 
+/// The grants of a release that the session did not own. The reply has their positions, counted from 1.
+pub(crate) fn unowned(grants: &[Grant], rows: &[Row]) -> Parsed<Vec<Grant>> {
+    let Some(row) = rows.first() else { return Ok(Vec::new()) };
+    let positions: Vec<i64> = column(row, 3)?;
+
+    let unowned = (1..).zip(grants).filter(|(position, _)| positions.contains(position));
+    Ok(unowned.map(|(_, grant)| grant.clone()).collect())
+}
+
 /// No row: the session does not own the lease. A row without an instant: granted.
 pub(crate) fn claimed(rows: &[Row]) -> Parsed<Claimed> {
     let Some(row) = rows.first() else { return Ok(Claimed::NotOwner) };

@@ -7,7 +7,7 @@ use simba_backend::{
     Acquired, Backend, Capabilities, Claim, Claimed, Exactly, Examination, Failure, FencingToken, Forced,
     Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName,
     Opened, Outcome, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
-    Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
+    ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_store::{new_session_id, next_token};
 
@@ -230,6 +230,15 @@ impl Backend for SqliteBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<Released, Failure> {
+        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
+    }
+
+    async fn release_and_report(
+        &self,
+        session: SessionId,
+        grants: &[Grant],
+        limit: Duration,
+    ) -> Result<ReleaseReport, Failure> {
         let grants = grants.to_vec();
         self.write(Relaxed, limit, move |statements, tx| statements.release(tx, session, &grants)).await
     }

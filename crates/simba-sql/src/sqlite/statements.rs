@@ -9,8 +9,8 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use rusqlite::{OptionalExtension, Row, Transaction, params};
 use simba_backend::{
-    Acquired, FencingToken, Grant, Held, KeepAlive, LeaseName, NodeLabel, Outcome, Owned, Owner, Released,
-    SessionId, Version, VersionStep,
+    Acquired, FencingToken, Grant, Held, KeepAlive, LeaseName, NodeLabel, Outcome, Owned, Owner,
+    ReleaseReport, Released, SessionId, Version, VersionStep,
 };
 
 use super::{
@@ -352,32 +352,38 @@ impl Statements {
         tx: &Transaction<'_>,
         id: SessionId,
         grants: &[Grant],
-    ) -> Sql<Applied<Released>> {
+    ) -> Sql<Applied<ReleaseReport>> {
         let now = self.clock.now();
         let me = id.to_string();
         let before = match self.live(tx, id, now)? {
             Some(session) => session.version,
-            None => return Ok(Applied { value: Released { step: None }, freed: true }),
+            None => return Ok(Applied { value: ReleaseReport::expired(), freed: true }),
         };
         let mut freed = 0;
         let mut statement = tx.prepare_cached(
             "update simba_lease set session = null where name = ?1 and session = ?2 and token = ?3",
         )?;
-        for grant in grants {
-            if grant.name.is_keyed() {
+        let mut lost = Vec::new();
+        // A grant that is given twice must not count as lost the second time.
+        for grant in std::collections::BTreeSet::from_iter(grants) {
+            let rows = if grant.name.is_keyed() {
                 let select = "select name from simba_lease where name = ?1 and session = ?2 and token = ?3";
-                freed +=
-                    delete_keys(tx, select, params![self.names.key(&grant.name), me, grant.token.as_i64()])?;
-                continue;
+                delete_keys(tx, select, params![self.names.key(&grant.name), me, grant.token.as_i64()])?
+            } else {
+                statement.execute(params![self.names.key(&grant.name), me, grant.token.as_i64()])?
+            };
+
+            freed += rows;
+            if rows == 0 {
+                lost.push(grant.clone());
             }
-            freed += statement.execute(params![self.names.key(&grant.name), me, grant.token.as_i64()])?;
         }
         drop(statement);
         if freed > 0 {
             self.prune_freed(tx)?;
         }
         let step = VersionStep { before, after: self.version(tx, &me)? };
-        Ok(Applied { value: Released { step: Some(step) }, freed: freed > 0 })
+        Ok(Applied { value: ReleaseReport::new(Released { step: Some(step) }, lost), freed: freed > 0 })
     }
 
     fn version(&self, tx: &Transaction<'_>, id: &str) -> Sql<Version> {

@@ -16,6 +16,7 @@ mod name_order;
 mod pool;
 mod primary;
 pub mod queue;
+mod release;
 mod sampler;
 mod steps;
 mod store_url;
@@ -40,6 +41,7 @@ pub use primary::Primary;
 pub use queue::places::MOST_PLACES;
 pub use queue::stalls::{Retries, Retry, STALLED, pass_silent_sessions};
 pub use queue::tasks::Followers;
+pub use release::release_again_if_cut;
 pub use sampler::Sampler;
 pub use steps::Steps;
 pub use store_url::{

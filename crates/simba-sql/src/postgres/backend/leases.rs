@@ -3,11 +3,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use simba_backend::{Acquired, Failure, Grant, LeaseName, Released, SessionId};
-use simba_store::again_if_cut;
+use simba_backend::{Acquired, Failure, Grant, LeaseName, SessionId};
 use tokio_postgres::types::Type;
 
 use super::{PostgresBackend, lock_wait};
+use crate::parts::ReleasedPart;
 use crate::postgres::{
     calls::{Either, MarkedClient},
     connection,
@@ -17,6 +17,28 @@ use crate::postgres::{
 /// How long a connection keeps its plans, for calls with a few names.
 const PLAN_LASTS: Duration = Duration::from_secs(1);
 const FEW: usize = 64;
+
+/// The statements of a release, with further columns after its counts.
+macro_rules! release {
+    ($($columns:expr),+) => {
+        Either(
+            concat!("select *, ", $($columns,)+ " from simba_release($1::text::uuid, $2, $3, $4, $5) r"),
+            concat!("select *, ", $($columns,)+ " from simba_queue_release($1::text::uuid, $2, $3, $5) r"),
+        )
+    };
+}
+
+/// The positions of the grants that the session did not own. The subquery runs only if some were not freed,
+/// and reads the statement's snapshot, which is older than the changes of the function.
+macro_rules! unowned {
+    () => {
+        "case when r.after - r.before < cardinality($2) then array(
+            select g.n from unnest($2, $3) with ordinality g (name, token, n)
+            where (select l.token = g.token and l.session = $1::text::uuid from simba_lease l where l.name = g.name)
+                is not true
+        ) end"
+    };
+}
 
 /// Which queues an acquire joins if it is refused.
 pub(super) struct QueueRequest {
@@ -130,7 +152,7 @@ impl PostgresBackend {
         session: SessionId,
         grants: &[Grant],
         limit: Duration,
-    ) -> Result<(Released, i64), Failure> {
+    ) -> Result<ReleasedPart, Failure> {
         let has_keys = grants.iter().any(|grant| grant.name.is_keyed());
         if let ([grant], false) = (grants, has_keys) {
             return self.release_one(session, grant, limit).await;
@@ -143,17 +165,15 @@ impl PostgresBackend {
             (&self.config().broadcast, Type::BOOL),
             (&lock_wait(limit), Type::INT4),
         ];
-        const RELEASE: Either = Either(
-            "select * from simba_release($1::text::uuid, $2, $3, $4, $5)",
-            "select * from simba_queue_release($1::text::uuid, $2, $3, $5)",
-        );
-        const WITH_KEYS: Either = Either(
-            "select *, simba_keyed_delete($2) from simba_release($1::text::uuid, $2, $3, $4, $5)",
-            "select *, simba_keyed_delete($2) from simba_queue_release($1::text::uuid, $2, $3, $5)",
-        );
-        let call = |limit| self.query_either(limit, if has_keys { WITH_KEYS } else { RELEASE }, params);
-        let rows = again_if_cut(limit, call).await?;
-        self.parsed(replies::released(&rows))
+        let statements = match (grants, has_keys) {
+            ([_], _) => release!("simba_keyed_delete($2)"),
+            (_, true) => release!(unowned!(), ", simba_keyed_delete($2)"),
+            (_, false) => release!(unowned!()),
+        };
+
+        let rows = self.query_either(limit, statements, params).await?;
+        let counts = self.parsed(replies::released(&rows))?;
+        self.parsed(ReleasedPart::new(grants, counts, || replies::unowned(grants, &rows)))
     }
 
     async fn release_one(
@@ -161,7 +181,7 @@ impl PostgresBackend {
         session: SessionId,
         grant: &Grant,
         limit: Duration,
-    ) -> Result<(Released, i64), Failure> {
+    ) -> Result<ReleasedPart, Failure> {
         let params: &[Param<'_>] = &[
             (&session.to_string(), Type::TEXT),
             (&self.0.names.key(&grant.name), Type::TEXT),
@@ -173,8 +193,9 @@ impl PostgresBackend {
             "select simba_release_one($1::text::uuid, $2, $3, $4, $5)",
             "select simba_queue_release_one($1::text::uuid, $2, $3, $5)",
         );
-        let call = |limit| self.query_either(limit, RELEASE, params);
-        let rows = again_if_cut(limit, call).await?;
-        self.parsed(replies::released_one(&rows))
+
+        let rows = self.query_either(limit, RELEASE, params).await?;
+        let counts = self.parsed(replies::released_one(&rows))?;
+        ReleasedPart::new(std::slice::from_ref(grant), counts, || Ok(Vec::new()))
     }
 }
