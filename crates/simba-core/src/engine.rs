@@ -283,6 +283,7 @@ impl Engine {
         self.check_progress();
         self.handle_due_elections();
         self.handle_session_timers();
+        self.queue_blocked_releases();
         self.flush_releases();
         self.send_attempts();
         self.settle();
@@ -311,6 +312,7 @@ impl Engine {
         [queued, retry, self.elections.next_wakeup(), self.calls.next_give_up(), self.session_wakeup()]
             .into_iter()
             .flatten()
+            .chain(self.live().and_then(|live| live.blocked.next_wakeup()))
             .chain(self.progress.next_wakeup().filter(|_| !self.is_closed()))
             .min()
     }

@@ -21,15 +21,21 @@
 //! The store may have given the lease to another node already. So the engine waits for nothing and releases
 //! nothing: it ends the term, asks the work to stop and notifies the listener, all at once.
 //!
+//! A term that is shorter than a renew interval may be lost without any keep-alive showing it. Then the
+//! release does: the store reports that the session is over, or that it did not own the lease. The term has
+//! ended already, and ends only once, so the engine records that [beside its
+//! reason](crate::Term::loss_at_release).
+//!
 //! # Limits
 //! If the reply to a release is lost, the release may not have happened. The next keep-alive returns the list
 //! of our leases, and the engine releases it again. At the latest the lease is free when the session ends.
+//! A release that a transaction blocks is [repeated sooner](crate::blocked).
 //!
 //! If a release times out, the stops that wait for room in the window complete too. Their releases follow
 //! later.
 
 use alloc::boxed::Box;
-use simba_backend::{Failure, FailureKind, Grant, Released, SessionId};
+use simba_backend::{Effect, Failure, FailureKind, Grant, Released, SessionId};
 
 use crate::{
     call::{CallId, Release, Reply, Request},
@@ -41,14 +47,28 @@ use crate::{
     notice::{Notice, SessionEnd},
     output::Output,
     pending::{CallKind, timed_out},
+    session_state::Session,
     term::{Releasable, RevokeReason, TermId},
     time::Instant,
 };
 
 /// Commands.
 impl Engine {
+    fn phase(&self, index: u32) -> Option<&Phase> {
+        self.elections.get(index).map(|election| election.phase())
+    }
+
+    /// Changes the handover of an election. It leaves the table meanwhile, so that the timers follow.
+    fn update_handover(&mut self, index: u32, update: impl FnOnce(&mut Handover)) {
+        let mut phase = self.elections.set_phase(index, Phase::Parked);
+        if let Phase::HandingOver(handover) = &mut phase {
+            update(handover);
+        }
+        self.elections.set_phase(index, phase);
+    }
+
     pub(crate) fn stop_election(&mut self, index: u32, ticket: Option<Ticket>) {
-        match self.elections.get(index).map(|e| e.phase()) {
+        match self.phase(index) {
             Some(Phase::Holding(_)) => self.give_up_term(index, RevokeReason::Stopped, After::Remove, ticket),
             Some(Phase::HandingOver(_)) => {
                 self.mark(Mark::StopDuringHandover);
@@ -73,13 +93,14 @@ impl Engine {
     }
 
     pub(crate) fn step_down_election(&mut self, index: u32, until: Instant, ticket: Option<Ticket>) {
-        match self.elections.get(index).map(|e| e.phase()) {
+        match self.phase(index) {
             Some(Phase::Holding(_)) => {
                 self.give_up_term(index, RevokeReason::SteppedDown, After::CoolDown(until), ticket);
             }
             Some(Phase::HandingOver(_)) => self.join_handover(index, After::CoolDown(until), ticket),
             Some(Phase::Draining(draining)) => {
-                let (serial, until) = (draining.serial, draining.until.max(until));
+                let serial = draining.serial;
+                let until = draining.until.max(until);
                 self.elections.set_phase(index, Phase::Draining(Box::new(Draining { serial, until })));
                 self.finish(ticket);
             }
@@ -90,6 +111,7 @@ impl Engine {
             Some(Phase::Parked | Phase::Waiting { .. } | Phase::Attempting(_)) => {
                 self.mark(Mark::StepDownWithoutTerm);
                 self.elections.set_phase(index, Phase::CoolingDown { until });
+
                 let wait = self.stop_waiting(index);
                 self.set_wait(self.elections.id(index), wait);
                 self.finish(ticket);
@@ -100,22 +122,18 @@ impl Engine {
 
     pub(crate) fn resume_election(&mut self, index: u32) {
         let now = self.now;
-        match self.elections.get(index).map(|e| e.phase()) {
+        match self.phase(index) {
             Some(Phase::CoolingDown { .. }) => self.contend(index),
             // The election still waits for its work and its release.
             Some(Phase::Draining(draining)) => {
                 let serial = draining.serial;
                 self.elections.set_phase(index, Phase::Draining(Box::new(Draining { serial, until: now })));
             }
-            Some(Phase::HandingOver(_)) => {
-                let Phase::HandingOver(mut handover) = self.elections.set_phase(index, Phase::Parked) else {
-                    return;
-                };
+            Some(Phase::HandingOver(_)) => self.update_handover(index, |handover| {
                 if let After::CoolDown(until) = &mut handover.then {
                     *until = now;
                 }
-                self.elections.set_phase(index, Phase::HandingOver(handover));
-            }
+            }),
             Some(Phase::Parked | Phase::Waiting { .. } | Phase::Attempting(_) | Phase::Holding(_)) | None => {
             }
         }
@@ -127,14 +145,18 @@ impl Engine {
         if self.live().is_some_and(|live| live.suspended) {
             self.mark(Mark::EndedWhileSuspended);
         }
+
         let Phase::Holding(held) = self.elections.set_phase(index, Phase::Parked) else { return };
         let working = self.elections.get(index).is_some_and(|e| e.running);
         let ended = held.end(reason);
         self.push(Output::Ended { term: ended.id, reason });
+
+        // The term has ended before its release is queued, so no reader overlaps with the next owner.
         let stage = if working { Stage::Working { until } } else { Stage::Queued };
         let tickets = ticket.into_iter().collect();
         let handover = Box::new(Handover { ended, stage, then, tickets });
         self.elections.set_phase(index, Phase::HandingOver(handover));
+
         if stage == Stage::Queued {
             self.queue_handover(index);
         }
@@ -142,13 +164,13 @@ impl Engine {
 
     /// Adds another command to a handover.
     fn join_handover(&mut self, index: u32, then: After, ticket: Option<Ticket>) {
-        let Phase::HandingOver(mut handover) = self.elections.set_phase(index, Phase::Parked) else { return };
-        handover.then = match (handover.then, then) {
-            (After::Remove, _) | (_, After::Remove) => After::Remove,
-            (After::CoolDown(one), After::CoolDown(other)) => After::CoolDown(one.max(other)),
-        };
-        handover.tickets.extend(ticket);
-        self.elections.set_phase(index, Phase::HandingOver(handover));
+        self.update_handover(index, |handover| {
+            handover.then = match (handover.then, then) {
+                (After::Remove, _) | (_, After::Remove) => After::Remove,
+                (After::CoolDown(one), After::CoolDown(other)) => After::CoolDown(one.max(other)),
+            };
+            handover.tickets.extend(ticket);
+        });
     }
 
     pub(crate) fn finish(&mut self, ticket: Option<Ticket>) {
@@ -173,6 +195,7 @@ impl Engine {
         if serial != term.serial {
             return;
         }
+
         election.running = false;
         match election.phase() {
             Phase::HandingOver(handover) if matches!(handover.stage, Stage::Working { .. }) => {
@@ -190,12 +213,14 @@ impl Engine {
     pub(crate) fn on_delivery_refused(&mut self, term: TermId) {
         let until = self.now.saturating_add(self.timing.lease());
         let Some(election) = self.elections.get_mut(term.index) else { return };
+
         let owned = election.phase().owned();
         if owned.is_none_or(|(serial, _)| serial != term.serial) {
             // The term is already lost. Its work never started, so the election has nothing to wait for.
             self.on_work_exited(term);
             return;
         }
+
         election.silent = true;
         self.mark(Mark::DeliveryRefused);
         self.step_down_election(term.index, until, None);
@@ -223,6 +248,7 @@ impl Engine {
     fn queue_handover(&mut self, index: u32) {
         let Phase::HandingOver(mut handover) = self.elections.set_phase(index, Phase::Parked) else { return };
         handover.stage = Stage::Queued;
+
         let name = self.elections.get(index).map(|e| e.name.clone());
         if let (Some(session), Some(name)) = (self.live().map(|live| live.id), name) {
             self.floors.raise(&name, handover.ended.token, self.calls.next_id());
@@ -241,22 +267,36 @@ impl Engine {
                 count => self.send_release(session, count),
             }
         }
+
         self.queued.shrink_to(ROOM_KEPT);
     }
 
     fn send_release(&mut self, session: SessionId, count: usize) {
         let indices: Few<u32> = self.queued.iter().take(count).filter_map(|queued| queued.index).collect();
         let release = Release::new(session, self.queued.drain(..count).map(|queued| queued.lease));
+
         let grants = release.grants().iter().cloned().collect();
         let kind = CallKind::Release { session, grants, indices: indices.clone() };
         let call = self.call(kind, Request::Release(release), self.patience());
+
         for &index in indices.iter() {
-            let Phase::HandingOver(mut handover) = self.elections.set_phase(index, Phase::Parked) else {
-                continue;
-            };
-            handover.stage = Stage::Releasing(call);
-            self.elections.set_phase(index, Phase::HandingOver(handover));
+            self.update_handover(index, |handover| handover.stage = Stage::Releasing(call));
             self.push_revoked(index);
+        }
+    }
+
+    /// Takes the [lost grants](simba_backend::ReleaseReport::lost) of a release. Call it before
+    /// [`handle_reply`](Self::handle_reply) for the same release.
+    pub fn handle_lost_grants(&mut self, lost: &[Grant]) {
+        for grant in lost {
+            let Some(index) = self.elections.by_name(&grant.name) else { continue };
+
+            // A handover ends with its first release. So a repeated one, which finds nothing, has none.
+            if let Some(Phase::HandingOver(handover)) = self.phase(index)
+                && handover.ended.token == grant.token
+            {
+                handover.ended.record_loss(RevokeReason::TakenOver);
+            }
         }
     }
 
@@ -268,17 +308,17 @@ impl Engine {
         indices: &[u32],
         result: Result<Reply, Failure>,
     ) {
+        let is_blocked = self.profile.blocks_releases
+            && matches!(result, Err(Failure { kind: FailureKind::Busy, effect: Effect::Unknown, .. }));
+        if !is_blocked {
+            self.forget_blocked(session, grants);
+        }
+
         match result {
             Ok(Reply::Released(Released { step: Some(step) })) => {
                 self.apply_step(session, step);
                 if self.is_current(session) {
-                    let next = self.calls.next_id();
-                    for grant in grants {
-                        self.floors.confirm(&grant.name, grant.token, next);
-                        // A candidate may have won this token again, and cannot adopt it. Not every store
-                        // announces the release.
-                        self.on_freed(&grant.name);
-                    }
+                    self.confirm_released(grants);
                 }
             }
             Ok(Reply::Released(Released { step: None })) => {
@@ -287,6 +327,7 @@ impl Engine {
                 }
             }
             Ok(_) => self.release_failed(session),
+            Err(failure) if is_blocked => self.release_blocked(session, grants, failure),
             Err(failure) => {
                 self.release_failed(session);
                 if failure.kind == FailureKind::TimedOut {
@@ -295,7 +336,50 @@ impl Engine {
                 self.push(Output::Notice(Notice::ReleaseFailed { failure }));
             }
         }
+
         self.finish_releasing(id, indices);
+    }
+
+    fn confirm_released(&mut self, grants: &[Grant]) {
+        let next_call = self.calls.next_id();
+        for grant in grants {
+            self.floors.confirm(&grant.name, grant.token, next_call);
+
+            // A candidate may have won this token again, and cannot adopt it. Not every store announces the
+            // release.
+            self.on_freed(&grant.name);
+        }
+    }
+
+    /// Plans another release of all grants, because the failure does not say which of them are blocked.
+    fn release_blocked(&mut self, session: SessionId, grants: &[Grant], failure: Failure) {
+        self.release_failed(session);
+
+        let now = self.now;
+        let Some(live) = self.live_mut().filter(|live| live.id == session) else { return };
+        for grant in grants {
+            live.blocked.plan(now, grant, live.period);
+        }
+
+        let is_report_due = live.blocked.claim_report(now, live.period);
+        if is_report_due {
+            self.push(Output::Notice(Notice::ReleaseFailed { failure }));
+        }
+    }
+
+    fn forget_blocked(&mut self, session: SessionId, grants: &[Grant]) {
+        let Some(live) = self.live_mut().filter(|live| live.id == session) else { return };
+        for grant in grants {
+            live.blocked.remove(grant);
+        }
+    }
+
+    pub(crate) fn queue_blocked_releases(&mut self) {
+        let Session::Live(live) = &mut self.session else { return };
+        while let Some(grant) = live.blocked.pop_due(self.now) {
+            let lease = Releasable::repeated(grant);
+            self.queued.push_back(QueuedRelease { session: live.id, lease, index: None });
+        }
     }
 
     /// The store may still list the lease as ours, so the next keep-alive asks for the list.
@@ -310,9 +394,12 @@ impl Engine {
         let Some(CallKind::Release { session, indices, .. }) = self.calls.get(id).map(|p| &p.kind) else {
             return;
         };
-        let (session, indices) = (*session, indices.clone());
+        let session = *session;
+        let indices = indices.clone();
+
         self.release_failed(session);
         self.push(Output::Notice(Notice::ReleaseFailed { failure: timed_out() }));
+
         self.finish_releasing(id, &indices);
         self.finish_backlog();
     }
@@ -325,8 +412,10 @@ impl Engine {
             return;
         }
         self.next_backlog_pass = self.now.saturating_add(self.patience() / 4);
+
         for position in self.room_for_releases()..self.queued.len() {
-            if let Some(index) = self.queued[position].index.take() {
+            let waiting = self.queued[position].index.take();
+            if let Some(index) = waiting {
                 self.push_revoked(index);
                 self.finish_handover(index);
             }
@@ -335,7 +424,7 @@ impl Engine {
 
     fn finish_releasing(&mut self, id: CallId, indices: &[u32]) {
         for &index in indices {
-            if let Some(Phase::HandingOver(handover)) = self.elections.get(index).map(|e| e.phase())
+            if let Some(Phase::HandingOver(handover)) = self.phase(index)
                 && handover.stage == Stage::Releasing(id)
             {
                 self.finish_handover(index);
@@ -348,6 +437,7 @@ impl Engine {
         let Phase::HandingOver(handover) = self.elections.set_phase(index, Phase::Parked) else { return };
         let serial = handover.ended.id.serial;
         let running = self.elections.get(index).is_some_and(|e| e.running);
+
         match handover.then {
             After::Remove => self.remove_election(index, None),
             After::CoolDown(until) => {
@@ -358,6 +448,7 @@ impl Engine {
                 }
             }
         }
+
         for &ticket in handover.tickets.iter() {
             self.push(Output::Finished { ticket });
         }
@@ -365,9 +456,8 @@ impl Engine {
 
     /// Notifies the listener of the end of the term in handover.
     pub(crate) fn push_revoked(&mut self, index: u32) {
-        if let Some(Phase::HandingOver(handover)) = self.elections.get(index).map(|e| e.phase()) {
-            let (term, reason) = (handover.ended.id, handover.ended.reason);
-            self.push_revoked_as(index, term, reason);
+        if let Some(Phase::HandingOver(handover)) = self.phase(index) {
+            self.push_revoked_as(index, handover.ended.id, handover.ended.reason);
         }
     }
 
@@ -375,6 +465,7 @@ impl Engine {
         if self.elections.get(index).is_some_and(|e| e.silent) {
             return;
         }
+
         let election = self.elections.id(index);
         self.push(Output::Revoked { election, term, reason });
     }
@@ -385,10 +476,12 @@ impl Engine {
     /// Ends a term that this node has lost.
     pub(crate) fn lose_term(&mut self, index: u32, reason: RevokeReason) {
         let Some(running) = self.elections.get(index).map(|e| e.running) else { return };
+
         let Phase::Holding(held) = self.elections.set_phase(index, Phase::Parked) else { return };
         let ended = held.end(reason);
         self.push(Output::Ended { term: ended.id, reason });
         self.push_revoked_as(index, ended.id, reason);
+
         if running {
             // Two runs of an election must not overlap in one process, so it contends again once this one has
             // returned.

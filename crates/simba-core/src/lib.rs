@@ -39,6 +39,7 @@ extern crate alloc;
 extern crate std;
 
 pub mod batch;
+mod blocked;
 mod calendar;
 mod call;
 pub mod call_queue;

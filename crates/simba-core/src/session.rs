@@ -18,6 +18,7 @@ use core::time::Duration;
 use simba_backend::{Effect, Exactly, Failure, FailureKind, KeepAlive, Opened, Roughly, SessionId, Version};
 
 use crate::{
+    blocked::BlockedReleases,
     call::{CallId, Reply, Request},
     deadline::{local_deadline, local_validity},
     election::{Phase, Stage},
@@ -193,6 +194,7 @@ impl Engine {
             keep_alive: None,
             next_at: Some(sent_at.saturating_add(period)),
             known: Some(Version::default()),
+            blocked: BlockedReleases::default(),
         });
         self.push(Output::Notice(Notice::SessionOpened { session, granted: opened.granted, period }));
         if shortened {
@@ -361,6 +363,11 @@ impl Engine {
         match self.elections.get(index).map(|e| e.phase()) {
             Some(Phase::Holding(_)) => self.lose_term(index, reason),
             Some(Phase::HandingOver(handover)) => {
+                // The store has dropped the session before its deadline, and nobody knows how long before.
+                if reason == RevokeReason::SessionExpired {
+                    handover.ended.record_loss(reason);
+                }
+
                 let notified = matches!(handover.stage, Stage::Releasing(_));
                 self.mark(Mark::SessionEndedInHandover);
                 if !notified {

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use simba_backend::{SessionId, Version};
 
-use crate::{call::CallId, time::Instant, validity::DeadlineWriter};
+use crate::{blocked::BlockedReleases, call::CallId, time::Instant, validity::DeadlineWriter};
 
 #[derive(Debug)]
 pub(crate) enum Session {
@@ -43,6 +43,7 @@ pub(crate) struct Live {
     /// The version of our leases at which the engine knows them all. Without it the next keep-alive asks for
     /// the list.
     pub(crate) known: Option<Version>,
+    pub(crate) blocked: BlockedReleases,
 }
 
 #[derive(Debug)]

@@ -55,26 +55,30 @@ impl Engine {
             Owned::Listed { version, leases } => (version, leases),
         };
         let listed: BTreeMap<LeaseName, FencingToken> =
-            leases.into_iter().map(|g| (g.name, g.token)).collect();
+            leases.into_iter().map(|grant| (grant.name, grant.token)).collect();
         self.floors.confirm_unlisted(&listed, id, self.calls.next_id());
-        let all_held_judged = self.judge_held(&listed, later_terms);
-        let all_listed_judged = self.judge_listed(listed);
-        let complete = all_held_judged && all_listed_judged;
+
+        let has_compared_terms = self.end_unlisted_terms(&listed, later_terms);
+        let has_compared_list = self.release_orphans(listed);
+        let complete = has_compared_terms && has_compared_list;
         if !complete {
             self.mark(Mark::ListJudgedInPart);
         }
+
         if let Some(live) = self.live_mut() {
             let before = live.known.unwrap_or(Version(0));
             live.known = (complete && version >= before).then_some(version);
         }
     }
 
-    fn judge_held(&mut self, listed: &BTreeMap<LeaseName, FencingToken>, later_terms: u64) -> bool {
+    /// Ends the terms that the list contradicts. Returns `false` if a term is too new to tell.
+    fn end_unlisted_terms(&mut self, listed: &BTreeMap<LeaseName, FencingToken>, later_terms: u64) -> bool {
         let mut complete = true;
         for index in self.elections.in_name_order() {
             let Some(election) = self.elections.get(index) else { continue };
             let Phase::Holding(held) = election.phase() else { continue };
             let token = held.token();
+
             match listed.get(&election.name) {
                 Some(&present) if present == token => {}
                 _ if held.id().serial >= later_terms => complete = false,
@@ -92,26 +96,33 @@ impl Engine {
         complete
     }
 
-    fn judge_listed(&mut self, listed: BTreeMap<LeaseName, FencingToken>) -> bool {
+    /// Releases the listed leases that have no term. Returns `false` if a call in flight may explain one.
+    fn release_orphans(&mut self, listed: BTreeMap<LeaseName, FencingToken>) -> bool {
         let Some(session) = self.live().map(|live| live.id) else { return true };
         let mut complete = true;
         let mut orphans = Vec::new();
+
         // Calls that have timed out count too.
-        let under_way = self.names_in(|_| true);
+        let in_flight = self.names_in(|_| true);
         for (name, token) in listed {
-            let owned = self.elections.by_name(&name).and_then(|s| self.elections.get(s));
-            match owned.and_then(|e| e.phase().owned()) {
+            let election = self.elections.by_name(&name).and_then(|index| self.elections.get(index));
+            match election.and_then(|election| election.phase().owned()) {
                 Some((_, held)) if held == token => {}
                 // The term began after the store had read the list.
                 Some(_) => complete = false,
-                None if under_way.contains(&name) => complete = false,
+                None if in_flight.contains(&name) => complete = false,
                 None => orphans.push(Grant { name, token }),
             }
         }
+
         for grant in orphans {
             self.mark(Mark::OrphanFound);
-            let notice = Notice::OrphanReleased { name: grant.name.clone(), token: grant.token };
-            self.push(Output::Notice(notice));
+
+            // If the engine has released this token before, it was the release that failed, not the acquire.
+            if self.floors.get(&grant.name) != Some(grant.token) {
+                let notice = Notice::OrphanReleased { name: grant.name.clone(), token: grant.token };
+                self.push(Output::Notice(notice));
+            }
             self.queue_unadopted(session, grant);
         }
         complete
@@ -125,6 +136,7 @@ impl Engine {
     /// The names in queued releases, and in these of the calls without a reply.
     fn names_in(&self, is_wanted: impl Fn(&Pending) -> bool) -> Names {
         let mut all: Names = self.queued.iter().map(|queued| queued.lease.grant().name.clone()).collect();
+
         for pending in self.calls.iter().filter(|pending| is_wanted(pending)) {
             match &pending.kind {
                 CallKind::Acquire { names, .. } => all.extend(names.iter().cloned()),

@@ -102,6 +102,8 @@ pub(crate) struct TermCore {
     progress: ProgressCell,
     index: u32,
     reason: AtomicU8,
+    /// A loss that showed only after this node had given the term up.
+    loss_at_release: AtomicU8,
 }
 
 impl Term {
@@ -156,6 +158,13 @@ impl Term {
     #[must_use]
     pub fn end_reason(&self) -> Option<RevokeReason> {
         self.core.reason()
+    }
+
+    /// How the lease was lost, if that showed only after this node had given the term up. It is final when
+    /// the stop or step-down has finished, and does not change [`end_reason`](Self::end_reason).
+    #[must_use]
+    pub fn loss_at_release(&self) -> Option<RevokeReason> {
+        RevokeReason::from_code(self.core.loss_at_release.load(Ordering::Acquire))
     }
 
     /// Reports that the work is not hung; see
@@ -215,7 +224,15 @@ impl LiveTerm {
         now: Instant,
     ) -> Self {
         let progress = ProgressCell::new(now);
-        Self(Arc::new(TermCore { token, serial, session, progress, index, reason: AtomicU8::new(0) }))
+        Self(Arc::new(TermCore {
+            token,
+            serial,
+            session,
+            progress,
+            index,
+            reason: AtomicU8::new(0),
+            loss_at_release: AtomicU8::new(0),
+        }))
     }
 
     pub(crate) fn progress(&self) -> &ProgressCell {
@@ -237,22 +254,35 @@ impl LiveTerm {
     /// Ends the term for every reader, before it returns.
     pub(crate) fn end(self, reason: RevokeReason) -> EndedTerm {
         self.0.reason.store(reason.code(), Ordering::Release);
-        EndedTerm { id: self.0.id(), token: self.0.token, reason }
+        EndedTerm { id: self.0.id(), token: self.0.token, reason, core: self.0 }
     }
 }
 
 /// Proof that a term has ended for every reader.
-#[derive(Debug)]
 #[must_use = "the store may still hold this lease for us"]
 pub(crate) struct EndedTerm {
     pub(crate) id: TermId,
     pub(crate) token: FencingToken,
     pub(crate) reason: RevokeReason,
+    core: Arc<TermCore>,
+}
+
+impl EndedTerm {
+    /// Tells the term's readers that the store had taken the lease away before its release.
+    pub(crate) fn record_loss(&self, reason: RevokeReason) {
+        self.core.loss_at_release.store(reason.code(), Ordering::Release);
+    }
+}
+
+impl fmt::Debug for EndedTerm {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "EndedTerm({:?} {:?} {})", self.id, self.token, self.reason)
+    }
 }
 
 /// A lease that the engine may release, because no reader relies on it. It comes from an ended term, from a
 /// win that never became a term, or from an entry of the store's list without a term. There is no other way
-/// to create one.
+/// to create one, except to repeat its release.
 #[derive(Debug)]
 #[must_use = "the store may still hold this lease for us"]
 pub(crate) struct Releasable(Grant);
@@ -266,6 +296,11 @@ impl Releasable {
     /// From a win that does not become a term, or from an entry of the store's list without a term. The
     /// caller has checked that no term of this engine has this name and token.
     pub(crate) fn unadopted(grant: Grant) -> Self {
+        Self(grant)
+    }
+
+    /// From an earlier release of this session. The token floor keeps its token from becoming a term again.
+    pub(crate) fn repeated(grant: Grant) -> Self {
         Self(grant)
     }
 

@@ -414,6 +414,7 @@ impl Options {
     /// What the engines know of the store. One that loses all notifications is polled, and has a turnstile.
     pub(crate) fn profile(&self) -> simba_backend::Profile {
         let mut profile = simba_backend::Profile::default();
+        profile.blocks_releases = self.kind() == Kind::Alone;
         profile.keeps_queues = self.queues > 0 && self.kind() == Kind::Alone;
         profile.capabilities.broadcast = profile.keeps_queues || self.hints_lost < 1_000;
         profile

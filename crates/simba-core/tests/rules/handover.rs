@@ -1,8 +1,8 @@
 //! Stop, step-down and close: the order, and that they always complete.
 
 use crate::rig::*;
-use simba_backend::{Owned, SessionId};
-use simba_core::{Mark, RevokeReason, Role};
+use simba_backend::{Effect, Failure, FailureKind, Owned, Profile, SessionId};
+use simba_core::{Mark, Notice, Request, RevokeReason, Role};
 
 // Guarantee: A stop or step-down ends the term, interrupts the work, waits for it, then releases the lease.
 /// I36: ended, work exits, release, told, complete.
@@ -265,4 +265,63 @@ fn close_waits_for_work() {
     let close = rig.calls[0].0;
     rig.answer(close, Err(failed()));
     assert_eq!(rig.take(), [Event::Finished(ticket)], "whatever the store says");
+}
+
+#[test]
+fn a_loss_at_the_release_counts_only_for_the_term_in_handover() {
+    let (mut rig, election, term) = Rig::leading(false);
+    rig.stop(election);
+
+    rig.engine.handle_lost_grants(&[grant("job", 7), grant("other", 1)]);
+    assert_eq!(term.loss_at_release(), None);
+
+    rig.engine.handle_lost_grants(&[grant("job", 1)]);
+    assert_eq!(term.loss_at_release(), Some(RevokeReason::TakenOver));
+    assert_eq!(term.end_reason(), Some(RevokeReason::Stopped), "a term ends once");
+}
+
+#[test]
+fn a_repeated_release_reports_neither_a_loss_nor_a_lost_acquire() {
+    let (mut rig, election, term) = Rig::leading(false);
+    rig.stop(election);
+    rig.answer(rig.release(), Err(failed()));
+
+    rig.advance(5_000);
+    rig.answer(rig.keep_alive(), Ok(alive(15_000, listed(1, vec![grant("job", 1)]))));
+    rig.engine.handle_lost_grants(&[grant("job", 1)]);
+    rig.released(rig.release());
+
+    assert_eq!(term.loss_at_release(), None);
+    assert!(!rig.notices.iter().any(|notice| matches!(notice, Notice::OrphanReleased { .. })));
+}
+
+#[test]
+fn a_blocked_release_is_repeated_soon_and_then_less_often() {
+    let mut profile = Profile::default();
+    profile.blocks_releases = true;
+    let mut rig = Rig::on(&profile, false);
+    let election = rig.start("job");
+    rig.win(1);
+    rig.stop(election);
+
+    let is_releasing =
+        |rig: &Rig| rig.calls.iter().any(|(_, request, _)| matches!(request, Request::Release(_)));
+    let mut sent_at = Vec::new();
+    while rig.elapsed_ms() < 60_000 {
+        if is_releasing(&rig) {
+            sent_at.push(rig.elapsed_ms());
+            rig.answer(rig.release(), Err(Failure::new(FailureKind::Busy, Effect::Unknown, "blocked")));
+        }
+        rig.advance_renewing(10);
+    }
+    assert_eq!(sent_at[..3], [0, 50, 100]);
+    assert!(sent_at.len() < 60, "{sent_at:?}");
+
+    let reports = rig.notices.iter().filter(|notice| matches!(notice, Notice::ReleaseFailed { .. })).count();
+    assert!((1..=12).contains(&reports), "at most one in each renew interval, not {reports}");
+
+    rig.advance_renewing(5_000);
+    rig.released(rig.release());
+    rig.advance_renewing(10_000);
+    assert!(!is_releasing(&rig));
 }
