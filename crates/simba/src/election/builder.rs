@@ -119,7 +119,7 @@ impl ElectionBuilder {
 
     fn start_with(self, wait: Wait) -> Result<Election, Error> {
         let contender = Reporter::start(self.client.shared(), self.name, None, self.finishes, wait)?;
-        accompany(&self.client, &contender, self.progress_timeout);
+        watch_progress_and_advertise(&self.client, &contender, self.progress_timeout);
         Ok(Election::new(contender, self.client, true))
     }
 
@@ -197,10 +197,54 @@ impl ElectionBuilder {
         E: fmt::Display,
     {
         let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
-        accompany(&self.client, mailbox.contender(), self.progress_timeout);
+        watch_progress_and_advertise(&self.client, mailbox.contender(), self.progress_timeout);
+
         let client = self.client.shared().id;
         let work = |term, guard| Box::pin(begin_async(client, term, guard, &mut work));
         Runner::new(mailbox, work, Policy { rethrows: true, ..self.policy }).run().await.into_result()
+    }
+
+    /// Runs `work` while this node leads. It is [`run_while_leader`](Self::run_while_leader) without state.
+    ///
+    /// ```
+    /// use simba::{Simba, Term};
+    ///
+    /// async fn send_reminders(term: Term) {
+    ///     println!("sending with token {}", term.token());
+    /// }
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+    /// let simba = Simba::connect("memory:").await?;
+    /// let reminders = simba.election("reminders")?.run_fn(send_reminders)?;
+    /// reminders.ended().await;
+    /// # simba.close().await;
+    /// # Ok::<(), simba::Error>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`run_while_leader`](Self::run_while_leader).
+    pub fn run_fn<F, Fut>(self, work: F) -> Result<Election, Error>
+    where
+        F: Fn(Term) -> Fut + Send + 'static,
+        Fut: Future + Send + 'static,
+        Fut::Output: WorkOutput,
+    {
+        self.run_while_leader((), move |term, ()| work(term))
+    }
+
+    /// Runs blocking `work` while this node leads. It is
+    /// [`run_while_leader_blocking`](Self::run_while_leader_blocking) without state.
+    ///
+    /// # Errors
+    /// As for [`run_while_leader_blocking`](Self::run_while_leader_blocking).
+    pub fn run_blocking_fn<F, R>(self, work: F) -> Result<Election, Error>
+    where
+        F: Fn(Term) -> R + Send + Sync + 'static,
+        R: WorkOutput,
+    {
+        self.run_while_leader_blocking((), move |term, ()| work(term))
     }
 
     /// Runs `work` while this node leads, with a clone of `state` for each term: on the caller's runtime, or
@@ -224,6 +268,7 @@ impl ElectionBuilder {
     {
         let executor = self.client.executor("run_while_leader (or the run of a schedule or a group)")?;
         let policy = self.policy;
+
         self.run_in_background(|mailbox, client| {
             let runner = Runner::new(mailbox, on_task(client, move |term| work(term, state.clone())), policy);
             executor.spawn(Task::work(async move { drop(runner.run().await) }));
@@ -249,6 +294,7 @@ impl ElectionBuilder {
     {
         let policy = Policy { interrupt: Interrupt::Cooperative, ..self.policy };
         let thread = format!("simba:{}", self.name);
+
         self.run_in_background(|mailbox, client| {
             let runner = Runner::new(mailbox, on_thread(client, state, work), policy);
             runtime::spawn(&thread, move || drop(block_on(runner.run())))
@@ -261,7 +307,8 @@ impl ElectionBuilder {
         run: impl FnOnce(Mailbox, u64) -> Result<(), Error>,
     ) -> Result<Election, Error> {
         let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
-        accompany(&self.client, mailbox.contender(), self.progress_timeout);
+        watch_progress_and_advertise(&self.client, mailbox.contender(), self.progress_timeout);
+
         let contender = Arc::clone(mailbox.contender());
         run(mailbox, self.client.shared().id)?;
         Ok(Election::new(contender, self.client, false))
@@ -269,10 +316,15 @@ impl ElectionBuilder {
 }
 
 /// Sets the progress timeout of a started election, and publishes the client's address for its terms.
-fn accompany(client: &Simba, contender: &Arc<Contender>, progress_timeout: Option<Duration>) {
+fn watch_progress_and_advertise(
+    client: &Simba,
+    contender: &Arc<Contender>,
+    progress_timeout: Option<Duration>,
+) {
     if let Some(timeout) = progress_timeout {
         client.shared().send(Input::ProgressTimeout(Arc::clone(&contender.id), timeout));
     }
+
     // Records are never deleted, and a keyed lock must leave nothing behind.
     if let Some(address) = client.address().filter(|_| contender.name.key().is_none()) {
         let task = advertise(client.clone(), Arc::clone(contender), address);

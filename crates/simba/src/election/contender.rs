@@ -93,16 +93,18 @@ pub(super) struct State {
 struct TermStream {
     events: mpsc::UnboundedSender<TermEvent>,
     /// The term whose end the stream must hear of: only one whose beginning it has heard of.
-    open: Option<FencingToken>,
+    announced: Option<FencingToken>,
 }
 
 impl TermStream {
     /// Reports a term, unless the stream knows it already: one that begins while a term is shown hears of it
     /// at once. Returns whether anybody listens.
     fn elected(&mut self, term: &Term) -> bool {
-        if self.open.replace(term.token()) == Some(term.token()) {
+        if self.announced == Some(term.token()) {
             return true;
         }
+
+        self.announced = Some(term.token());
         self.events.send(TermEvent::Elected(term.clone())).is_ok()
     }
 }
@@ -127,6 +129,7 @@ impl Contender {
             finishes,
             holder: OnceLock::new(),
         });
+
         shared.register(&contender.name, Arc::<Self>::clone(&contender))?;
         let end = EndGuard { contender: Arc::clone(&contender), open };
         Ok((contender, end))
@@ -178,6 +181,7 @@ impl Contender {
     pub(crate) fn step_down(&self, cooldown: Duration) -> Completion {
         let stepped_down = self.over.child_token();
         let done = stepped_down.clone().drop_guard();
+
         self.shared.send(Input::StepDown { id: Arc::clone(&self.id), cooldown, done });
         Completion::new(stepped_down, self.shared.id)
     }
@@ -200,20 +204,21 @@ impl Contender {
 
     /// Changes the leadership, then tells the streams and the watches: without the lock, because a waker is
     /// somebody else's code.
-    fn change(&self, leadership: Leadership, tell: impl FnOnce(&mut Vec<TermStream>)) {
+    fn set_leadership(&self, leadership: Leadership, notify: impl FnOnce(&mut Vec<TermStream>)) {
         let mut streams = {
             let mut state = lock(&self.state);
             state.leadership = leadership;
             state.version += 1;
             std::mem::take(&mut state.streams)
         };
-        tell(&mut streams);
-        self.put_back(streams);
+
+        notify(&mut streams);
+        self.restore_streams(streams);
         self.changed.notify_waiters();
     }
 
     /// Those who have subscribed meanwhile know the present state already.
-    fn put_back(&self, mut streams: Vec<TermStream>) {
+    fn restore_streams(&self, mut streams: Vec<TermStream>) {
         let mut state = lock(&self.state);
         streams.append(&mut state.streams);
         state.streams = streams;
@@ -224,9 +229,10 @@ impl Contender {
     /// has taken it.
     pub(super) fn elected(&self, term: &Term, deliver: impl FnOnce() -> bool) -> bool {
         lock(&self.state).leadership = Leadership::Leader(term.clone());
+
         let delivered = deliver();
         if delivered {
-            self.change(Leadership::Leader(term.clone()), |streams| {
+            self.set_leadership(Leadership::Leader(term.clone()), |streams| {
                 streams.retain_mut(|stream| stream.elected(term));
             });
         } else {
@@ -237,7 +243,7 @@ impl Contender {
 
     /// The term has ended for its readers.
     pub(super) fn ended(&self) {
-        self.change(Leadership::Candidate, |_| {});
+        self.set_leadership(Leadership::Candidate, |_| {});
     }
 
     /// The lease is kept for work until this deadline of the term that has just ended.
@@ -250,24 +256,27 @@ impl Contender {
         lock(&self.state).kept_until.is_none_or(|until| self.shared.clock.now() < until)
     }
 
-    /// The end of the term may be told.
+    /// The end of the term may be reported.
     pub(super) fn revoked(&self, term: &Term, reason: RevokeReason) {
         let mut streams = std::mem::take(&mut lock(&self.state).streams);
         for stream in &mut streams {
-            if stream.open.take_if(|token| *token == term.token()).is_some() {
+            if stream.announced == Some(term.token()) {
+                stream.announced = None;
                 // A stream that is gone is forgotten with the next term.
                 drop(stream.events.send(TermEvent::Revoked { term: term.clone(), reason }));
             }
         }
-        self.put_back(streams);
+        self.restore_streams(streams);
     }
 
     pub(super) fn subscribe(&self) -> mpsc::UnboundedReceiver<TermEvent> {
         let (events, receiver) = mpsc::unbounded_channel();
-        let mut stream = TermStream { events, open: None };
+        let mut stream = TermStream { events, announced: None };
         let mut state = lock(&self.state);
+
         // Those that are gone are found by the next term too, which may be months ahead.
         state.streams.retain(|stream| !stream.events.is_closed());
+
         match &state.leadership {
             Leadership::Leader(term) => {
                 let term = term.clone();
@@ -307,21 +316,26 @@ impl Registration for Contender {
 
     fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let runs = match &self.finishes {
+            // Held until the step-down is complete, so that no run begins in a term that is about to end.
+            let held_back = match &self.finishes {
                 Finishes::Run(runs) => Some(runs.hold_back()),
                 Finishes::Nothing | Finishes::Work => None,
             };
-            if let Some(runs) = &runs
+
+            if let Some(held_back) = &held_back
                 && waits
-                && !runs.ended().await
             {
-                return;
+                let is_called_off = !held_back.ended().await;
+                if is_called_off {
+                    return;
+                }
             }
             if self.is_task() && waits {
                 self.term_ended().await;
             }
+
             self.step_down(pause.left(self.shared.clock.now())).await;
-            drop(runs);
+            drop(held_back);
         })
     }
 
@@ -360,7 +374,8 @@ impl Drop for EndGuard {
     fn drop(&mut self) {
         let contender = &self.contender;
         lock(&contender.shared.names).remove(&contender.name);
-        contender.change(Leadership::Over, Vec::clear);
+
+        contender.set_leadership(Leadership::Over, Vec::clear);
         contender.over.cancel();
     }
 }

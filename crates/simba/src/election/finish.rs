@@ -55,6 +55,7 @@ impl Runs {
         if state.handovers > 0 {
             return None;
         }
+
         state.is_at_work = true;
         Some(RunGuard(self))
     }
@@ -96,8 +97,11 @@ impl HeldBack<'_> {
             let changed = self.runs.changed.notified();
             {
                 let state = lock(&self.runs.state);
-                if state.recalls != self.recalls || !state.is_at_work {
-                    return state.recalls == self.recalls;
+                if state.recalls != self.recalls {
+                    return false;
+                }
+                if !state.is_at_work {
+                    return true;
                 }
             }
             changed.await;

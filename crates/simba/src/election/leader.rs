@@ -13,8 +13,9 @@ use crate::{
     wait::lock,
 };
 
-/// How long a reply of the store serves further callers.
-const FRESH: Duration = Duration::from_secs(1);
+/// How long a reply of the store serves further callers. A standby that redirects every request then costs
+/// the store one read a second, and learns of a new leader almost at once.
+const LEADER_CACHE_TIME: Duration = Duration::from_secs(1);
 
 /// Who leads an election; see [`Election::leader`](crate::Election::leader).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,13 +51,14 @@ impl LastReply {
         let called_at = client.now();
         let mut last = self.0.lock().await;
         if let Some(reply) = &*last
-            && called_at.saturating_since(reply.asked_at) < FRESH
+            && called_at.saturating_since(reply.asked_at) < LEADER_CACHE_TIME
         {
             return reply.record.clone();
         }
+
         let asked_at = client.now();
         let mut record =
-            client.inspect().who(contender.name.as_str()).await.map(|found| found.zip(Some(None)));
+            client.inspect().who(contender.name.as_str()).await.map(|found| found.map(|lease| (lease, None)));
         if let Ok(Some((lease, address))) = &mut record {
             // The address of a term never changes. Without one the leader is still known.
             *address = match last.as_ref().map(|reply| &reply.record) {
@@ -66,6 +68,7 @@ impl LastReply {
                 _ => client.inspect_unchecked().address(lease).await.unwrap_or_default(),
             };
         }
+
         *last = Some(Reply { asked_at, record: record.clone() });
         record
     }
@@ -79,11 +82,13 @@ impl LastReply {
         if let Some(leader) = this_client(client, contender) {
             return Ok(Some(leader));
         }
+
         let record = self.record(client, contender).await?;
         // This client may have won meanwhile.
         if let Some(leader) = this_client(client, contender) {
             return Ok(Some(leader));
         }
+
         let session = lock(&client.shared().engine).session().id;
         Ok(record.and_then(|(LeaseRecord { token, held, .. }, address)| {
             // The store keeps a lease for this client until its ended term is handed over.
@@ -105,8 +110,11 @@ fn this_client(client: &Simba, contender: &Contender) -> Option<Leader> {
 
 /// Publishes the address for each term of an election. It never returns.
 pub(super) async fn advertise(client: Simba, contender: Arc<Contender>, address: Arc<str>) {
-    let (inspector, renew) = (client.inspect_unchecked(), client.timing().renew());
-    let (mut published, mut failures) = (None, 0_u32);
+    let inspector = client.inspect_unchecked();
+    let renew = client.timing().renew();
+    let mut published = None;
+    let mut failures = 0_u32;
+
     loop {
         let changed = contender.changed();
         let term = contender.leadership().term().map(Term::token);
@@ -114,19 +122,24 @@ pub(super) async fn advertise(client: Simba, contender: Arc<Contender>, address:
             changed.await;
             continue;
         };
+
         let Err(error) = inspector.advertise(&contender.name, token, &address).await else {
-            (published, failures) = (term, 0);
+            published = term;
+            failures = 0;
             continue;
         };
+
         if failures == 0 {
             let event = Event::NotAdvertised { name: contender.name.clone(), why: error.to_string().into() };
             client.shared().events.publish(event);
         }
         failures = failures.saturating_add(1);
+
+        let backoff = renew / 32 * (1 << failures.min(7));
         tokio::select! {
             biased;
             () = changed => {}
-            () = client.shared().rest(renew / 32 * (1 << failures.min(7))) => {}
+            () = client.shared().rest(backoff) => {}
         }
     }
 }

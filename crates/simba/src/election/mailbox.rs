@@ -54,12 +54,14 @@ impl Drop for Mailbox {
         if self.is_over {
             return;
         }
+
         self.queue.close();
         while let Ok(message) = self.queue.try_recv() {
             if let Message::Elected(term) = message {
                 self.contender.shared.send(Input::Refused(term.id()));
             }
         }
+
         self.contender.stop();
     }
 }

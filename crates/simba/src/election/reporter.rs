@@ -52,9 +52,11 @@ impl Reporter {
     ) -> Result<Arc<Contender>, Error> {
         shared.check()?;
         let (contender, end) = Contender::new(shared, name.clone(), finishes)?;
-        let (current, refused) = (None, None);
-        let observer = Self { contender: Arc::clone(&contender), mailbox, wait, end, current, refused };
+
+        let observer =
+            Self { contender: Arc::clone(&contender), mailbox, wait, end, current: None, refused: None };
         shared.send(Input::Start { name, id: Arc::clone(&contender.id), observer: Box::new(observer) });
+
         if shared.is_shutting_down() {
             // The shutdown may have found the name before the driver knew the election.
             contender.shut_down();
@@ -66,7 +68,7 @@ impl Reporter {
         self.contender.shared.events.publish(event);
     }
 
-    fn tell(&self, message: Message) {
+    fn send(&self, message: Message) {
         if let Some(mailbox) = &self.mailbox {
             // A reader that is gone has nobody left to tell.
             drop(mailbox.unbounded_send(message));
@@ -81,11 +83,14 @@ impl ElectionObserver for Reporter {
 
     fn elected(&mut self, term: simba_core::Term) -> bool {
         let term = Term::new(term, Arc::clone(&self.contender.shared));
-        let (name, token) = (term.name().clone(), term.token());
+        let name = term.name().clone();
+        let token = term.token();
+
         let deliver = |mailbox: &mpsc::UnboundedSender<_>| {
             mailbox.unbounded_send(Message::Elected(term.clone())).is_ok()
         };
         let delivered = self.contender.elected(&term, || self.mailbox.as_ref().is_none_or(deliver));
+
         if delivered {
             self.current = Some(term);
             self.publish(Event::Elected { name, token });
@@ -97,23 +102,29 @@ impl ElectionObserver for Reporter {
     }
 
     fn ended(&mut self, id: TermId, reason: RevokeReason) {
-        if let Some(term) = self.current.as_ref().filter(|term| term.id() == id) {
-            self.contender.keep_until(lock(&self.contender.shared.engine).session().deadline);
-            self.contender.ended();
-            self.publish(Event::Revoked { name: term.name().clone(), token: term.token(), reason });
-            self.contender.shared.account_for(term.name(), term.token(), &self.contender.used_as(), reason);
-            if let Some(idle) = term.stalled_for() {
-                self.publish(Event::Stalled { name: term.name().clone(), token: term.token(), idle });
-            }
+        let Some(term) = self.current.as_ref().filter(|term| term.id() == id) else { return };
+
+        let deadline = lock(&self.contender.shared.engine).session().deadline;
+        self.contender.keep_until(deadline);
+        self.contender.ended();
+
+        self.publish(Event::Revoked { name: term.name().clone(), token: term.token(), reason });
+        self.contender.shared.account_for(term.name(), term.token(), &self.contender.used_as(), reason);
+        if let Some(idle) = term.stalled_for() {
+            self.publish(Event::Stalled { name: term.name().clone(), token: term.token(), idle });
         }
     }
 
     fn revoked(&mut self, id: TermId, reason: RevokeReason) {
-        if let Some(term) = self.refused.take_if(|term| term.id() == id) {
+        let refused = self.refused.take_if(|term| term.id() == id);
+        if let Some(term) = refused {
             self.contender.revoked(&term, reason);
-        } else if let Some(term) = self.current.take_if(|term| term.id() == id) {
+        }
+
+        let delivered = self.current.take_if(|term| term.id() == id);
+        if let Some(term) = delivered {
             self.contender.revoked(&term, reason);
-            self.tell(Message::Revoked(term, reason));
+            self.send(Message::Revoked(term, reason));
         }
     }
 
@@ -122,17 +133,19 @@ impl ElectionObserver for Reporter {
     }
 
     fn finish(&self, done: DropGuard) {
-        self.tell(Message::Finished(done));
+        self.send(Message::Finished(done));
     }
 
     fn over(mut self: Box<Self>) {
-        if let Some(term) = self.current.take() {
+        let unrevoked = self.current.take();
+        if let Some(term) = unrevoked {
             // Only if the engine failed; who has heard of the term hears of its end.
             let reason = term.end_reason().unwrap_or(RevokeReason::Stopped);
             self.contender.ended();
             self.contender.revoked(&term, reason);
-            self.tell(Message::Revoked(term, reason));
+            self.send(Message::Revoked(term, reason));
         }
+
         if let Some(mailbox) = self.mailbox {
             drop(mailbox.unbounded_send(Message::End(self.end)));
         }

@@ -60,16 +60,19 @@ where
             Ok(state) => state,
             Err(panic) => return Box::pin(async move { Outcome::Panicked(panic) }),
         };
+
         let work = Arc::clone(&work);
         let (sender, outcome) = oneshot::channel();
         let started = runtime::spawn(&format!("simba:{}#{}", term.name(), term.token()), move || {
             let span = term.span();
             // Formatting an error is user code too, and may panic.
             let run = || within_sync(client, || span.in_scope(|| work(term, state))).into_flow();
+
             // Nobody waits for it if the election was dropped meanwhile.
             drop(sender.send(Outcome::from(caught_sync(run))));
             drop(guard);
         });
+
         Box::pin(async move {
             match started {
                 Ok(()) => outcome.await.unwrap_or_else(|_| Outcome::Failed("the thread has exited".into())),
@@ -94,6 +97,7 @@ where
     let span = term.span();
     // Calling the work is user code too, and may panic.
     let called = caught_sync(|| within_sync(client, || span.in_scope(|| work(term))));
+
     async move {
         let _guard = guard;
         match called {

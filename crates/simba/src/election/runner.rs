@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// How often the pause after a failure is doubled.
-const MOST_DOUBLINGS: u32 = 4;
+const MAX_BACKOFF_DOUBLINGS: u32 = 4;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Policy {
@@ -90,13 +90,14 @@ where
         let contender = Arc::clone(self.mailbox.contender());
         let mut run: Option<CurrentRun<R>> = None;
         let mut pause: Option<Pause> = None;
+
         loop {
             tokio::select! {
                 biased;
                 message = self.mailbox.recv() => match message {
                     Some(Message::Elected(term)) => {
                         self.term = Some(term);
-                        run = self.begin();
+                        run = self.begin_run();
                     }
                     Some(Message::Revoked(..)) => {
                         self.term = None;
@@ -109,26 +110,29 @@ where
                     Some(Message::Finished(_)) => {}
                     Some(Message::End(_)) | None => break,
                 },
-                outcome = progress(&mut run, self.policy.interrupt, &contender), if run.is_some() => match outcome {
+                outcome = run_outcome(&mut run, self.policy.interrupt, &contender), if run.is_some() => match outcome {
                     None => self.interrupt(&mut run),
                     Some(outcome) => {
-                        if let Some(CurrentRun { term, since, .. }) = run.take() {
-                            self.forgive(since);
-                            pause = self.judge(&term, outcome);
-                        }
+                        let Some(CurrentRun { term, since, .. }) = run.take() else { continue };
+                        self.reset_failures_after_long_run(since);
+                        pause = self.after_run(&term, outcome);
                     }
                 },
-                () = rest(&mut pause), if pause.is_some() => {
+                () = pause_over(&mut pause), if pause.is_some() => {
                     pause = None;
-                    run = self.begin();
+                    run = self.begin_run();
                 }
             }
         }
+
         // Only work that may not be dropped is still running. It ends by itself.
         if self.policy.interrupt == Interrupt::Cooperative && run.is_some() {
-            let outcome = progress(&mut run, Interrupt::Cooperative, &contender).await;
-            if let (Some(outcome), Some(CurrentRun { term, .. })) = (outcome, run.take()) {
-                drop(self.judge(&term, outcome));
+            let outcome = run_outcome(&mut run, Interrupt::Cooperative, &contender).await;
+            let term = run.take().map(|run| run.term);
+            if let Some(outcome) = outcome
+                && let Some(term) = term
+            {
+                drop(self.after_run(&term, outcome));
             }
         } else {
             self.interrupt(&mut run);
@@ -141,10 +145,11 @@ where
     }
 
     /// Starts a run under the present term, if that has not ended.
-    fn begin(&mut self) -> Option<CurrentRun<R>> {
+    fn begin_run(&mut self) -> Option<CurrentRun<R>> {
         let term = self.term.clone().filter(Term::is_valid)?;
         let guard = term.enter()?;
         self.publish(Event::WorkStarted { name: term.name().clone(), token: term.token() });
+
         let ended = Box::pin(term.cancelled().cancelled_owned());
         let since = self.mailbox.contender().shared.clock.now();
         let work = (self.work)(term.clone(), guard);
@@ -152,10 +157,10 @@ where
     }
 
     /// After a run that has lasted longer than the longest pause, the next failure is the first one in a row.
-    fn forgive(&mut self, since: Instant) {
+    fn reset_failures_after_long_run(&mut self, since: Instant) {
         let shared = &self.mailbox.contender().shared;
         let lasted = shared.clock.now().saturating_since(since);
-        if lasted > shared.timing.renew() * (1 << MOST_DOUBLINGS) {
+        if lasted > shared.timing.renew() * (1 << MAX_BACKOFF_DOUBLINGS) {
             self.failures = 0;
         }
     }
@@ -169,24 +174,30 @@ where
             token: term.token(),
             interrupted: true,
         });
+
         if let Err(panic) = dropped {
-            self.failed(&term, &panic_text(&panic));
+            self.report_failure(&term, &panic_text(&panic));
         }
     }
 
-    fn failed(&mut self, term: &Term, error: &str) {
+    fn report_failure(&mut self, term: &Term, error: &str) {
         self.failures += 1;
-        let (name, token) = (term.name().clone(), term.token());
-        self.publish(Event::WorkFailed { name, token, error: error.into(), failures: self.failures });
+        self.publish(Event::WorkFailed {
+            name: term.name().clone(),
+            token: term.token(),
+            error: error.into(),
+            failures: self.failures,
+        });
     }
 
     /// Decides what follows the end of a run. Returns a pause if the work is to be called again in this term.
-    fn judge(&mut self, term: &Term, outcome: Outcome<T, E>) -> Option<Pause> {
+    fn after_run(&mut self, term: &Term, outcome: Outcome<T, E>) -> Option<Pause> {
         let interrupted = !term.is_valid();
         self.publish(Event::WorkFinished { name: term.name().clone(), token: term.token(), interrupted });
+
         match outcome {
             Outcome::Panicked(panic) => {
-                self.failed(term, &panic_text(&panic));
+                self.report_failure(term, &panic_text(&panic));
                 if self.policy.rethrows {
                     self.stop(WorkEnd::Panicked(panic))
                 } else if interrupted {
@@ -198,7 +209,7 @@ where
             Outcome::Failed(_) | Outcome::Flow(_) if interrupted => None,
             Outcome::Failed(error) => {
                 let text = caught_sync(|| error.to_string()).unwrap_or_else(|panic| panic_text(&panic));
-                self.failed(term, &text);
+                self.report_failure(term, &text);
                 self.after_failure(WorkEnd::Failed(error))
             }
             Outcome::Flow(flow) => {
@@ -216,10 +227,11 @@ where
     fn after_failure(&mut self, end: WorkEnd<T, E>) -> Option<Pause> {
         let shared = &self.mailbox.contender().shared;
         let renew = shared.timing.renew();
-        let longer = 1 << (self.failures - 1).min(MOST_DOUBLINGS);
+        let factor = 1 << (self.failures - 1).min(MAX_BACKOFF_DOUBLINGS);
+
         match self.policy.on_error {
-            OnError::StepDown => self.step_down(renew * longer),
-            OnError::Restart => Some(Box::pin(shared.rest((renew / 10 * longer).min(renew)))),
+            OnError::StepDown => self.step_down(renew * factor),
+            OnError::Restart => Some(Box::pin(shared.rest((renew / 10 * factor).min(renew)))),
             OnError::Stop => self.stop(end),
         }
     }
@@ -242,6 +254,7 @@ where
 fn may_step(term: &Term, interrupt: Interrupt, contender: &Contender) -> bool {
     let is_handed_over =
         || matches!(term.end_reason(), Some(RevokeReason::Stopped | RevokeReason::SteppedDown));
+
     term.is_valid()
         || match interrupt {
             Interrupt::Drop => false,
@@ -251,23 +264,25 @@ fn may_step(term: &Term, interrupt: Interrupt, contender: &Contender) -> bool {
 }
 
 /// Waits for the end of a run; `None` if the run is to be dropped for the end of its term.
-async fn progress<R: Future + Unpin>(
+async fn run_outcome<R: Future + Unpin>(
     run: &mut Option<CurrentRun<R>>,
     interrupt: Interrupt,
     contender: &Contender,
 ) -> Option<R::Output> {
     let Some(run) = run else { return pending().await };
+
     poll_fn(|cx| {
         let has_ended = interrupt == Interrupt::Drop && run.ended.as_mut().poll(cx).is_ready();
         if has_ended || !may_step(&run.term, interrupt, contender) {
             return Poll::Ready(None);
         }
+
         Pin::new(&mut run.work).poll(cx).map(Some)
     })
     .await
 }
 
-async fn rest(pause: &mut Option<Pause>) {
+async fn pause_over(pause: &mut Option<Pause>) {
     match pause {
         Some(pause) => pause.as_mut().await,
         None => pending().await,
