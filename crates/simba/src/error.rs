@@ -141,6 +141,72 @@ pub enum Error {
     Schedule(simba_schedule::ScheduleError),
 }
 
+/// What kind of thing went wrong, for code that maps errors to status codes or exceptions.
+///
+/// ```
+/// use simba::{ErrorKind, LockError};
+///
+/// fn status(error: &LockError) -> u16 {
+///     match error.kind() {
+///         ErrorKind::Busy => 409,
+///         ErrorKind::StoreUnavailable | ErrorKind::Closed => 503,
+///         _ => 500,
+///     }
+/// }
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// A name, a number, a URL or an address is not valid.
+    InvalidInput,
+    /// The URL names a store whose feature this program was built without.
+    StoreNotCompiled,
+    /// The store failed, refused this client, or did not reply in time.
+    StoreUnavailable,
+    /// The client is closed, is shutting down, or belongs to the parent of this forked process.
+    Closed,
+    /// Somebody holds the lock, or this host is drained.
+    Busy,
+    /// The lock was lost before its release.
+    Lost,
+    /// Anything else. Later versions may give some of these errors a kind of their own.
+    Other,
+}
+
+/// How an [`Error::Url`] says that its store is left out. Programs match on that variant, so it cannot get a
+/// field.
+pub(crate) const NOT_COMPILED: &str = "is not compiled into this program";
+
+impl Error {
+    /// Returns the kind of this error.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Url(text) if text.contains(NOT_COMPILED) => ErrorKind::StoreNotCompiled,
+            Self::Name(_)
+            | Self::GroupName(_)
+            | Self::Partitions { .. }
+            | Self::Slots { .. }
+            | Self::Url(_)
+            | Self::Address(_)
+            | Self::Schedule(_) => ErrorKind::InvalidInput,
+            Self::NotReady { .. } | Self::Store(_) => ErrorKind::StoreUnavailable,
+            Self::Closed | Self::ShuttingDown | Self::Forked { .. } => ErrorKind::Closed,
+            Self::AlreadyStarted(_)
+            | Self::NamedTwice(_)
+            | Self::SlotsDiffer { .. }
+            | Self::NoKeyedLocks
+            | Self::NoRuntime { .. }
+            | Self::InAsyncContext
+            | Self::NoRecords(_)
+            | Self::Record(_)
+            | Self::NoSchedule(_)
+            | Self::StillLed { .. }
+            | Self::System { .. } => ErrorKind::Other,
+        }
+    }
+}
+
 impl From<NoRecords> for Error {
     fn from(missing: NoRecords) -> Self {
         Self::NoRecords(missing.advice.into())

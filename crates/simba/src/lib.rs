@@ -219,6 +219,8 @@ pub mod presence;
 pub mod schedule;
 pub mod semaphore;
 
+mod any_lock;
+
 #[cfg(feature = "jobs")]
 mod toml_entry;
 
@@ -229,6 +231,7 @@ pub mod jobs;
 #[cfg(feature = "memory")]
 pub mod testing;
 
+pub use any_lock::AnyLock;
 pub use client::{
     Builder, Inspector, ServerStore, Simba, Snapshot, StoreOptions, open_store, plain_url, register_store,
     store_schema, usual_url,
@@ -238,10 +241,10 @@ pub use election::{
     Election, ElectionBuilder, Flow, Interrupt, Leader, Leadership, LeadershipWatch, Listener, OnError,
     Revoked, Term, TermEvent, Terms, WorkOutput,
 };
-pub use error::{Error, LeadError, TermExpired};
+pub use error::{Error, ErrorKind, LeadError, TermExpired};
 pub use executor::{Executor, Task};
 pub use fence::{FencedCell, Stale};
-pub use lock::{Acquire, AcquireAll, InTheWay, Lock, LockAll, LockError, LockTerm, LockTerms};
+pub use lock::{Acquire, AcquireAll, InTheWay, JointTerm, Lock, LockAll, LockError, LockTerm, LockTerms};
 pub use semaphore::{AcquirePermit, Permit, Semaphore};
 #[cfg(feature = "jobs")]
 pub use settings::SessionSettings;

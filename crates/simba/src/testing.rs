@@ -8,7 +8,8 @@
 //!
 //! * The limits of [`ready`](crate::Simba::ready) and of waits for a lock are in real time.
 //! * Do not pause the time of the test's runtime.
-//! * To jump to a scheduled time, set the wall clock with [`Cluster::clock`].
+//! * [`Cluster::advance`] takes two to three real seconds for each minute. To jump to a scheduled time, set
+//!   the wall clock with [`Cluster::clock`].
 //! * A close or a stop waits for held locks and running work until their deadline at most. That deadline
 //!   comes only when you advance the clock. So drop the locks first, or advance the clock meanwhile.
 //!
@@ -57,7 +58,7 @@ use crate::{
     wait::lock,
 };
 
-pub use arguments::{lose, partition, term, tick, tick_at};
+pub use arguments::{lose, partition, retry_of, term, tick, tick_at};
 
 /// The step in which time passes: short beside any renew interval that is of use.
 const STEP: Duration = Duration::from_millis(50);

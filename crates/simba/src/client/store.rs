@@ -57,11 +57,7 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
         Some("bucket") => servers::open(url, options, simba_bucket::into_dyn),
         _ => {
             let shown: String = scheme.chars().take(40).collect();
-            let why = if kind.is_some() {
-                "is not compiled into this program"
-            } else {
-                "is not a known store type"
-            };
+            let why = if kind.is_some() { crate::error::NOT_COMPILED } else { "is not a known store type" };
             Err(refuse(format!("{shown:?} {why}")))
         }
     }

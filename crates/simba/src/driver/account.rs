@@ -8,6 +8,21 @@ use super::{events::Event, loss::EndedTerm, registration::Use, shared::Shared};
 use crate::counters::LeaseKind;
 
 impl Shared {
+    /// Remembers a loss that showed only at the release of a lock, and returns its event. The term was
+    /// counted when it ended.
+    pub(super) fn account_for_late_loss(
+        &self,
+        name: LeaseName,
+        token: FencingToken,
+        reason: RevokeReason,
+    ) -> Event {
+        let at = self.clock.now();
+        let loss = Arc::new(self.renewals.loss(reason, at));
+
+        self.ended.add(EndedTerm { name: name.clone(), token, reason, at, loss: Some(Arc::clone(&loss)) });
+        Event::TermLost { name, token, loss }
+    }
+
     /// A lock that was released is only counted: there may be thousands a second.
     pub(crate) fn account_for(
         &self,

@@ -309,6 +309,17 @@ events! {
     EngineFailed = "engine_failed" {
         { error } => ERROR(%error), Error.says("the engine failed").cause(error);
     }
+    HeldTooLong = "held_too_long" {
+        { name, token } => WARN(lease = %name, %token), Warning
+            .says("revoked a lock at its hold limit; find out why its holder kept it, or raise `hold_at_most`")
+            .term(name, token);
+    }
+    WorkOutlivedLock = "work_outlived_lock" {
+        { name, token } => WARN(lease = %name, %token), Warning.says(
+            "released a lock although its blocking work still runs, and may overlap with the next owner; \
+             check the term in that work, or move the lock into it"
+        ).term(name, token);
+    }
     Lagged = "lagged" {
         (lost) => WARN(lost), Warning.says(format!("{lost} events were dropped, which may include warnings"));
     }

@@ -368,6 +368,20 @@ pub enum Event {
     },
     /// This reader was too slow and has lost this many events.
     Lagged(u64),
+    /// A lock has reached its [hold limit](crate::Lock::hold_at_most), and is revoked.
+    HeldTooLong {
+        /// The lease.
+        name: LeaseName,
+        /// The token of the term.
+        token: FencingToken,
+    },
+    /// A lock was released at its deadline, although [work under it](crate::Term::spawn_blocking) still runs.
+    WorkOutlivedLock {
+        /// The lease.
+        name: LeaseName,
+        /// The token of the term.
+        token: FencingToken,
+    },
 }
 
 impl From<Notice> for Event {

@@ -1,8 +1,8 @@
 //! What the handles of a client send to its driver, and how the driver reports back.
 
-use simba_backend::{BoxFuture, DynBackend, Failure, FencingToken, Hint, LeaseName, SessionId, Turn};
+use simba_backend::{BoxFuture, DynBackend, Failure, FencingToken, Grant, Hint, LeaseName, SessionId, Turn};
 use simba_core::{
-    CallId, ElectionId, Reply, RevokeReason, Term, TermId,
+    CallId, ElectionId, Instant, Reply, RevokeReason, Term, TermId,
     call_queue::{End, InFlight, Kind},
 };
 use std::{
@@ -50,7 +50,14 @@ pub(crate) enum Input {
         id: RequestId,
         is_awaited: bool,
     },
+    /// Sets or clears the time at which a held lock is revoked.
+    HoldLimit {
+        id: RequestId,
+        until: Option<Instant>,
+    },
     Close,
+    /// A release has found that the session did not own these.
+    LostGrants(Vec<Grant>),
     Reply {
         id: CallId,
         result: Result<Reply, Failure>,

@@ -24,41 +24,54 @@ pub(crate) struct LockRequest {
     mailbox: Mailbox,
 }
 
-/// Parks the task unless `look` finds something. The driver wakes it after each change of the mail.
+/// Parks the task unless `find` finds something. The driver wakes it after each change of the mail.
 fn poll_mailbox<T>(
     shared: &Shared,
     mailbox: &Mailbox,
     context: &Context<'_>,
-    look: impl FnOnce(&mut Mail) -> Option<Result<T, Error>>,
+    find: impl FnOnce(&mut Mail) -> Option<Result<T, Error>>,
 ) -> Poll<Result<T, Error>> {
     shared.check_process()?;
+
     let mut mail = lock(mailbox);
-    let found = look(&mut mail);
+    let found = find(&mut mail);
     let old_waker = if found.is_none() { mail.waker.replace(context.waker().clone()) } else { None };
-    drop((mail, old_waker));
+    drop(mail);
+
+    // Only now, because dropping a waker runs foreign code.
+    drop(old_waker);
     found.map_or(Poll::Pending, Poll::Ready)
 }
 
 impl LockRequest {
     /// Joins the queue of this client's requests for a name. The first one competes for the lease.
     pub(crate) fn join(shared: &Arc<Shared>, demand: Demand) -> Self {
-        let (id, mailbox) = (shared.locks.last_id.fetch_add(1, Ordering::Relaxed), Mailbox::default());
+        let id = shared.locks.last_id.fetch_add(1, Ordering::Relaxed);
+        let mailbox = Mailbox::default();
+
         shared.send(Input::Lock { id, demand, mailbox: Arc::clone(&mailbox) });
         Self { shared: Arc::clone(shared), id, mailbox }
     }
 
     /// Resolves to the term, or to the obstacle when the time is over or the only attempt has not won.
     pub(crate) async fn outcome(&self) -> Result<Result<Term, Obstacle>, Error> {
-        let look = |mail: &mut Mail| {
+        let find = |mail: &mut Mail| {
             // Under the mutex, so that a close either is seen here or finds the waker.
             if let Err(error) = self.shared.check() {
                 return Some(Err(error));
             }
+
             // A term that has ended already is skipped, and the engine competes again.
             let term = mail.term.take_if(|term| term.end_reason().is_none());
-            term.map(|term| Ok(Ok(term))).or_else(|| Some((*mail.failure.take()?).map(Err)))
+            if let Some(term) = term {
+                return Some(Ok(Ok(term)));
+            }
+
+            let failure = mail.failure.take()?;
+            Some(failure.map(Err))
         };
-        poll_fn(|context| poll_mailbox(&self.shared, &self.mailbox, context, look)).await
+
+        poll_fn(|context| poll_mailbox(&self.shared, &self.mailbox, context, find)).await
     }
 
     pub(crate) fn set_progress_timeout(&self, timeout: Duration) {
@@ -68,12 +81,19 @@ impl LockRequest {
         });
     }
 
+    pub(crate) fn set_hold_limit(&self, limit: Option<Duration>) {
+        let until = limit.map(|limit| self.shared.clock.now().saturating_add(limit));
+        self.shared.send(Input::HoldLimit { id: self.id, until });
+    }
+
     /// Resolves when the request has been dropped, and its name can be used again.
     pub(crate) fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
-        let (shared, mailbox) = (Arc::clone(&self.shared), Arc::clone(&self.mailbox));
+        let shared = Arc::clone(&self.shared);
+        let mailbox = Arc::clone(&self.mailbox);
         if shared.check_process().is_ok() {
             lock(&mailbox).is_awaited = true;
         }
+
         poll_fn(move |context| {
             poll_mailbox(&shared, &mailbox, context, |mail| mail.is_over.then_some(Ok(()))).map(drop)
         })
@@ -85,8 +105,11 @@ impl Drop for LockRequest {
         // A child does nothing to its parent's session, and its copy of the mailbox may be locked for ever.
         if self.shared.check_process().is_ok() {
             let mut mail = lock(&self.mailbox);
-            let (waker, is_awaited) = (mail.waker.take(), mail.is_awaited);
-            drop((mail, waker));
+            let waker = mail.waker.take();
+            let is_awaited = mail.is_awaited;
+            drop(mail);
+
+            drop(waker);
             self.shared.report(Input::Unlock { id: self.id, is_awaited });
         }
     }

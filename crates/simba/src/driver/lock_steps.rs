@@ -3,12 +3,10 @@
 
 use simba_backend::LeaseName;
 use simba_core::{ElectionId, Engine, Instant, StartError, StartOptions, Term, TermId, Ticket, Wait};
-use std::{
-    collections::{BTreeSet, hash_map::Entry},
-    sync::MutexGuard,
-};
+use std::{collections::BTreeSet, sync::MutexGuard};
 
 use super::{
+    events::Event,
     input::Input,
     lock_mailbox::{Demand, FailedAttempt, LockKind, Mailbox, Obstacle, RequestId},
     locks::{Queue, Request, State, Table},
@@ -39,6 +37,7 @@ impl Shared {
         let ticket = self.with_engine(|engine, now| command(engine, now, election));
         table.tickets.extend(ticket.map(|ticket| (ticket, None)));
         drop(table);
+
         self.send(Input::Nudge);
         ticket
     }
@@ -47,35 +46,19 @@ impl Shared {
 /// The callers' inputs.
 impl LockSteps<'_> {
     pub(super) fn join(&mut self, id: RequestId, demand: Demand, mailbox: Mailbox) {
+        let gives_up = demand.wait == Wait::Once && self.is_busy(&demand.name);
+
         let table = &mut *self.table;
-        let (is_first, is_busy) = match table.queues.entry(demand.name.clone()) {
-            Entry::Vacant(queue) => {
-                queue.insert(Queue { first: id, waiting: BTreeSet::new(), contended_at: None });
-                (true, false)
-            }
-            Entry::Occupied(queue) => {
-                let queue: &mut Queue = queue.into_mut();
-                // A request that has withdrawn says nothing about the lock, and its election ends in this
-                // turn.
-                let is_busy = !queue.waiting.is_empty()
-                    || table.requests.get(&queue.first).is_some_and(|first| first.state != State::Withdrawn);
-                queue.waiting.insert(id);
-                (false, is_busy)
-            }
-        };
-        let gives_up: bool = is_busy && demand.wait == Wait::Once;
-        table.new_limits.extend(demand.limit.map(|limit| (id, limit)));
-        let request = Request {
-            demand,
-            mailbox,
-            state: State::Waiting,
-            until: None,
-            is_overdue: false,
-            election: None,
-            term: None,
-            failed: None,
-        };
-        table.requests.insert(id, request);
+        let new_queue = || Queue { first: id, waiting: BTreeSet::new(), contended_at: None };
+        let queue = table.queues.entry(demand.name.clone()).or_insert_with(new_queue);
+        let is_first = queue.first == id;
+        if !is_first {
+            queue.waiting.insert(id);
+        }
+
+        table.new_wait_limits.extend(demand.limit.map(|limit| (id, limit)));
+        table.requests.insert(id, Request::new(demand, mailbox));
+
         if gives_up {
             self.fail(id, Ok(Obstacle::Queue));
             self.leave(id);
@@ -83,28 +66,45 @@ impl LockSteps<'_> {
         self.start_first(is_first.then_some(id));
     }
 
+    /// Whether a task of this client uses the lock or waits for it.
+    fn is_busy(&self, name: &LeaseName) -> bool {
+        let Some(queue) = self.table.queues.get(name) else { return false };
+        let is_in_use = |first: &Request| match first.state {
+            State::Waiting | State::Holding(_) => true,
+            // The release is one call away, unless it waits for work that was spawned under the term.
+            State::Releasing(term) => self.shared.terms.has_work(term),
+            // It says nothing about the lock, and its election ends in this turn.
+            State::Withdrawn => false,
+        };
+
+        !queue.waiting.is_empty() || self.table.requests.get(&queue.first).is_some_and(is_in_use)
+    }
+
     /// Starts the request that has become first in its queue, or else the next one that can start.
     fn start_first(&mut self, mut first: Option<RequestId>) {
-        while let Some(id) = first
-            && let Err(error) = self.start(id)
-        {
+        while let Some(id) = first {
+            let Err(error) = self.start(id) else { return };
+
             self.fail(id, Err(error));
             first = self.table.remove(id);
         }
     }
 
     fn start(&mut self, id: RequestId) -> Result<(), Error> {
-        let (shared, table) = (self.shared, &mut *self.table);
+        let shared = self.shared;
+        let table = &mut *self.table;
         let request = table.requests.get_mut(&id).ok_or(Error::Closed)?;
         let Demand { name, kind, wait, .. } = &request.demand;
         if lock(&shared.names).contains_key(name) {
             return Err(Error::AlreadyStarted(name.clone()));
         }
+
         // A drain begins before it reads the table. So either it finds this request, or this request finds
         // the drain.
         let pause = shared
             .drained()
             .filter(|_| *kind != LockKind::Note && !shared.has_task_at_work(table.tasks_at_work));
+
         let election = shared.with_engine(|engine, now| {
             let election = engine.start(now, name.clone(), StartOptions { work: true })?;
             engine.set_wait(election, *wait);
@@ -116,6 +116,7 @@ impl LockSteps<'_> {
             StartError::AlreadyStarted(name) => Error::AlreadyStarted(name),
             StartError::Closed => Error::Closed,
         })?;
+
         request.election = Some(election);
         table.elections.insert(election, id);
         Ok(())
@@ -135,60 +136,89 @@ impl LockSteps<'_> {
     }
 
     pub(super) fn leave(&mut self, id: RequestId) {
-        let (shared, table) = (self.shared, &mut *self.table);
+        let table = &mut *self.table;
         let Some(request) = table.requests.get_mut(&id) else { return };
-        let (state, term) = match request.state {
-            State::Waiting => (State::Withdrawn, None),
-            State::Holding(term) => (State::Releasing, Some(term)),
-            State::Releasing | State::Withdrawn => return,
+        let term = match request.state {
+            State::Waiting => None,
+            State::Holding(term) => Some(term),
+            State::Releasing(_) | State::Withdrawn => return,
         };
-        request.state = state;
+        request.state = term.map_or(State::Withdrawn, State::Releasing);
+
         if (term.is_some() || request.was_refused())
             && let Some(queue) =
                 table.queues.get_mut(&request.demand.name).filter(|queue| !queue.waiting.is_empty())
         {
-            queue.contended_at = Some(shared.clock.now());
+            queue.contended_at = Some(self.shared.clock.now());
         }
+
         match request.election {
-            Some(election) => {
-                let ticket = shared.with_engine(|engine, now| engine.stop(now, election));
-                table.tickets.insert(ticket, Some(id));
-            }
+            Some(election) => self.stop(id, election),
             None => _ = table.remove(id),
         }
+
         // After the stop: otherwise the election of a lost term would compete again.
         if let Some(term) = term {
-            self.exit(term);
+            self.exit_work(term);
         }
     }
 
-    fn exit(&self, term: TermId) {
+    fn stop(&mut self, id: RequestId, election: ElectionId) {
+        let ticket = self.shared.with_engine(|engine, now| engine.stop(now, election));
+        self.table.tickets.insert(ticket, Some(id));
+    }
+
+    fn exit_work(&self, term: TermId) {
         if self.shared.terms.exit(term) {
             self.shared.with_engine(|engine, now| engine.handle_work_exited(now, term));
         }
     }
 
-    /// Ends the waits whose time is over, and then starts the new limits. So a limit of zero allows for a
+    /// Ends the waits whose time is over, and then starts the new limits. So a tiny limit allows for a
     /// reply that comes at once. Returns whether a wait has ended.
-    pub(super) fn follow_limits(&mut self) -> bool {
-        let (now, mut has_ended) = (timer_now(), false);
-        while let Some(&(_, id)) = self.table.limits.first().filter(|(at, _)| *at <= now) {
-            self.table.limits.pop_first();
+    pub(super) fn follow_wait_limits(&mut self) -> bool {
+        let now = timer_now();
+        let mut has_ended = false;
+        while let Some(&(_, id)) = self.table.wait_limits.first().filter(|(at, _)| *at <= now) {
+            self.table.wait_limits.pop_first();
             let Some(request) = self.table.requests.get_mut(&id) else { continue };
+
             request.is_overdue = true;
             if request.state == State::Waiting {
                 self.give_up(id);
                 has_ended = true;
             }
         }
+
         let table = &mut *self.table;
-        for (id, limit) in table.new_limits.drain(..) {
-            if let (Some(request), Some(at)) = (table.requests.get_mut(&id), now.checked_add(limit)) {
-                request.until = Some(at);
-                table.limits.insert((at, id));
-            }
+        for (id, limit) in table.new_wait_limits.drain(..) {
+            let Some(request) = table.requests.get_mut(&id) else { continue };
+            request.waits_until = now.checked_add(limit);
+            table.wait_limits.extend(request.waits_until.map(|at| (at, id)));
         }
+
         has_ended
+    }
+
+    /// Stops the locks that have reached their hold limit. The holder still counts as work, so the engine
+    /// keeps the lease until it drops the lock, or until the deadline.
+    pub(super) fn revoke_overheld(&mut self, now: Instant) {
+        while let Some(&(_, id)) = self.table.hold_limits.first().filter(|(at, _)| *at <= now) {
+            let table = &mut *self.table;
+            table.hold_limits.pop_first();
+            let Some(Request { state: State::Holding(_), election: Some(election), term, .. }) =
+                table.requests.get(&id)
+            else {
+                continue;
+            };
+
+            // A lost lock has no term, but still keeps this client's other tasks waiting.
+            if let Some(term) = term {
+                table.events.push(Event::HeldTooLong { name: term.name().clone(), token: term.token() });
+            }
+            let election = *election;
+            self.stop(id, election);
+        }
     }
 }
 
@@ -201,11 +231,15 @@ impl LockSteps<'_> {
             return false;
         };
         table.tasks_at_work += usize::from(request.demand.kind == LockKind::Task);
-        if request.state == State::Waiting && self.shared.terms.enter(&term) {
+
+        let has_entered = request.state == State::Waiting && self.shared.terms.enter(&term);
+        if has_entered {
             request.state = State::Holding(term.id());
             table.woken.extend(request.post(|mail| mail.term = Some(term.clone())));
         }
-        (request.term, request.failed) = (Some(term), None);
+
+        request.term = Some(term);
+        request.failed = None;
         true
     }
 
@@ -214,16 +248,23 @@ impl LockSteps<'_> {
         let table = &mut *self.table;
         let id: RequestId = *table.elections.get(&election)?;
         let request = table.requests.get_mut(&id)?;
-        let (term, kind) = (request.term.take()?, request.demand.kind);
+        let term = request.term.take()?;
+        let kind = request.demand.kind;
         table.tasks_at_work -= usize::from(kind == LockKind::Task);
-        if request.state == State::Holding(term.id()) && lock(&request.mailbox).term.take().is_some() {
+
+        let is_offered = request.state == State::Holding(term.id());
+        let unseen = if is_offered { lock(&request.mailbox).term.take() } else { None };
+        if unseen.is_some() {
             // The caller has not seen the term, so it goes on waiting.
             request.state = State::Waiting;
             if request.is_overdue {
                 self.give_up(id);
             }
-            self.exit(term.id());
+            self.exit_work(term.id());
+        } else if kind != LockKind::Note {
+            request.ended_term = Some(term.clone());
         }
+
         Some((term, kind))
     }
 
@@ -240,8 +281,33 @@ impl LockSteps<'_> {
 
     /// Completes the stop or step-down of a lock.
     pub(super) fn finished(&mut self, ticket: Ticket) {
-        let next =
-            self.table.tickets.remove(&ticket).flatten().and_then(|stopped| self.table.remove(stopped));
+        let stopped = self.table.tickets.remove(&ticket).flatten();
+        let Some((&id, request)) = stopped.and_then(|id| self.table.requests.get_key_value(&id)) else {
+            return;
+        };
+
+        // The hold limit has stopped it. When its holder drops it, the request will be gone.
+        if let State::Holding(term) = request.state {
+            self.exit_work(term);
+        }
+
+        let warning = request.ended_term.as_ref().and_then(|term| self.warning_after_release(term));
+        self.table.events.extend(warning);
+
+        let next = self.table.remove(id);
         self.start_first(next);
+    }
+
+    /// Says if the work under a lock may have overlapped with another owner. A caller that has dropped its
+    /// lock has no other way to learn of it.
+    fn warning_after_release(&self, term: &Term) -> Option<Event> {
+        if let Some(reason) = term.loss_at_release() {
+            return Some(self.shared.account_for_late_loss(term.name().clone(), term.token(), reason));
+        }
+
+        // A loss has had its own warning.
+        let was_given_up = term.end_reason().is_some_and(|reason| !reason.is_loss());
+        let is_outlived = was_given_up && self.shared.terms.has_work(term.id());
+        is_outlived.then(|| Event::WorkOutlivedLock { name: term.name().clone(), token: term.token() })
     }
 }

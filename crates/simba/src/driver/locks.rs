@@ -24,7 +24,10 @@ use std::{
 };
 use tokio::{sync::Notify, time::Instant as TimerInstant};
 
-use super::lock_mailbox::{Demand, FailedAttempt, Mail, Mailbox, Obstacle, RequestId};
+use super::{
+    events::{Event, Publisher},
+    lock_mailbox::{Demand, FailedAttempt, Mail, Mailbox, Obstacle, RequestId},
+};
 use crate::wait::lock;
 
 #[derive(Default)]
@@ -47,9 +50,22 @@ pub(super) struct Table {
     /// The number of terms under which tasks work.
     pub(super) tasks_at_work: usize,
     /// Time limits that start at the end of this turn.
-    pub(super) new_limits: Vec<(RequestId, Duration)>,
-    pub(super) limits: BTreeSet<(TimerInstant, RequestId)>,
+    pub(super) new_wait_limits: Vec<(RequestId, Duration)>,
+    /// When callers stop waiting, in real time.
+    pub(super) wait_limits: BTreeSet<(TimerInstant, RequestId)>,
+    /// When held locks are revoked, on the client's clock.
+    pub(super) hold_limits: BTreeSet<(Instant, RequestId)>,
     pub(super) woken: Vec<Waker>,
+    /// Published at the end of this turn, because that wakes their readers.
+    pub(super) events: Vec<Event>,
+}
+
+/// What the driver needs to know of the table after a turn.
+pub(super) struct TurnEnd {
+    /// The number of callers that were woken.
+    pub(super) woken: usize,
+    pub(super) wait_limit: Option<TimerInstant>,
+    pub(super) hold_limit: Option<Instant>,
 }
 
 pub(super) struct Queue {
@@ -64,12 +80,15 @@ pub(super) struct Request {
     pub(super) mailbox: Mailbox,
     pub(super) state: State,
     /// The end of its time limit, while that runs.
-    pub(super) until: Option<TimerInstant>,
+    pub(super) waits_until: Option<TimerInstant>,
+    pub(super) holds_until: Option<Instant>,
     /// Its time ran out while it had a term.
     pub(super) is_overdue: bool,
     pub(super) election: Option<ElectionId>,
     /// The term, until the engine ends it.
     pub(super) term: Option<Term>,
+    /// The term that the caller has had, after its end.
+    pub(super) ended_term: Option<Term>,
     /// The latest attempt, if it did not win.
     pub(super) failed: Option<Box<FailedAttempt>>,
 }
@@ -80,12 +99,27 @@ pub(super) enum State {
     /// The caller has this term or will find it in the mailbox, and counts as its work.
     Holding(TermId),
     /// The caller has dropped its lock.
-    Releasing,
+    Releasing(TermId),
     /// It has stopped waiting without the lock.
     Withdrawn,
 }
 
 impl Request {
+    pub(super) const fn new(demand: Demand, mailbox: Mailbox) -> Self {
+        Self {
+            demand,
+            mailbox,
+            state: State::Waiting,
+            waits_until: None,
+            holds_until: None,
+            is_overdue: false,
+            election: None,
+            term: None,
+            ended_term: None,
+            failed: None,
+        }
+    }
+
     /// Changes the mail, and returns the caller's waker.
     pub(super) fn post(&self, change: impl FnOnce(&mut Mail)) -> Option<Waker> {
         let mut mail = lock(&self.mailbox);
@@ -103,24 +137,40 @@ impl Table {
     /// place.
     pub(super) fn remove(&mut self, id: RequestId) -> Option<RequestId> {
         let request = self.requests.remove(&id)?;
-        if let Some(at) = request.until {
-            self.limits.remove(&(at, id));
+        if let Some(at) = request.waits_until {
+            self.wait_limits.remove(&(at, id));
+        }
+        if let Some(at) = request.holds_until {
+            self.hold_limits.remove(&(at, id));
         }
         if let Some(election) = request.election {
             self.elections.remove(&election);
         }
         self.woken.extend(request.post(|mail| mail.is_over = true));
+
         let Entry::Occupied(mut entry) = self.queues.entry(request.demand.name) else { return None };
         let queue: &mut Queue = entry.get_mut();
         if queue.first != id {
             queue.waiting.remove(&id);
-        } else if let Some(next) = queue.waiting.pop_first() {
-            queue.first = next;
-            return Some(next);
-        } else {
-            entry.remove();
+            return None;
         }
-        None
+
+        let next = queue.waiting.pop_first();
+        match next {
+            Some(next) => queue.first = next,
+            None => drop(entry.remove()),
+        }
+        next
+    }
+
+    pub(super) fn set_hold_limit(&mut self, id: RequestId, until: Option<Instant>) {
+        let Some(request) = self.requests.get_mut(&id) else { return };
+        if let Some(at) = request.holds_until {
+            self.hold_limits.remove(&(at, id));
+        }
+
+        request.holds_until = until;
+        self.hold_limits.extend(until.map(|at| (at, id)));
     }
 
     /// Under overload each request becomes first just before its limit. So a queue that was contended in the
@@ -129,6 +179,7 @@ impl Table {
         let Demand { name, begun, .. } = &self.requests.get(&id)?.demand;
         let queue = self.queues.get(name)?;
         let first = self.requests.get(&queue.first)?;
+
         let halfway: Instant = begun.saturating_add(now.saturating_since(*begun) / 2);
         let is_held: bool = first.term.is_some() || matches!(first.state, State::Holding(_));
         match first.failed.as_deref() {
@@ -154,23 +205,32 @@ impl Locks {
             request.state == State::Waiting && request.demand.wait == Wait::Once && request.demand.observes
         };
         let Some(request) = table.requests.get_mut(&id).filter(is_once) else { return false };
-        if let Some(at) = request.until.take() {
-            table.limits.remove(&(at, id));
+
+        let old_limit = request.waits_until.take();
+        if let Some(at) = old_limit {
+            table.wait_limits.remove(&(at, id));
         }
-        table.new_limits.retain(|(other, _)| *other != id);
-        table.new_limits.push((id, limit));
+        table.new_wait_limits.retain(|(other, _)| *other != id);
+        table.new_wait_limits.push((id, limit));
         true
     }
 
-    /// Ends a turn of the driver, and wakes the callers. Returns their number, and when the next turn is due.
-    pub(super) fn end_turn(&self, buffer: &mut Vec<Waker>) -> (usize, Option<TimerInstant>) {
+    /// Ends a turn of the driver, and wakes the callers.
+    pub(super) fn end_turn(&self, buffer: &mut Vec<Waker>, publisher: &Publisher) -> TurnEnd {
         let mut table = self.table();
         buffer.append(&mut table.woken);
-        let (count, next) = (buffer.len(), table.limits.first().map(|&(at, _)| at));
+        let events = take(&mut table.events);
+        let end = TurnEnd {
+            woken: buffer.len(),
+            wait_limit: table.wait_limits.first().map(|&(at, _)| at),
+            hold_limit: table.hold_limits.first().map(|&(at, _)| at),
+        };
         drop(table);
+
+        events.into_iter().for_each(|event| publisher.publish(event));
         buffer.drain(..).for_each(Waker::wake);
         self.changed.notify_waiters();
-        (count, next)
+        end
     }
 
     /// Whether a task of this client holds the lock, asks for it, or is releasing it.
@@ -186,8 +246,10 @@ impl Locks {
     }
 
     /// Ends all requests, because the client has closed.
-    pub(super) fn close(&self) {
+    pub(super) fn close(&self, publisher: &Publisher) {
         let table: Table = take(&mut self.table());
+        table.events.into_iter().for_each(|event| publisher.publish(event));
+
         let parked = table.requests.values().filter_map(|request| request.post(|mail| mail.is_over = true));
         table.woken.into_iter().chain(parked).for_each(Waker::wake);
         self.changed.notify_waiters();
@@ -200,6 +262,6 @@ impl Locks {
     pub(crate) fn len(&self) -> usize {
         let table = self.table();
         let maps = [table.requests.len(), table.queues.len(), table.elections.len(), table.tickets.len()];
-        maps.iter().sum::<usize>() + table.limits.len() + table.tasks_at_work
+        maps.iter().sum::<usize>() + table.wait_limits.len() + table.hold_limits.len() + table.tasks_at_work
     }
 }

@@ -84,7 +84,12 @@ async fn call_store(
             Reply::Acquired(backend.acquire_or_queue(session, &names, once, limit).await?)
         }
         Request::Release(release) => {
-            Reply::Released(backend.release(release.session(), release.grants(), limit).await?)
+            let report = backend.release_and_report(release.session(), release.grants(), limit).await?;
+            if !report.lost.is_empty() {
+                // Ahead of the reply, which completes the handovers.
+                shared.report(Input::LostGrants(report.lost));
+            }
+            Reply::Released(report.released)
         }
         Request::Close { session } => {
             backend.close(session, limit).await?;

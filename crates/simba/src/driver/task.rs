@@ -26,7 +26,7 @@ use super::{
     input::{DirectCall, ElectionObserver, Input, LateId},
     lock_mailbox::FailedAttempt,
     lockout::Lockout,
-    locks::Locks,
+    locks::{Locks, TurnEnd},
     loss::EndedTerms,
     low_tokens::LowTokens,
     process::Process,
@@ -80,6 +80,8 @@ pub(crate) struct Driver {
     sleepers: BTreeMap<Instant, Vec<oneshot::Sender<()>>>,
     /// When the table of locks needs the next turn.
     locks_due: Option<TimerInstant>,
+    /// When the next held lock reaches its limit.
+    hold_limit: Option<Instant>,
     /// Empty between turns, and kept for its capacity.
     wakers: Vec<Waker>,
     waits: Waits,
@@ -161,6 +163,7 @@ impl Driver {
             tickets: HashMap::default(),
             sleepers: BTreeMap::new(),
             locks_due: None,
+            hold_limit: None,
             wakers: Vec::new(),
             gather: Gather::default(),
             low_tokens: LowTokens::default(),
@@ -229,6 +232,7 @@ impl Driver {
         let now: Instant = self.shared.clock.now();
         // Before the outputs, which may be the end of a term.
         self.shared.renewals.woke(self.due, now);
+        self.shared.lock_steps().revoke_overheld(now);
         // A term without work is released in the same turn in which it ends.
         self.carry_out_all();
         self.engine(|engine, now| {
@@ -239,11 +243,13 @@ impl Driver {
         self.carry_out_all();
         self.waits.carry_out(&self.shared, &mut self.direct_calls);
         let now = self.shared.clock.now();
-        if self.shared.lock_steps().follow_limits() {
+        if self.shared.lock_steps().follow_wait_limits() {
             self.shared.report(Input::Nudge);
         }
-        let (woken, locks_due) = self.shared.locks.end_turn(&mut self.wakers);
-        self.locks_due = locks_due;
+        let TurnEnd { woken, wait_limit, hold_limit } =
+            self.shared.locks.end_turn(&mut self.wakers, &self.shared.events);
+        self.locks_due = wait_limit;
+        self.hold_limit = hold_limit;
         while let Some(due) = self.sleepers.first_entry().filter(|first| *first.key() <= now) {
             drop(due.remove());
         }
@@ -297,7 +303,7 @@ impl Driver {
         }
         let engine = lock(&self.shared.engine).next_wakeup();
         let sleeper = self.sleepers.first_key_value().map(|(at, _)| *at);
-        let others = [sleeper, self.batches.next_wakeup()];
+        let others = [sleeper, self.hold_limit, self.batches.next_wakeup()];
         let at = others.into_iter().chain([engine]).flatten().min();
         self.due = wake::latest(&self.shared.clock, self.due, at);
         self.wait_until(at).await;
@@ -358,6 +364,8 @@ impl Driver {
             }
             Input::Lock { id, demand, mailbox } => self.shared.lock_steps().join(id, demand, mailbox),
             Input::Unlock { id, .. } => self.shared.lock_steps().leave(id),
+            Input::HoldLimit { id, until } => self.shared.locks.table().set_hold_limit(id, until),
+            Input::LostGrants(lost) => self.engine(|engine, _| engine.handle_lost_grants(&lost)),
             Input::Close => {
                 let ticket = self.engine(|engine, now| engine.close(now));
                 self.tickets.insert(ticket, Waiting::Close);
@@ -484,7 +492,7 @@ impl Driver {
 
     /// Ends every election that is left, and with the last of them the client.
     fn end_all(&mut self) {
-        self.shared.locks.close();
+        self.shared.locks.close(&self.shared.events);
         for (_, observer) in self.elections.drain() {
             observer.over();
         }

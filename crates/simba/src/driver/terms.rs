@@ -69,6 +69,11 @@ impl TermTable {
         self.with(term, |entry| entry.working += 1).is_some()
     }
 
+    /// Whether any work runs under a term.
+    pub(super) fn has_work(&self, term: TermId) -> bool {
+        lock(&self.0).entries.get(&term).is_some_and(|entry| entry.working > 0)
+    }
+
     /// Work has ended. Returns whether the engine waits to hear of it.
     pub(crate) fn exit(&self, term: TermId) -> bool {
         self.leave(term, |entry| entry.working -= 1)

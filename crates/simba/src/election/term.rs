@@ -103,6 +103,7 @@ impl Term {
         if remaining > min {
             return Ok(());
         }
+
         Err(TermExpired {
             name: self.name().clone(),
             token: self.token(),
@@ -137,6 +138,7 @@ impl Term {
     /// You may drop the future at any time.
     pub async fn sleep(&self, time: Duration) -> Result<(), TermExpired> {
         self.ensure_valid(Duration::ZERO)?;
+
         let shared = &self.shared;
         let slept = async {
             if shared.id == Shared::NO_CLIENT {
@@ -149,6 +151,7 @@ impl Term {
                 shared.rest(time).await;
             }
         };
+
         tokio::select! {
             biased;
             _ = self.revoked() => {}
@@ -211,13 +214,15 @@ impl Term {
     pub fn sleep_blocking(&self, time: Duration) -> Result<(), TermExpired> {
         let clock = &self.shared.clock;
         let until = clock.now().saturating_add(time);
+
         // The thread's timer stands still while the machine is suspended, and does not know a clock that a
         // test moves.
-        let longest = if clock.is_real() { Duration::from_secs(1) } else { Duration::from_millis(1) };
+        let max_park = if clock.is_real() { Duration::from_secs(1) } else { Duration::from_millis(1) };
         let rest = || {
             let left = until.saturating_since(clock.now()).min(self.remaining());
-            (!left.is_zero()).then(|| left.min(longest))
+            (!left.is_zero()).then(|| left.min(max_park))
         };
+
         block_on_while(self.revoked(), rest);
         self.ensure_valid(Duration::ZERO)
     }
@@ -227,6 +232,17 @@ impl Term {
     #[must_use]
     pub fn end_reason(&self) -> Option<RevokeReason> {
         self.core.end_reason()
+    }
+
+    /// Returns how the lease was lost, if that showed only at its release: it was force-released, or the
+    /// store dropped the session, after the last keep-alive. Read it after an awaited
+    /// [stop](crate::Election::stop). The [reason](Self::end_reason) stays the one with which this node ended
+    /// the term.
+    ///
+    /// `None` proves nothing if the release failed or was repeated. Kubernetes and buckets do not report it.
+    #[must_use]
+    pub fn loss_at_release(&self) -> Option<RevokeReason> {
+        self.core.loss_at_release()
     }
 
     /// Waits for the end of the term and returns its reason.
@@ -244,14 +260,14 @@ impl Term {
     /// Cancelling it yourself does not end the term.
     #[must_use]
     pub fn cancelled(&self) -> CancellationToken {
-        self.shared.terms.wait(&self.core).map_or_else(
-            || {
-                let over = CancellationToken::new();
-                over.cancel();
-                over
-            },
-            |end| end.child_token(),
-        )
+        let end = self.shared.terms.wait(&self.core);
+        if let Some(end) = end {
+            return end.child_token();
+        }
+
+        let already_ended = CancellationToken::new();
+        already_ended.cancel();
+        already_ended
     }
 
     /// Starts a task that belongs to the term.
@@ -274,6 +290,7 @@ impl Term {
         let guard = self.enter();
         let ended = self.cancelled();
         let client = self.shared.id;
+
         Ok(runtime.spawn(async move {
             let guard = guard?;
             let output = ended.run_until_cancelled_owned(user_code::within(client, future)).await;
@@ -288,6 +305,10 @@ impl Term {
     /// only after the function has returned, but not later than the deadline. The handle returns `None` if
     /// the term had ended before the function could start.
     ///
+    /// If a lock is released while the function still runs, the client reports
+    /// [`Event::WorkOutlivedLock`](crate::Event::WorkOutlivedLock). To keep a lock for work that cannot stop
+    /// early, move its [`LockTerm`](crate::LockTerm) into the function.
+    ///
     /// # Errors
     /// [`Error::NoRuntime`] outside of a tokio runtime.
     pub fn spawn_blocking<T: Send + 'static>(
@@ -297,6 +318,7 @@ impl Term {
         let runtime = runtime::of_the_caller("Term::spawn_blocking")?;
         let guard = self.enter();
         let term = self.clone();
+
         Ok(runtime.spawn_blocking(move || {
             let guard = guard.filter(|_| term.is_valid())?;
             let output = user_code::within_sync(term.shared.id, function);
@@ -348,6 +370,7 @@ impl Future for Revoked {
                 ready!(end.as_mut().poll(cx));
             }
         }
+
         // No reason is recorded if the engine is gone.
         Poll::Ready(term.end_reason().unwrap_or(RevokeReason::Stopped))
     }

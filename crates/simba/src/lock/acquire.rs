@@ -20,7 +20,7 @@ use crate::{
     counters::Outcome,
     driver::{Demand, FailedAttempt, LockKind, LockRequest, Obstacle},
     election::Term,
-    error::Error,
+    error::{Error, ErrorKind},
 };
 
 /// A named distributed lock, which you can acquire any number of times.
@@ -60,6 +60,7 @@ pub struct Lock {
     /// connection for each.
     is_slot: bool,
     observes: bool,
+    hold_limit: Option<Duration>,
 }
 
 impl Simba {
@@ -75,7 +76,7 @@ impl Simba {
 
 impl Lock {
     pub(crate) const fn new(client: Simba, name: LeaseName) -> Self {
-        Self { client, name, kind: LockKind::Task, is_slot: false, observes: true }
+        Self { client, name, kind: LockKind::Task, is_slot: false, observes: true, hold_limit: None }
     }
 
     pub(crate) const fn slot(mut self, is_preemptible: bool) -> Self {
@@ -97,6 +98,22 @@ impl Lock {
         self
     }
 
+    /// Limits how long the lock is held after each acquire. By default Simba renews it for as long as its
+    /// [`LockTerm`] exists, even if the task hangs or has leaked it.
+    ///
+    /// At the limit the term is revoked as [`Stopped`](crate::RevokeReason::Stopped), and the client reports
+    /// [`Event::HeldTooLong`](crate::Event::HeldTooLong). The lease is released when you drop the `LockTerm`,
+    /// but not later than the deadline. So others wait at most one lease duration longer than the limit.
+    /// [`with`](Self::with) and [`LockTerm::release`] return [`LockError::Lost`].
+    pub const fn hold_at_most(mut self, limit: Duration) -> Self {
+        self.hold_limit = Some(limit);
+        self
+    }
+
+    pub(crate) const fn client(&self) -> &Simba {
+        &self.client
+    }
+
     /// Returns the name.
     #[must_use]
     pub const fn name(&self) -> &LeaseName {
@@ -106,11 +123,16 @@ impl Lock {
     /// Waits for the lock, forever or as long as [`Acquire::wait`] says. The tasks of one client get the lock
     /// in FIFO order.
     pub fn acquire(&self) -> Acquire {
-        Acquire { lock: self.clone(), limit: None }
+        self.acquire_within(None)
     }
 
-    /// Tries once to acquire the lock. Returns `None` if somebody holds it, if this client has not finished
-    /// an earlier release, or if its host is [drained](crate::Builder::drainable).
+    pub(crate) fn acquire_within(&self, limit: Option<Duration>) -> Acquire {
+        Acquire { lock: self.clone(), limit }
+    }
+
+    /// Tries once to acquire the lock. Returns `None` if somebody holds it, or if this host is
+    /// [drained](crate::Builder::drainable). If this client is just releasing the lock, it waits for that
+    /// first.
     ///
     /// On a store [without a clock](crate::backend::Expiry), if the owner seems to have crashed, it waits up
     /// to the owner's lease duration to confirm that.
@@ -122,21 +144,16 @@ impl Lock {
     /// # Cancel safety
     /// As for [`acquire`](Self::acquire).
     pub async fn try_acquire(&self) -> Result<Option<LockTerm>, LockError> {
-        let shared = self.client.shared();
-        shared.check()?;
-        if self.drained().is_some() {
-            return Ok(None);
-        }
-        let (begun, limit) = (shared.clock.now(), Some(self.client.timing().lease()));
-        let request = self.request(Wait::Once, begun, limit);
-        match request.outcome().instrument(self.span()).await? {
-            Ok(term) => Ok(Some(self.held(request, term))),
-            Err(Obstacle::Queue | Obstacle::Attempt(FailedAttempt::Refused(_))) => Ok(None),
-            Err(obstacle) => Err(self.timed_out(obstacle, begun)),
+        self.client.shared().check()?;
+
+        match self.try_once(self.client.now()).await {
+            Ok(held) => Ok(Some(held)),
+            Err(error) if error.kind() == ErrorKind::Busy => Ok(None),
+            Err(error) => Err(error),
         }
     }
 
-    /// Waits at most `limit` for the lock, runs `work`, and releases the lock.
+    /// Waits at most `limit` for the lock, runs `work`, and releases the lock. A limit of zero tries once.
     ///
     /// If the lock is lost, Simba drops the work at its next await point. The same happens if the work awaits
     /// a [close](Simba::close) of the client, because the close revokes the lock.
@@ -171,6 +188,7 @@ impl LockTerm {
             reason = self.revoked() => Err(self.lost(reason)),
             value = while_valid(self.term(), span.in_scope(|| work(self.term().clone()))).instrument(span) => Ok(value),
         };
+
         let released = self.release().await;
         let value = value?;
         released.map(|()| value)
@@ -221,7 +239,8 @@ pub struct Acquire {
 }
 
 impl Acquire {
-    /// Sets a timeout for the whole wait. To try only once, use [`Lock::try_acquire`].
+    /// Sets a timeout for the whole wait. With zero it tries once, as [`Lock::try_acquire`] does, and
+    /// waits for the reply.
     pub const fn wait(mut self, limit: Duration) -> Self {
         self.limit = Some(limit);
         self
@@ -236,8 +255,13 @@ impl IntoFuture for Acquire {
         Box::pin(async move {
             let shared = self.lock.client.shared();
             shared.check()?;
+
             let begun: Instant = shared.clock.now();
-            let wait = self.lock.is_ordinary().then(|| shared.counters.wait(&shared.clock, begun));
+            if self.limit == Some(Duration::ZERO) {
+                return self.lock.try_once(begun).await;
+            }
+
+            let wait = self.lock.is_awaited_by_task().then(|| shared.counters.wait(&shared.clock, begun));
             let result = self.lock.wait(begun, self.limit).await;
             match (wait, &result) {
                 (Some(wait), Ok(_)) => wait.end(Outcome::Succeeded),
@@ -250,10 +274,30 @@ impl IntoFuture for Acquire {
 }
 
 impl Lock {
+    /// Makes one attempt, which the store has one lease duration to answer.
+    async fn try_once(&self, begun: Instant) -> Result<LockTerm, LockError> {
+        let busy = |in_the_way| {
+            let waited = self.client.now().saturating_since(begun);
+            LockError::TimedOut { name: self.name.clone(), waited, in_the_way, failure: None }
+        };
+        if let Some(left) = self.drained() {
+            return Err(busy(InTheWay::Drain(left)));
+        }
+
+        let request = self.request(Wait::Once, begun, Some(self.client.timing().lease()));
+        match request.outcome().instrument(self.span()).await? {
+            Ok(term) => Ok(self.held(request, term)),
+            Err(Obstacle::Queue) => Err(busy(InTheWay::ThisClient)),
+            Err(Obstacle::Attempt(FailedAttempt::Refused(held))) => Err(busy(InTheWay::Held(held))),
+            Err(obstacle) => Err(self.timed_out(obstacle, begun)),
+        }
+    }
+
     /// Waits for the earlier tasks of this client, then for the lease.
     async fn wait(&self, begun: Instant, limit: Option<Duration>) -> Result<LockTerm, LockError> {
         let until: Instant = limit.map_or(Instant::MAX, |limit| begun.saturating_add(limit));
-        let wait: Wait = if self.is_ordinary() { Wait::Lock { until } } else { Wait::Standby };
+        let wait: Wait = if self.is_awaited_by_task() { Wait::Lock { until } } else { Wait::Standby };
+
         let request = self.request(wait, begun, limit);
         let term = request
             .outcome()
@@ -270,15 +314,17 @@ impl Lock {
     }
 
     fn span(&self) -> Span {
-        if self.is_ordinary() { wait_span(&self.name) } else { Span::none() }
+        if self.is_awaited_by_task() { wait_span(&self.name) } else { Span::none() }
     }
 
-    fn is_ordinary(&self) -> bool {
+    /// Whether a task waits for this very lock. Only such a wait has a span, a metric and a turnstile.
+    fn is_awaited_by_task(&self) -> bool {
         self.kind != LockKind::Note && !self.is_slot
     }
 
     fn held(&self, request: LockRequest, term: simba_core::Term) -> LockTerm {
-        LockTerm::new(request, self.client.clone(), Term::new(term, Arc::clone(self.client.shared())))
+        let term = Term::new(term, Arc::clone(self.client.shared()));
+        LockTerm::new(request, self.client.clone(), term, self.kind).limited_to(self.hold_limit)
     }
 
     /// How long a drain keeps this client from taking the lock.
@@ -290,15 +336,19 @@ impl Lock {
     fn timed_out(&self, obstacle: Obstacle, begun: Instant) -> LockError {
         let shared = self.client.shared();
         let waited: Duration = shared.clock.now().saturating_since(begun);
+
         // If the session is in trouble, what the store said earlier may be out of date.
-        let of_session = || shared.session.borrow().last_failure.clone();
+        let session_failure = || shared.session.borrow().last_failure.clone();
         let (in_the_way, failure) = match (self.drained(), obstacle) {
             (Some(left), _) => (InTheWay::Drain(left), None),
-            (None, Obstacle::Queue) => (InTheWay::ThisClient, of_session()),
-            (None, Obstacle::Attempt(FailedAttempt::Refused(held))) => (InTheWay::Held(held), of_session()),
+            (None, Obstacle::Queue) => (InTheWay::ThisClient, session_failure()),
+            (None, Obstacle::Attempt(FailedAttempt::Refused(held))) => {
+                (InTheWay::Held(held), session_failure())
+            }
             (None, Obstacle::Attempt(FailedAttempt::Failed(failure))) => (InTheWay::Unknown, Some(failure)),
-            (None, Obstacle::Silence) => (InTheWay::Unknown, of_session()),
+            (None, Obstacle::Silence) => (InTheWay::Unknown, session_failure()),
         };
+
         LockError::TimedOut { name: self.name.clone(), waited, in_the_way, failure: failure.map(Box::new) }
     }
 }
@@ -317,7 +367,7 @@ mod tests {
         let simba = Simba::builder(MemoryBackend::new(move || clock.now().as_nanos())).build().unwrap();
         let entries = || simba.shared().locks.len();
         for round in 1..=100 {
-            let lock = simba.lock("a").unwrap();
+            let lock = simba.lock("a").unwrap().hold_at_most(Duration::from_secs(3_600));
             let held = lock.acquire().wait(Duration::from_secs(3_600)).await.unwrap();
             assert_eq!(held.token().get(), round);
             assert_ne!(entries(), 0);

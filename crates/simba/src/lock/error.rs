@@ -4,7 +4,7 @@ use simba_backend::{Failure, FencingToken, Held, LeaseName, Roughly};
 use simba_core::RevokeReason;
 use std::{fmt, time::Duration};
 
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 
 /// Who holds a lock that you could not acquire.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +47,7 @@ impl fmt::Display for InTheWay {
             Self::Unknown => return write!(f, "the store did not reply in that time; use a longer timeout"),
             Self::Held(held) => held,
         };
+
         match &held.holder {
             Some(owner) => {
                 write!(f, "it is held by {} (host {}, pid {})", owner.node, owner.host, owner.pid)?
@@ -78,7 +79,8 @@ pub enum LockError {
         /// How the last call to the store failed, if the store has not replied since.
         failure: Option<Box<Failure>>,
     },
-    /// The term ended before you released the lock. Another node may have held it since.
+    /// The term ended before you released the lock, or the release found that the store had taken it away.
+    /// Another node may have held it since.
     Lost {
         /// The lock.
         name: LeaseName,
@@ -92,6 +94,17 @@ pub enum LockError {
 }
 
 impl LockError {
+    /// Returns the kind of this error.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::TimedOut { .. } if self.is_store_unavailable() => ErrorKind::StoreUnavailable,
+            Self::TimedOut { .. } => ErrorKind::Busy,
+            Self::Lost { .. } => ErrorKind::Lost,
+            Self::Simba(error) => error.kind(),
+        }
+    }
+
     /// Whether the wait timed out because somebody else held the lock: another node, or another task of this
     /// client. An HTTP service would reply with 409 or 423.
     ///
@@ -151,6 +164,11 @@ impl fmt::Display for LockError {
                     None => write!(f, "{in_the_way}"),
                 }
             }
+            Self::Lost { name, token, reason: reason @ RevokeReason::Stopped } => write!(
+                f,
+                "the lock \"{name}\" with token {token} was lost ({reason}): it reached its hold limit, or its client was closed; \
+                 unfinished work may have overlapped with the next owner: make the resource reject stale tokens"
+            ),
             Self::Lost { name, token, reason } => write!(
                 f,
                 "the lock \"{name}\" with token {token} was lost ({reason}); unfinished work may have overlapped with the next owner: \

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use super::{acquire::Lock, error::LockError, term::LockTerm};
+use super::{acquire::Lock, error::LockError, joint::JointTerm, term::LockTerm};
 use crate::{client::Simba, error::Error};
 
 /// Several named locks. Simba always acquires them sorted by name. So two tasks that need the same locks
@@ -31,6 +31,7 @@ use crate::{client::Simba, error::Error};
 pub struct LockAll {
     client: Simba,
     locks: Vec<Lock>,
+    hold_limit: Option<Duration>,
 }
 
 impl Simba {
@@ -53,14 +54,34 @@ impl LockAll {
         if let Some(twice) = names.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(Error::NamedTwice(twice[0].clone()));
         }
+
         let locks = names.into_iter().map(|name| Lock::new(client.clone(), name)).collect();
-        Ok(Self { client: client.clone(), locks })
+        Ok(Self { client: client.clone(), locks, hold_limit: None })
+    }
+
+    /// Limits how long the locks are held, counted from when you have all of them; see
+    /// [`Lock::hold_at_most`].
+    pub const fn hold_at_most(mut self, limit: Duration) -> Self {
+        self.hold_limit = Some(limit);
+        self
+    }
+
+    pub(crate) const fn client(&self) -> &Simba {
+        &self.client
+    }
+
+    pub(crate) fn locks(&self) -> &[Lock] {
+        &self.locks
     }
 
     /// Waits for all locks, forever or as long as [`AcquireAll::wait`] says. While it waits for one lock, it
     /// holds those before it.
     pub fn acquire(&self) -> AcquireAll {
-        AcquireAll { all: self.clone(), limit: None }
+        self.acquire_within(None)
+    }
+
+    pub(crate) fn acquire_within(&self, limit: Option<Duration>) -> AcquireAll {
+        AcquireAll { all: self.clone(), limit }
     }
 
     /// Tries once to acquire all locks. Returns `None`, and holds none, if somebody holds one of them.
@@ -78,7 +99,8 @@ impl LockAll {
                 None => return Ok(None),
             }
         }
-        LockTerms::whole(held).map(Some)
+
+        LockTerms::all_valid(held, self.hold_limit).map(Some)
     }
 }
 
@@ -98,7 +120,7 @@ pub struct AcquireAll {
 }
 
 impl AcquireAll {
-    /// Sets a timeout for the whole wait, for all locks together.
+    /// Sets a timeout for the whole wait, for all locks together. With zero it tries each lock once.
     pub const fn wait(mut self, limit: Duration) -> Self {
         self.limit = Some(limit);
         self
@@ -113,17 +135,22 @@ impl IntoFuture for AcquireAll {
         Box::pin(async move {
             let clock = &self.all.client.shared().clock;
             let begun = clock.now();
+
             let mut held = Vec::with_capacity(self.all.locks.len());
             for lock in &self.all.locks {
                 let acquire = match self.limit {
+                    Some(Duration::ZERO) => lock.acquire().wait(Duration::ZERO),
                     Some(limit) => {
-                        lock.acquire().wait(limit.saturating_sub(clock.now().saturating_since(begun)))
+                        // Never zero: a single try may take a lease duration, far beyond the limit.
+                        let left = limit.saturating_sub(clock.now().saturating_since(begun));
+                        lock.acquire().wait(left.max(Duration::from_nanos(1)))
                     }
                     None => lock.acquire(),
                 };
                 held.push(acquire.await?);
             }
-            LockTerms::whole(held)
+
+            LockTerms::all_valid(held, self.all.hold_limit)
         })
     }
 }
@@ -131,38 +158,64 @@ impl IntoFuture for AcquireAll {
 /// Several locks that you hold, sorted by name. Each is a separate term with its own token, and can be lost
 /// independently. Dropping this releases all of them in the background.
 #[derive(Debug)]
-#[must_use = "the locks are released when this is dropped"]
-pub struct LockTerms(Vec<LockTerm>);
+#[must_use = "the locks are released when this is dropped; keep them with `let _held = ..`, not `let _ = ..`"]
+pub struct LockTerms {
+    locks: Vec<LockTerm>,
+    slot: Option<u32>,
+}
 
 impl LockTerms {
     /// The first ones may have been lost while the last ones were waited for.
-    fn whole(held: Vec<LockTerm>) -> Result<Self, LockError> {
+    fn all_valid(held: Vec<LockTerm>, hold_limit: Option<Duration>) -> Result<Self, LockError> {
         for term in &held {
             if let Err(expired) = term.ensure_valid(Duration::ZERO) {
                 let reason = expired.reason.unwrap_or(simba_core::RevokeReason::DeadlinePassed);
                 return Err(term.lost(reason));
             }
         }
-        Ok(Self(held))
+
+        Ok(Self::new(held.into_iter().map(|lock| lock.limited_to(hold_limit)).collect(), None))
+    }
+
+    pub(crate) const fn new(locks: Vec<LockTerm>, slot: Option<u32>) -> Self {
+        Self { locks, slot }
+    }
+
+    /// Returns a term that lasts only while all locks do.
+    #[must_use]
+    pub fn term(&self) -> JointTerm {
+        self.iter().map(|lock| lock.term().clone()).collect()
+    }
+
+    /// Returns the number of the slot, if [`AnyLock`](crate::AnyLock) has acquired a permit.
+    #[must_use]
+    pub const fn slot(&self) -> Option<u32> {
+        self.slot
+    }
+
+    /// Sets or removes the hold limit of all locks, as [`LockTerm::release_after`] does.
+    pub fn release_after(&self, limit: Option<Duration>) {
+        self.iter().for_each(|lock| lock.release_after(limit));
     }
 
     /// Releases all locks, as [`LockTerm::release`] does.
     ///
     /// # Errors
-    /// [`LockError::Lost`] for the first lock whose term had ended before. All locks are released
+    /// [`LockError::Lost`] for the first lock that was lost. All locks are released
     /// nevertheless.
     ///
     /// # Cancel safety
     /// If you drop the future, the releases continue.
     pub async fn release(self) -> Result<(), LockError> {
         // All are begun before one is waited for, so that they share a call.
-        let ends: Vec<_> = self.0.iter().map(LockTerm::end).collect();
-        drop(self.0);
-        let mut first = Ok(());
-        for end in ends {
-            first = first.and(end.await);
+        let results: Vec<_> = self.locks.iter().map(LockTerm::release_result).collect();
+        drop(self.locks);
+
+        let mut first_loss = Ok(());
+        for result in results {
+            first_loss = first_loss.and(result.await);
         }
-        first
+        first_loss
     }
 }
 
@@ -170,6 +223,6 @@ impl Deref for LockTerms {
     type Target = [LockTerm];
 
     fn deref(&self) -> &[LockTerm] {
-        &self.0
+        &self.locks
     }
 }

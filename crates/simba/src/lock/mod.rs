@@ -15,11 +15,13 @@
 
 mod acquire;
 mod error;
+mod joint;
 mod many;
 mod term;
 
 pub(crate) use acquire::wait_span;
 pub use acquire::{Acquire, Lock};
 pub use error::{InTheWay, LockError};
+pub use joint::JointTerm;
 pub use many::{AcquireAll, LockAll, LockTerms};
 pub use term::LockTerm;

@@ -1,10 +1,14 @@
 //! A lock that is held.
 
 use simba_core::RevokeReason;
-use std::{fmt, future::Future, ops::Deref};
+use std::{fmt, future::Future, ops::Deref, time::Duration};
 
 use super::error::LockError;
-use crate::{client::Simba, driver::LockRequest, election::Term};
+use crate::{
+    client::Simba,
+    driver::{LockKind, LockRequest},
+    election::Term,
+};
 
 /// A lock that you hold: a [`Term`], which can be lost like any other term. A lost lock does not come back,
 /// and Simba does not acquire it again for this `LockTerm`.
@@ -14,18 +18,33 @@ use crate::{client::Simba, driver::LockRequest, election::Term};
 ///
 /// A `LockTerm` keeps the client open. A [close](Simba::close) revokes its term, and waits for you to drop
 /// it, but not beyond the deadline.
-#[must_use = "the lock is released when this is dropped"]
+#[must_use = "the lock is released when this is dropped; keep it with `let _held = ..`, not `let _ = ..`"]
 pub struct LockTerm {
     // Dropped before the client, which may close with its last handle.
     request: LockRequest,
     #[expect(dead_code, reason = "it keeps the client open")]
     client: Simba,
     term: Term,
+    kind: LockKind,
 }
 
 impl LockTerm {
-    pub(super) const fn new(request: LockRequest, client: Simba, term: Term) -> Self {
-        Self { request, client, term }
+    pub(super) const fn new(request: LockRequest, client: Simba, term: Term, kind: LockKind) -> Self {
+        Self { request, client, term, kind }
+    }
+
+    /// Gives a new lock its hold limit. Without one, the driver gets no message.
+    pub(crate) fn limited_to(self, limit: Option<Duration>) -> Self {
+        if limit.is_some() {
+            self.release_after(limit);
+        }
+        self
+    }
+
+    /// Replaces the [hold limit](crate::Lock::hold_at_most) by one that counts from now, or removes it. A
+    /// term that has ended stays ended.
+    pub fn release_after(&self, limit: Option<Duration>) {
+        self.request.set_hold_limit(limit);
     }
 
     /// Returns the term, to pass it to other code. The term does not keep the lock.
@@ -41,32 +60,35 @@ impl LockTerm {
     /// is free when the session closes or expires.
     ///
     /// # Errors
-    /// [`LockError::Lost`] if the term had ended before.
+    /// [`LockError::Lost`] if the term had ended before, or if the release
+    /// [finds the lease taken away](Term::loss_at_release).
     ///
     /// # Cancel safety
     /// If you drop the future, the release continues.
     pub async fn release(self) -> Result<(), LockError> {
-        let end = self.end();
+        let result = self.release_result();
         drop(self);
-        end.await
+        result.await
     }
 
     /// The result of a release, once the election is over.
-    pub(super) fn end(&self) -> impl Future<Output = Result<(), LockError>> + Send + use<> {
+    pub(super) fn release_result(&self) -> impl Future<Output = Result<(), LockError>> + Send + use<> {
         // Not a `Completion`: that resolves at once inside leader work, which would find the name in use
         // then.
         let ended = self.request.ended();
+        // Read now, because a close and the hold limit end the term with the same reason as the release will.
         let before = self.term.end_reason();
         let term = self.term.clone();
+        let protects_work = self.kind != LockKind::Note;
+
         async move {
             ended.await;
-            if let Some(reason) = before {
-                // Also after a close of this client, which ends the term for the same reason as a release.
-                return Err(lost(&term, reason));
-            }
-            match term.end_reason() {
-                None | Some(RevokeReason::Stopped) => Ok(()),
+
+            let meanwhile = term.end_reason().filter(|reason| *reason != RevokeReason::Stopped);
+            let at_release = term.loss_at_release().filter(|_| protects_work);
+            match before.or(meanwhile).or(at_release) {
                 Some(reason) => Err(lost(&term, reason)),
+                None => Ok(()),
             }
         }
     }

@@ -54,7 +54,7 @@ pub struct Tick {
     planned: PlannedInstant,
     pub(super) missed: u32,
     pub(super) by_hand: bool,
-    pub(super) retry: u32,
+    pub(crate) retry: u32,
     pub(super) time_limit: Option<Instant>,
     pub(super) lock: Option<Term>,
     details: Arc<Details>,

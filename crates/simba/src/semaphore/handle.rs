@@ -61,8 +61,17 @@ impl Simba {
             return Err(Error::Slots { given: slots, most: MAX_SLOTS });
         }
         LeaseName::new(&slot_name(name.as_str(), slots - 1))?;
-        let (client, listed, (drained, seen)) = (self.clone(), Arc::new(name.clone()), Default::default());
-        Ok(Semaphore(Slots { client, name, count: slots, is_preemptible: false, drained, seen, listed }))
+
+        Ok(Semaphore(Slots {
+            client: self.clone(),
+            listed: Arc::new(name.clone()),
+            name,
+            count: slots,
+            is_preemptible: false,
+            hold_limit: None,
+            drained: Arc::default(),
+            seen: Arc::default(),
+        }))
     }
 
     /// Returns the [preemptible](Semaphore::preemptible) semaphores for which this client competes, each with
@@ -98,9 +107,24 @@ impl Semaphore {
         self
     }
 
+    /// Limits how long a permit is held after each acquire; see
+    /// [`Lock::hold_at_most`](crate::Lock::hold_at_most).
+    pub const fn hold_at_most(mut self, limit: Duration) -> Self {
+        self.0.hold_limit = Some(limit);
+        self
+    }
+
+    pub(crate) const fn client(&self) -> &Simba {
+        &self.0.client
+    }
+
     /// Waits for whichever slot is free first, forever or as long as [`AcquirePermit::wait`] says.
     pub fn acquire(&self) -> AcquirePermit {
-        AcquirePermit { slots: self.0.clone(), limit: None }
+        self.acquire_within(None)
+    }
+
+    pub(crate) fn acquire_within(&self, limit: Option<Duration>) -> AcquirePermit {
+        AcquirePermit { slots: self.0.clone(), limit }
     }
 
     /// Tries each slot once. Returns `None` if none is available.
@@ -163,7 +187,7 @@ pub struct AcquirePermit {
 }
 
 impl AcquirePermit {
-    /// Sets a timeout for the whole wait. To try only once, use [`Semaphore::try_acquire`].
+    /// Sets a timeout for the whole wait. With zero it tries once, as [`Semaphore::try_acquire`] does.
     pub const fn wait(mut self, limit: Duration) -> Self {
         self.limit = Some(limit);
         self
@@ -187,7 +211,7 @@ impl IntoFuture for AcquirePermit {
 /// Tokens increase within one slot, and those of different slots are not comparable. To fence, keep the
 /// highest token for each slot.
 #[derive(Debug)]
-#[must_use = "the permit is released when this is dropped"]
+#[must_use = "the permit is released when this is dropped; keep it with `let _permit = ..`, not `let _ = ..`"]
 pub struct Permit {
     slot: u32,
     held: LockTerm,
@@ -224,7 +248,7 @@ impl Permit {
     /// Releases the permit, as [`LockTerm::release`] does.
     ///
     /// # Errors
-    /// [`LockError::Lost`] if the term had ended before.
+    /// [`LockError::Lost`] if the permit was lost.
     pub async fn release(self) -> Result<(), LockError> {
         self.held.release().await
     }

@@ -50,6 +50,7 @@ impl Inspector {
         if LeaseName::new(&record_name(name)).is_err() || self.who(&record_name(name)).await?.is_none() {
             return Ok(None);
         }
+
         let found = self.semaphores(&self.leases(&record_name(name)).await?).await?;
         Ok(found.into_iter().find(|semaphore| semaphore.name == name))
     }
@@ -65,10 +66,11 @@ impl Inspector {
                 && let Some(claim) = self.last_claim(lease.name.clone()).await?
             {
                 // The listing is sorted, so the slots follow.
-                let own =
+                let length =
                     leases[at..].partition_point(|next| next.name.as_str().starts_with(lease.name.as_str()));
-                let (slots, holders) =
-                    (count::decode(claim.planned).value, holders(name, &leases[at..at + own]));
+                let holders = holders(name, &leases[at..at + length]);
+
+                let slots = count::decode(claim.planned).value;
                 found.push(SemaphoreRecord { name: name.to_owned(), slots, holders });
             }
         }

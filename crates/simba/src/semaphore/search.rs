@@ -14,7 +14,7 @@ use std::{
 
 use super::{
     record::holders,
-    waiters::{Seen, Waiter},
+    waiters::{SeenCounts, Waiter},
 };
 use crate::{
     client::Simba,
@@ -25,11 +25,12 @@ use crate::{
     wait::lock,
 };
 
-/// How often a task reads the count while another one records it.
-const POLL: Duration = Duration::from_millis(50);
+/// How often a task reads the count while another one records it. That takes a few round trips, once in
+/// the life of a semaphore.
+const COUNT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The most semaphores whose counts a client remembers.
-const REMEMBERED: usize = 10_000;
+const MAX_REMEMBERED_COUNTS: usize = 10_000;
 
 /// A slot, and the lock on its lease.
 type Won = (u32, LockTerm);
@@ -41,10 +42,11 @@ pub(super) struct Slots {
     pub(super) name: LeaseName,
     pub(super) count: u32,
     pub(super) is_preemptible: bool,
+    pub(super) hold_limit: Option<Duration>,
     /// See [`Search::drained`].
     pub(super) drained: Arc<Mutex<Option<Count>>>,
     /// All acquires of a preemptible handle are one wait, which has seen this.
-    pub(super) seen: Arc<Seen>,
+    pub(super) seen: Arc<SeenCounts>,
     /// The client lists a preemptible semaphore while this exists, also between two acquires.
     pub(super) listed: Arc<LeaseName>,
 }
@@ -71,14 +73,14 @@ impl Obstacle {
 
 impl Slots {
     pub(super) async fn try_acquire(&self) -> Result<Option<Won>, LockError> {
-        let (begun, mut search, mut obstacle) = (self.client.now(), self.search(false), Obstacle::NoReply);
-        match self
-            .within(
-                Some(self.client.timing().lease() * 3),
-                self.run(&mut search, None, &self.seen, &mut obstacle),
-            )
-            .await
-        {
+        let begun = self.client.now();
+        let mut search = self.search(false);
+        let mut obstacle = Obstacle::NoReply;
+
+        // On a store without a clock, confirming a holder's crash takes up to two lease durations.
+        let limit = self.client.timing().lease() * 3;
+        let attempt = self.run(&mut search, None, &self.seen, &mut obstacle);
+        match self.within(Some(limit), attempt).await {
             Some(Ok(won)) => Ok(won),
             Some(Err(error)) => Err(self.timed_out(begun, Obstacle::of(error)?)),
             None => Err(self.timed_out(begun, Obstacle::NoReply)),
@@ -86,16 +88,23 @@ impl Slots {
     }
 
     pub(super) async fn acquire(&self, limit: Option<Duration>) -> Result<Won, LockError> {
-        let (shared, begun, mut obstacle) = (self.client.shared(), self.client.now(), Obstacle::NoReply);
+        let begun = self.client.now();
+        if limit == Some(Duration::ZERO) {
+            return self.try_acquire().await?.ok_or_else(|| self.timed_out(begun, Obstacle::Full));
+        }
+
+        let shared = self.client.shared();
+        let mut obstacle = Obstacle::NoReply;
         let wait = shared.counters.wait(&shared.clock, begun);
         let searches = async {
-            let (mut search, mut seen) =
-                (self.search(true), self.is_preemptible.then(|| Arc::clone(&self.seen)));
+            let mut search = self.search(true);
+            let mut seen = self.is_preemptible.then(|| Arc::clone(&self.seen));
             loop {
                 shared.check()?;
                 if self.is_preemptible {
                     shared.stand_by(&self.listed);
                 }
+
                 let waiter = Waiter::new(shared, (self.name.clone(), self.count, self.is_preemptible));
                 let seen = seen.get_or_insert_with(|| waiter.seen());
                 obstacle = match self.run(&mut search, Some(waiter), seen, &mut obstacle).await {
@@ -103,10 +112,12 @@ impl Slots {
                     Ok(None) => Obstacle::Full,
                     Err(error) => Obstacle::of(error)?,
                 };
+
                 shared.rest(search.pause(shared.timing.renew())).await;
                 search.restart();
             }
         };
+
         let Some(won) = self.within(limit, searches).await.transpose()? else {
             wait.end(Outcome::TimedOut);
             return Err(self.timed_out(begun, obstacle));
@@ -116,7 +127,8 @@ impl Slots {
     }
 
     fn search(&self, waits: bool) -> Search {
-        Search::new(self.count, waits, *lock(&self.drained), self.client.shared().seeds.fetch_add(1, Relaxed))
+        let seed = self.client.shared().seeds.fetch_add(1, Relaxed);
+        Search::new(self.count, waits, *lock(&self.drained), seed)
     }
 
     async fn within<T>(&self, limit: Option<Duration>, future: impl Future<Output = T>) -> Option<T> {
@@ -132,13 +144,14 @@ impl Slots {
         &self,
         search: &mut Search,
         mut waiter: Option<Waiter>,
-        seen: &Seen,
+        seen: &SeenCounts,
         obstacle: &mut Obstacle,
     ) -> Result<Option<Won>, LockError> {
         if let Some(waiter) = &mut waiter {
             if waiter.is_behind_others() {
                 *obstacle = Obstacle::Full;
             }
+
             // A task in the queue cannot read the count, so it relies on those ahead of it.
             let inherits = waiter.must_queue() && seen.raised.load(Relaxed) <= seen.own.load(Relaxed);
             waiter.enter().await;
@@ -146,24 +159,31 @@ impl Slots {
                 search.agree();
             }
         }
-        let (mut step, mut won): (Step, Option<Won>) = (Step::Read, None);
         self.client.shared().check()?;
-        let is_known: bool = lock(&self.client.shared().slot_counts).get(&self.name) == Some(&self.count);
-        if is_known
-            && !waiter.as_ref().is_some_and(Waiter::is_behind_others)
-            && let Step::Try(slots) = self.avoid_own(search.try_first(), search)?
-        {
-            won = self.try_slots(slots, false).await?;
-            step = search.tried(won.as_ref().map(|(slot, _)| *slot));
+
+        let mut step = Step::Read;
+        let mut won: Option<Won> = None;
+        let is_count_known: bool =
+            lock(&self.client.shared().slot_counts).get(&self.name) == Some(&self.count);
+        if is_count_known && !waiter.as_ref().is_some_and(Waiter::is_behind_others) {
+            let first = self.avoid_own(search.try_first(), search)?;
+            if let Step::Try(slots) = first {
+                won = self.try_slots(slots, false).await?;
+                step = search.tried(won.as_ref().map(|(slot, _)| *slot));
+            }
         }
+
         loop {
+            // A winner leaves the queue at once, so that the next task searches while this one reads the
+            // count.
             if won.is_some() {
                 waiter = None;
             }
+
             step = match self.avoid_own(step, search)? {
                 Step::Read => {
-                    let count = self.read().await?;
-                    self.accepts(search, seen, count);
+                    let count = self.read_count().await?;
+                    self.take_count(search, seen, count);
                     search.read(count)
                 }
                 Step::List => self.list(search, won.is_some(), obstacle).await?,
@@ -193,12 +213,13 @@ impl Slots {
                 Step::Refuse(recorded) => return Err(self.differs(recorded)),
             };
         }
+
         *lock(&self.drained) = search.drained();
         match won {
             Some((_, held)) if !held.is_valid() => {
                 Err(held.lost(held.end_reason().unwrap_or(RevokeReason::DeadlinePassed)))
             }
-            won => Ok(won),
+            won => Ok(won.map(|(slot, held)| (slot, held.limited_to(self.hold_limit)))),
         }
     }
 
@@ -207,8 +228,8 @@ impl Slots {
         while let Step::Try(slots) = &step
             && let [slot] = slots[..]
             && self.client.shared().locks.is_in_use(self.lock(slot)?.name())
-            && let Some(other) = search.redraw(slot)
         {
+            let Some(other) = search.redraw(slot) else { break };
             step = other;
         }
         Ok(step)
@@ -216,7 +237,7 @@ impl Slots {
 
     fn remember(&self, count: Count) -> Count {
         let mut counts = lock(&self.client.shared().slot_counts);
-        if counts.len() >= REMEMBERED {
+        if counts.len() >= MAX_REMEMBERED_COUNTS {
             counts.clear();
         }
         counts.insert(self.name.clone(), count.value);
@@ -227,11 +248,11 @@ impl Slots {
         Ok(self.client.lock(&slot_name(self.name.as_str(), slot))?.slot(self.is_preemptible))
     }
 
-    async fn read(&self) -> Result<Count, LockError> {
+    async fn read_count(&self) -> Result<Count, LockError> {
         loop {
             match count::settle(&self.client, &record_name(self.name.as_str()), self.count).await? {
                 Some(count) => return Ok(self.remember(count)),
-                None => self.client.shared().rest(POLL).await,
+                None => self.client.shared().rest(COUNT_POLL_INTERVAL).await,
             }
         }
     }
@@ -243,6 +264,7 @@ impl Slots {
         let may_change: bool = has_won && !found.expiring.is_empty();
         let held: Vec<u32> =
             holders(self.name.as_str(), &[found.leases, found.expiring].concat()).into_keys().collect();
+
         let step: Step = search.listed(&held);
         if step == Step::Full && may_change {
             *obstacle = Obstacle::Full;
@@ -258,6 +280,7 @@ impl Slots {
                 self.lock(slot)?.observing(observes).try_acquire().await?.map(|held| (slot, held)),
             )
         };
+
         let mut attempts: FuturesUnordered<_> = slots.into_iter().map(attempt).collect();
         while let Some(result) = attempts.next().await {
             if let Some(won) = result? {
@@ -269,29 +292,43 @@ impl Slots {
 
     /// Returns whether the search goes on under this count. The first task that goes on after a raise logs
     /// it.
-    fn accepts(&self, search: &mut Search, seen: &Seen, count: Count) -> bool {
-        let (accepts, name, own, Count { version, value }) =
-            (search.accepts(count), &self.name, self.count, count);
+    fn take_count(&self, search: &mut Search, seen: &SeenCounts, count: Count) -> bool {
+        let accepts = search.accepts(count);
+        if !accepts {
+            return false;
+        }
+
+        let Count { version, value } = count;
+        let own = self.count;
         if value == own {
             seen.own.fetch_max(version, Relaxed);
-        } else if accepts && seen.raised.fetch_max(version, Relaxed) < version {
+            return true;
+        }
+
+        let last_logged = seen.raised.fetch_max(version, Relaxed);
+        if last_logged < version {
+            let name = &self.name;
             tracing::warn!(
                 "the semaphore \"{name}\" was raised from {own} to {value} slots; this node continues with the first {own}; \
                  configure {value} slots to use the others"
             );
         }
-        accepts
+        true
     }
 
     /// Returns the new count after a resize that stops the search. Otherwise a waiter would learn of it only
     /// when a slot is free.
-    async fn resized(&self, search: &mut Search, seen: &Seen) -> u32 {
+    async fn resized(&self, search: &mut Search, seen: &SeenCounts) -> u32 {
         while self.client.shared().check().is_ok() {
             self.client.shared().rest(self.client.timing().lease()).await;
-            if let Some(count) = self.read().await.ok().filter(|count| !self.accepts(search, seen, *count)) {
+            let Ok(count) = self.read_count().await else { continue };
+
+            let goes_on = self.take_count(search, seen, count);
+            if !goes_on {
                 return count.value;
             }
         }
+
         pending().await
     }
 
@@ -302,6 +339,7 @@ impl Slots {
     fn timed_out(&self, begun: Instant, obstacle: Obstacle) -> LockError {
         let shared = self.client.shared();
         let session = shared.session.borrow().clone();
+
         let (in_the_way, failure) = match (shared.drained_for_tasks(), obstacle) {
             (Some(left), _) => (InTheWay::Drain(left), None),
             (None, Obstacle::Failed(failure)) => (InTheWay::Unknown, Some(failure)),
@@ -312,6 +350,7 @@ impl Slots {
                 (InTheWay::Unknown, session.last_failure.map(Box::new))
             }
         };
+
         let waited = self.client.now().saturating_since(begun);
         LockError::TimedOut { name: self.name.clone(), waited, in_the_way, failure }
     }

@@ -25,12 +25,12 @@ struct Waiters {
     /// More searches at once than there are slots would only load the store.
     searches: Arc<Semaphore>,
     pending: Mutex<Pending>,
-    seen: Arc<Seen>,
+    seen: Arc<SeenCounts>,
 }
 
 /// The latest versions of the count that some tasks have read, or 0.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct SeenCounts {
     /// With their own number of slots.
     pub(super) own: AtomicU64,
     /// With a higher number, under which they have continued.
@@ -52,24 +52,25 @@ pub(super) struct Waiter {
 impl Waiter {
     pub(super) fn new(shared: &Arc<Shared>, key: SemaphoreKey) -> Self {
         let mut table = lock(&shared.semaphores);
-        let all = table.get(&key).and_then(|all| all.upgrade()?.downcast().ok()).unwrap_or_else(|| {
-            let pending =
-                Mutex::new(Pending { acquires: FuturesUnordered::new(), missing: (0..key.1).collect() });
-            let searches = Arc::new(Semaphore::new(key.1 as usize));
-            let all = Arc::new(Waiters {
-                shared: Arc::clone(shared),
-                key: key.clone(),
-                searches,
-                pending,
-                seen: Arc::default(),
-            });
-            table.insert(key, Arc::downgrade(&(Arc::clone(&all) as Arc<dyn Any + Send + Sync>)));
-            all
+        if let Some(all) = table.get(&key).and_then(|all| all.upgrade()?.downcast().ok()) {
+            return Self { all, search: None };
+        }
+
+        let (_, slots, _) = key;
+        let pending = Pending { acquires: FuturesUnordered::new(), missing: (0..slots).collect() };
+        let all = Arc::new(Waiters {
+            shared: Arc::clone(shared),
+            key: key.clone(),
+            searches: Arc::new(Semaphore::new(slots as usize)),
+            pending: Mutex::new(pending),
+            seen: Arc::default(),
         });
+
+        table.insert(key, Arc::downgrade(&(Arc::clone(&all) as Arc<dyn Any + Send + Sync>)));
         Self { all, search: None }
     }
 
-    pub(super) fn seen(&self) -> Arc<Seen> {
+    pub(super) fn seen(&self) -> Arc<SeenCounts> {
         Arc::clone(&self.all.seen)
     }
 
@@ -96,11 +97,11 @@ impl Waiter {
     ) -> Result<(u32, LockTerm), LockError> {
         let mut pending = self.all.pending.lock().await;
         while let Some(&slot) = pending.missing.last() {
-            pending
-                .acquires
-                .push(lock_of(slot)?.acquire().into_future().map(move |held| (slot, held)).boxed());
+            let acquire = lock_of(slot)?.acquire().into_future();
+            pending.acquires.push(acquire.map(move |held| (slot, held)).boxed());
             pending.missing.pop();
         }
+
         let (slot, held) = pending.acquires.next().await.ok_or(Error::Closed)?;
         pending.missing.push(slot);
         Ok((slot, held?))

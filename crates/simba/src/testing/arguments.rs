@@ -160,6 +160,22 @@ pub fn tick_at(planned: SystemTime) -> Tick {
     Tick::new(term(), planned.expect("a time from 1970 to the year 9999"))
 }
 
+/// Returns the argument of the next retry of a run, with the same term and scheduled time.
+///
+/// ```
+/// use simba::testing;
+///
+/// let first = testing::tick();
+/// let third = testing::retry_of(&testing::retry_of(&first));
+/// assert_eq!((third.retry(), third.planned()), (2, first.planned()));
+/// ```
+#[must_use]
+pub fn retry_of(tick: &Tick) -> Tick {
+    let mut next = tick.clone();
+    next.retry += 1;
+    next
+}
+
 /// Returns the argument of a partition's work, with a [term] of its own. `index` counts from zero, and `of`
 /// is the number of partitions.
 ///

@@ -20,6 +20,7 @@ mod history;
 mod jobs;
 mod leader;
 mod listeners;
+mod lock_ends;
 mod lock_errors;
 mod locks;
 mod losses;

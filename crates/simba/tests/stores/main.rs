@@ -32,6 +32,7 @@ mod mariadb;
 mod observed;
 mod prompt;
 mod redis;
+mod release;
 mod schedule;
 mod stage;
 mod suite;
