@@ -6,13 +6,14 @@ use std::{
 };
 
 use pyo3::{call::PyCallArgs, exceptions::PyValueError, prelude::*};
-use simba::{Error, FencingToken, InTheWay, LockError, Owner, RevokeReason, TermExpired};
+use simba::{Error, ErrorKind, FencingToken, InTheWay, LockError, Owner, RevokeReason, TermExpired};
 
 /// The fields of `simba_lease.Owner`: node, host, process ID, token and address.
 pub(crate) type OwnerFields = (String, String, u32, Option<u64>, Option<String>);
 
 pub(crate) fn owner(owner: &Owner, token: Option<FencingToken>, address: Option<&str>) -> OwnerFields {
-    let (node, host) = (owner.node.to_string(), owner.host.to_string());
+    let node = owner.node.to_string();
+    let host = owner.host.to_string();
     (node, host, owner.pid, token.map(FencingToken::get), address.map(str::to_owned))
 }
 
@@ -29,27 +30,19 @@ pub(crate) fn invalid(error: impl Display) -> PyErr {
 }
 
 pub(crate) fn of_client(error: Error) -> PyErr {
-    let class = match error {
-        Error::Url(_) if error.to_string().contains("is not compiled into") => {
-            return invalid(format!(
-                "{error}; to add the store, run `pip install --force-reinstall --no-cache-dir` on Simba's source, with the \
-                 store's feature in the environment variable MATURIN_PEP517_ARGS, or without that for all stores"
-            ));
+    match error.kind() {
+        ErrorKind::StoreNotCompiled => invalid(format!(
+            "{error}; to add the store, run `pip install --force-reinstall --no-cache-dir` on Simba's source, with the \
+             store's feature in the environment variable MATURIN_PEP517_ARGS, or without that for all stores"
+        )),
+        ErrorKind::InvalidInput => invalid(error),
+        ErrorKind::Closed if error == Error::Closed => {
+            raise("Closed", ("this client is closed; open it again with start() or `with`",))
         }
-        Error::Name(_)
-        | Error::GroupName(_)
-        | Error::Partitions { .. }
-        | Error::Url(_)
-        | Error::Address(_)
-        | Error::Slots { .. } => return invalid(error),
-        Error::Closed => {
-            return raise("Closed", ("this client is closed; open it again with start() or `with`",));
-        }
-        Error::ShuttingDown | Error::Forked { .. } => "Closed",
-        Error::NotReady { .. } | Error::Store(_) => "StoreDown",
-        _ => "SimbaError",
-    };
-    raise(class, (error.to_string(),))
+        ErrorKind::Closed => raise("Closed", (error.to_string(),)),
+        ErrorKind::StoreUnavailable => raise("StoreDown", (error.to_string(),)),
+        _ => raise("SimbaError", (error.to_string(),)),
+    }
 }
 
 pub(crate) fn of_lock(error: LockError) -> PyErr {
@@ -70,7 +63,8 @@ pub(crate) fn of_lock(error: LockError) -> PyErr {
 pub(crate) fn of_term(error: TermExpired) -> PyErr {
     // The client records the reason a moment after the deadline.
     let reason = error.reason.or(error.remaining.is_zero().then_some(RevokeReason::DeadlinePassed));
-    let (name, token) = (error.name.to_string(), error.token.get());
+    let name = error.name.to_string();
+    let token = error.token.get();
     raise("Lost", (error.to_string(), name, token, reason.map(RevokeReason::as_str)))
 }
 

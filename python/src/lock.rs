@@ -1,10 +1,7 @@
 //! Locks and semaphores.
 
 use std::{
-    collections::BTreeSet,
     future::pending,
-    ops::Deref,
-    slice,
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering},
@@ -14,8 +11,8 @@ use std::{
 
 use pyo3::prelude::*;
 use simba::{
-    Error, InTheWay, Inspector, LeaseName, LeaseRecord, LockError, LockTerm, LockTerms, Semaphore,
-    SessionStatus, Simba, backend::FailureKind, keyed,
+    AnyLock, Error, ErrorKind, InTheWay, LeaseName, LeaseRecord, LockError, LockTerms, SessionStatus, Simba,
+    keyed,
 };
 
 use crate::{
@@ -27,9 +24,9 @@ use crate::{
     term::Term,
 };
 
-/// How long a wait without a limit bears what may never end: a holder in its own process, or one refusal of
-/// the store.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// How long a wait without a limit is behind a holder in its own process before the log suspects a deadlock.
+/// Most blocks are over by then.
+const DEADLOCK_WARNING_AFTER: Duration = Duration::from_secs(3);
 
 /// What to acquire. It belongs to no client, so it survives a fork.
 #[pyclass(frozen, module = "simba_lease._native")]
@@ -53,139 +50,94 @@ impl Lock {
     }
 
     /// Logs the text of `suspect` if that holder still has its lock after some time.
+    #[pyo3(signature = (client, wait, suspect, hold_at_most = None))]
     fn acquire(
         &self,
         client: &Client,
         wait: Option<Seconds>,
         suspect: Option<(PyRef<'_, Held>, String)>,
+        hold_at_most: Option<Seconds>,
     ) -> PyResult<Operation> {
-        let (simba, name, wait) = (client.get()?.clone(), self.name.as_str(), wait.map(|wait| wait.0));
-        let wanted = match (self.slots, &self.keys[..]) {
-            (Some(slots), _) => simba.semaphore(name, slots).map(Wanted::Permit),
-            (None, []) => simba.lock(name).map(Wanted::One),
-            (None, [key]) => simba.keyed_lock(name, key).map(Wanted::One),
-            (None, keys) => {
-                simba.keyed_lock_all(name, keys).and_then(|all| Ok(Wanted::All(all, self.leases()?)))
-            }
-        };
-        let wanted = wanted.map_err(of_client)?;
-        let suspect = suspect.and_then(|(held, text)| {
-            Some((held.term.get().ok()?.clone(), Arc::clone(&held.is_reported), text))
-        });
-        let report = async {
-            if let Some((term, is_reported, text)) = suspect
-                && term.sleep(PATIENCE).await.is_ok()
-                && !is_reported.swap(true, Ordering::Relaxed)
-            {
-                tracing::warn!("{text}");
+        let wait = wait.map(|wait| wait.0);
+        let mut lock = self.on(client.get()?).map_err(of_client)?;
+        if let Some(limit) = hold_at_most {
+            lock = lock.hold_at_most(limit.0);
+        }
+
+        let warning = suspect.and_then(|(held, text)| held.warn_if_still_held(text));
+        let warning = async {
+            if let Some(warning) = warning {
+                warning.await;
             }
             pending().await
         };
+
         Ok(Operation::new(async move {
-            tokio::select! {
+            let acquired = tokio::select! {
                 biased;
-                held = wanted.acquire(&simba, wait) => held,
-                error = refusal(&simba), if wait.is_none() => Err(error),
-                never = report => never,
+                acquired = lock.acquire(wait) => acquired,
+                never = warning => never,
+            };
+            match acquired {
+                Ok(guard) => Ok(Held::new(guard)),
+                Err(error) => Err(not_acquired(&lock, error, wait).await),
             }
         }))
     }
 
     /// The operation returns the owner of each lease that is held.
     fn holders(&self, client: &Client) -> PyResult<Operation> {
-        let (simba, leases) = (client.get()?.clone(), self.leases().map_err(of_client)?);
-        let semaphore = self.slots.map(|_| self.name.clone());
+        let simba = client.get()?.clone();
+        let lock = self.on(&simba).map_err(of_client)?;
+
         Ok(Operation::new(async move {
             first_attempt(&simba).await;
-            let Some(name) = semaphore else { return holders(&simba, &leases).await.map_err(of_client) };
-            let record = inspector(&simba).semaphore(name.as_str()).await.map_err(of_client)?;
-            Ok(record.iter().flat_map(|record| record.holders.values()).filter_map(holder).collect())
+            let records = lock.holders().await.map_err(of_client)?;
+            Ok(records.iter().filter_map(holder).collect::<Vec<_>>())
         }))
     }
 }
 
 impl Lock {
-    /// In the order in which they are acquired.
-    fn leases(&self) -> Result<Vec<LeaseName>, Error> {
-        if self.keys.is_empty() {
-            return Ok(vec![self.name.clone()]);
-        }
-        let names = self.keys.iter().map(|key| keyed::name(self.name.as_str(), key));
-        Ok(names.collect::<Result<BTreeSet<_>, _>>()?.into_iter().collect())
+    fn on(&self, simba: &Simba) -> Result<AnyLock, Error> {
+        let name = self.name.as_str();
+        Ok(match (self.slots, &self.keys[..]) {
+            (Some(slots), _) => simba.semaphore(name, slots)?.into(),
+            (None, []) => simba.lock(name)?.into(),
+            (None, [key]) => simba.keyed_lock(name, key)?.into(),
+            (None, keys) => simba.keyed_lock_all(name, keys)?.into(),
+        })
     }
 }
 
-enum Wanted {
-    One(simba::Lock),
-    All(simba::LockAll, Vec<LeaseName>),
-    Permit(Semaphore),
-}
-
-/// The three have the same methods, and no common trait.
-macro_rules! acquire {
-    ($lock:expr, $wait:expr) => {
-        match $wait {
-            None => $lock.acquire().await.map(Some),
-            Some(Duration::ZERO) => $lock.try_acquire().await,
-            Some(limit) => $lock.acquire().wait(limit).await.map(Some),
-        }
+/// Rewords the library's error where it would mislead: a single try has not timed out, and the package itself
+/// knows whether a lock is nested.
+async fn not_acquired(lock: &AnyLock, error: LockError, wait: Option<Duration>) -> PyErr {
+    let (ErrorKind::Busy, LockError::TimedOut { name, in_the_way, .. }) = (error.kind(), &error) else {
+        return of_lock(error);
     };
-}
 
-impl Wanted {
-    async fn acquire(&self, simba: &Simba, wait: Option<Duration>) -> PyResult<Held> {
-        let (guard, leases) = match self {
-            Self::One(lock) => {
-                (acquire!(lock, wait).map(|held| held.map(Guard::One)), slice::from_ref(lock.name()))
-            }
-            Self::All(all, leases) => (acquire!(all, wait).map(|held| held.map(Guard::All)), &leases[..]),
-            Self::Permit(semaphore) => {
-                let permit = acquire!(semaphore, wait).map_err(of_lock)?.ok_or_else(|| {
-                    raise("Busy", (format!("the semaphore \"{}\" has no free slot", semaphore.name()),))
-                })?;
-                let slot = permit.slot();
-                return Ok(Held::new(Guard::One(permit.into_lock()), Some(slot)));
-            }
-        };
-        match guard {
-            Ok(Some(guard)) => Ok(Held::new(guard, None)),
-            Ok(None) => Err(busy(simba, leases).await),
-            // The library's text suspects a nested lock, and names no holder.
-            Err(LockError::TimedOut { name, in_the_way: InTheWay::ThisClient, failure: None, .. }) => {
-                Err(busy(simba, &[name]).await)
-            }
-            Err(error) => Err(of_lock(error)),
+    let is_try = wait == Some(Duration::ZERO);
+    match in_the_way {
+        InTheWay::Full { .. } if is_try => {
+            raise("Busy", (format!("the semaphore \"{name}\" has no free slot"),))
         }
+        InTheWay::Held(_) if is_try => busy(lock, name).await,
+        InTheWay::ThisClient => busy(lock, name).await,
+        _ => of_lock(error),
     }
 }
 
 /// The lock is busy, whether or not the store says who holds it.
-async fn busy(simba: &Simba, leases: &[LeaseName]) -> PyErr {
-    // From the last one: a failed attempt may still be releasing those before the one that was in its way.
-    for lease in leases.iter().rev() {
-        let Ok(record) = inspector(simba).who(lease.as_str()).await else { break };
-        if let Some(holder) = record.as_ref().and_then(holder) {
-            let (node, host, pid, ..) = &holder;
-            let message =
-                format!("the lock \"{lease}\" is busy: it is held by {node} (host {host}, pid {pid})");
-            return raise("Busy", (message, holder));
-        }
-    }
-    let names: Vec<&str> = leases.iter().map(LeaseName::as_str).collect();
-    raise("Busy", (format!("the lock \"{}\" is busy", names.join("\" or \"")),))
-}
+async fn busy(lock: &AnyLock, lease: &LeaseName) -> PyErr {
+    let record = lock.holder_of(lease).await.unwrap_or_default();
+    let Some(holder) = record.as_ref().and_then(holder) else {
+        return raise("Busy", (format!("the lock \"{lease}\" is busy"),));
+    };
 
-async fn holders(simba: &Simba, leases: &[LeaseName]) -> Result<Vec<OwnerFields>, Error> {
-    let mut found = Vec::new();
-    for lease in leases {
-        found.extend(inspector(simba).who(lease.as_str()).await?.as_ref().and_then(holder));
-    }
-    Ok(found)
-}
-
-/// The default timeout is the renew interval, which is milliseconds in a test's cluster.
-fn inspector(simba: &Simba) -> Inspector {
-    simba.inspect().limit(simba.timing().renew().max(PATIENCE))
+    let (node, host, pid, ..) = &holder;
+    let message = format!("the lock \"{lease}\" is busy: it is held by {node} (host {host}, pid {pid})");
+    raise("Busy", (message, holder))
 }
 
 fn holder(record: &LeaseRecord) -> Option<OwnerFields> {
@@ -200,41 +152,10 @@ pub(crate) async fn first_attempt(simba: &Simba) {
     {}
 }
 
-/// Resolves if the store keeps refusing a session, as for a wrong password. One refusal may be part of a
-/// failover.
-async fn refusal(simba: &Simba) -> PyErr {
-    let mut was_refused = false;
-    while simba.status() == SessionStatus::Opening {
-        let Err(Error::NotReady { last, .. }) = simba.ready(PATIENCE).await else { break };
-        let refusal = last.filter(|last| matches!(last.kind, FailureKind::Denied | FailureKind::Unsuitable));
-        match refusal {
-            Some(failure) if was_refused => return of_client(Error::Store(failure)),
-            _ => was_refused = refusal.is_some(),
-        }
-    }
-    pending().await
-}
-
-enum Guard {
-    One(LockTerm),
-    All(LockTerms),
-}
-
-impl Deref for Guard {
-    type Target = [LockTerm];
-
-    fn deref(&self) -> &[LockTerm] {
-        match self {
-            Self::One(held) => slice::from_ref(held),
-            Self::All(held) => held,
-        }
-    }
-}
-
 /// A lock or a permit until its release. A forked child cannot release it.
 #[pyclass(frozen, module = "simba_lease._native")]
 pub(crate) struct Held {
-    guard: Local<Mutex<Option<Guard>>>,
+    guard: Local<Mutex<Option<LockTerms>>>,
     term: Term,
     #[pyo3(get)]
     slot: Option<u32>,
@@ -243,10 +164,27 @@ pub(crate) struct Held {
 }
 
 impl Held {
-    fn new(guard: Guard, slot: Option<u32>) -> Self {
-        let all = (guard.len() > 1).then(|| guard.iter().map(|held| held.term().clone()).collect());
-        let term = Term::joint(guard[0].term(), all.as_ref());
-        Self { term, guard: Local::new(Mutex::new(Some(guard))), slot, is_reported: Arc::default() }
+    fn new(guard: LockTerms) -> Self {
+        Self {
+            term: Term::part_of(guard[0].term(), guard.term()),
+            slot: guard.slot(),
+            guard: Local::new(Mutex::new(Some(guard))),
+            is_reported: Arc::default(),
+        }
+    }
+
+    fn warn_if_still_held(&self, text: String) -> Option<impl Future<Output = ()> + use<>> {
+        let term = self.term.get().ok()?.clone();
+        let is_reported = Arc::clone(&self.is_reported);
+
+        Some(async move {
+            let Ok(()) = term.sleep(DEADLOCK_WARNING_AFTER).await else { return };
+
+            let was_reported = is_reported.swap(true, Ordering::Relaxed);
+            if !was_reported {
+                tracing::warn!("{text}");
+            }
+        })
     }
 }
 
@@ -257,25 +195,35 @@ impl Held {
         Term::new(&self.term)
     }
 
-    /// Returns the term of one key. A family has one counter, so the highest token among the key's spellings
-    /// is above that of every earlier holder of any spelling, and below that of every later one.
+    /// Returns the term of one key, which may have several spellings.
     fn term_of(&self, spellings: Vec<Vec<u8>>) -> PyResult<Term> {
-        let Some(all) = self.term.joined() else { return self.term() };
+        let joint = self.term.joint()?;
+        if joint.terms().len() == 1 {
+            return self.term();
+        }
+
         let family = self.term.name.family().unwrap_or_default();
         let names: Vec<_> = spellings.into_iter().filter_map(|key| keyed::name(family, key).ok()).collect();
-        let term = all.iter().filter(|term| names.contains(term.name())).max_by_key(|term| term.token());
-        Ok(Term::joint(term.ok_or_else(|| invalid("this lock does not have that key"))?, Some(all)))
+        let term = joint.latest_of(&names).ok_or_else(|| invalid("this lock does not have that key"))?;
+        Ok(Term::part_of(term, joint.clone()))
     }
 
-    /// The operation raises `Lost` if the term had ended. If it is cancelled, the release continues.
+    /// Replaces the hold limit by one that counts from now, or removes it.
+    fn release_after(&self, limit: Option<Seconds>) -> PyResult<()> {
+        if let Some(guard) = &*lock(self.guard.get()?) {
+            guard.release_after(limit.map(|limit| limit.0));
+        }
+        Ok(())
+    }
+
+    /// The operation raises `Lost` if the lock was lost. If it is cancelled, the release continues.
     fn release(&self) -> PyResult<Operation> {
-        let expired = self.term.weakest()?.ensure_valid(Duration::ZERO);
+        let expired = self.term.joint()?.ensure_valid(Duration::ZERO);
         let guard = lock(self.guard.get()?).take();
+
         Ok(Operation::new(async move {
-            match guard {
-                Some(Guard::One(held)) => held.release().await.map_err(of_lock)?,
-                Some(Guard::All(held)) => held.release().await.map_err(of_lock)?,
-                None => {}
+            if let Some(guard) = guard {
+                guard.release().await.map_err(of_lock)?;
             }
             expired.map_err(of_term)
         }))
