@@ -29,6 +29,8 @@ pub(super) struct FinishedRun {
     pub(super) lost: Option<RevokeReason>,
     /// Whether the term lasted until the release.
     pub(super) lasted: bool,
+    /// Whether the release right after the command found the lease taken away.
+    pub(super) ran_unprotected: bool,
     pub(super) held: Duration,
 }
 
@@ -61,6 +63,7 @@ impl RunResult {
             }
         };
         let (outcome, exit) = match run.outcome {
+            Outcome::Exited(code) if run.ran_unprotected => ("lost", Some(code)),
             Outcome::Exited(code) | Outcome::NotStarted(code) => ("ran", Some(code)),
             Outcome::TooLong => ("too_long", None),
             Outcome::Lost | Outcome::Stalled => ("lost", None),

@@ -64,6 +64,7 @@ async fn decide_and_run(
     if let Some(file) = file {
         file.starts(&args.name, term.token())?;
     }
+    let mut was_held_on = false;
     let running = async {
         let outcome = match keeper.run(&term, Vec::new(), signals).await {
             // A raised token ends the term in order, and the command with it. Its work may not be done.
@@ -75,6 +76,7 @@ async fn decide_and_run(
             && !matches!(outcome, Outcome::NotStarted(_))
         {
             let left = least.saturating_sub(keeper.client.now().saturating_since(begun));
+            was_held_on = !left.is_zero();
             hold(&term, left, args.command.progress_timeout, signals).await;
         }
         outcome
@@ -91,17 +93,27 @@ async fn decide_and_run(
         outcome = running => outcome,
         never = lost => match never {},
     };
-    let run = FinishedRun {
+
+    let mut run = FinishedRun {
         token: term.token(),
         outcome,
         lost: term.end_reason(),
         lasted: term.is_valid(),
+        ran_unprotected: false,
         held: keeper.client.now().saturating_since(begun),
     };
     match holding {
         Holding::Lease(election) => election.stop().await,
-        // The result already says whether it was lost.
+        // The term says whether it was lost.
         Holding::Permit(permit) => drop(permit.release().await),
+    }
+
+    // A command may be shorter than a renew interval, so that no keep-alive could show a loss.
+    if let Some(reason) = term.loss_at_release().filter(|_| run.lasted) {
+        run.lost = Some(reason);
+        run.lasted = false;
+        // A loss during --hold-at-least does not fail the command that had finished before.
+        run.ran_unprotected = !was_held_on;
     }
     Ok(run)
 }
@@ -395,6 +407,16 @@ fn report(
         Err(exit) => return Err(exit),
     };
     let name = args.name.as_str();
+    if let (Outcome::Exited(code), Some(reason)) = (&run.outcome, run.lost)
+        && run.ran_unprotected
+    {
+        let text = format!(
+            "lost the lease {name:?} before its release ({reason}); the command exited with {code}, but may have overlapped \
+             with another owner; find out who force-released the lease, evicted this session or emptied the store"
+        );
+        return Err(Exit::new(LOST, text));
+    }
+
     if !run.lasted && !run.outcome.is_cut_off() {
         log::info(format!("the lease {name:?} was lost before simba released it"));
     }

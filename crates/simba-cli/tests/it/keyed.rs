@@ -72,3 +72,22 @@ fn the_session_of_a_key_is_known_to_health_drain_and_nodes() {
     let session = run(&["who", name, "--json"]).json()["owner"]["session"].clone();
     assert_eq!(run(&["nodes", "--json"]).json()["nodes"][0]["session"], session);
 }
+
+/// The command force-releases its own lease, long before the first keep-alive.
+#[test]
+fn a_short_run_reports_a_loss_that_only_its_release_finds() {
+    let stage = Stage::new();
+    let simba = env!("CARGO_BIN_EXE_simba");
+    let url = format!("sqlite:{}", stage.path("simba.db").display());
+
+    for (option, lease) in [("--wait=0s", "job"), ("--key=ada", "job --key=ada"), ("--slots=1", "job.s:0")] {
+        let command = format!("SIMBA_URL='{url}' '{simba}' force-release {lease} --token $SIMBA_TOKEN --yes");
+        let run = stage.run(&["run", "job", option, "--lease=10m", "--result-file=result", "-c", &command]);
+        assert!(run.code == Some(79) && run.err.contains("the command exited with 0"), "{run:?}");
+
+        let result = std::fs::read_to_string(stage.path("result")).expect("a result");
+        for field in [r#""outcome":"lost""#, r#""reason":"taken_over""#, r#""exit":0"#] {
+            assert!(result.contains(field), "{result}");
+        }
+    }
+}
