@@ -8,9 +8,12 @@ use std::{
     collections::{BTreeMap, VecDeque},
     mem::discriminant,
     sync::{Arc, Mutex, Weak},
+    time::Duration,
 };
 
-use simba_backend::{FencingToken, LeaseName, NodeLabel, PlannedInstant, Record, RecordKind, RecordWrite};
+use simba_backend::{
+    FailureKind, FencingToken, LeaseName, NodeLabel, PlannedInstant, Record, RecordKind, RecordWrite,
+};
 use simba_core::{
     Instant,
     schedule::{History, RecordedPlan, Run, RunOutcome, Waiting},
@@ -31,6 +34,10 @@ use crate::{
 
 /// The most changes that wait for the store. More would only push each other out of the history.
 const MOST_PENDING: usize = 4 * History::KEPT;
+
+/// The longest pause after a denied write. The history resumes within this time after a grant, and 300 jobs
+/// without the privilege cause one error a second.
+const LONGEST_BACKOFF: Duration = Duration::from_secs(300);
 
 /// A change of the history.
 #[derive(Clone, Debug)]
@@ -106,9 +113,22 @@ struct State {
     token: Option<FencingToken>,
     /// Why the last attempt failed.
     failure: Option<Error>,
+    /// When the last attempt was denied, and the pause before the next one.
+    backoff: Option<(Instant, Duration)>,
 }
 
 impl State {
+    /// Doubles the pause after each failure that only an operator can fix.
+    fn update_backoff(&mut self, now: Instant, first_pause: Duration) {
+        let is_denied = matches!(
+            &self.failure,
+            Some(Error::Store(failure)) if matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable)
+        );
+        let pause = self.backoff.map_or(first_pause, |(_, pause)| pause * 2).min(LONGEST_BACKOFF);
+
+        self.backoff = is_denied.then_some((now, pause));
+    }
+
     fn history(&self) -> History {
         let mut history = stored::history(self.stored.as_ref());
         self.pending.iter().for_each(|(_, change)| change.apply(&mut history));
@@ -194,8 +214,17 @@ impl Journal {
         self.flush();
     }
 
-    /// Starts an attempt to write the pending changes.
+    /// Starts an attempt to write the pending changes, unless one was denied recently.
     pub(super) fn flush(self: &Arc<Self>) {
+        let backoff = lock(&self.state).backoff;
+        if backoff
+            .is_none_or(|(denied_at, pause)| self.shared.clock.now().saturating_since(denied_at) >= pause)
+        {
+            self.flush_now();
+        }
+    }
+
+    fn flush_now(self: &Arc<Self>) {
         let state = lock(&self.state);
         if !state.pending.is_empty() && !self.is_writing.send_replace(true) {
             drop(state);
@@ -205,7 +234,7 @@ impl Journal {
 
     /// Waits until the pending changes are written, or an attempt has failed.
     pub(super) async fn saved(self: &Arc<Self>) -> Result<(), Error> {
-        self.flush();
+        self.flush_now();
         let mut is_writing = self.is_writing.subscribe();
         tokio::select! {
             biased;
@@ -220,6 +249,7 @@ impl Journal {
             let failure = self.write().await.err();
             let mut state = lock(&self.state);
             let before = std::mem::replace(&mut state.failure, failure.clone());
+            state.update_backoff(self.shared.clock.now(), self.shared.timing.renew());
             if failure.is_none() && !state.pending.is_empty() {
                 continue;
             }

@@ -127,6 +127,24 @@ async fn a_history_that_cannot_be_written_delays_no_run() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_denied_write_backs_off_and_the_history_resumes_after_a_grant() {
+    let lab = Lab::new();
+    let node = lab.node("a");
+    let log = Log::default();
+    lab.store.set(Mode::RecordsDenied);
+    drop(log.start(job(&node, "every 10s"), Duration::ZERO));
+
+    lab.run_for(secs(1_001)).await;
+    let denied = lab.store.denied_writes.load(std::sync::atomic::Ordering::SeqCst);
+    assert!((5..=12).contains(&denied), "{denied} writes");
+    assert_eq!(log.seen().len(), 100);
+
+    lab.store.set(Mode::Pass);
+    lab.run_for(secs(310)).await;
+    assert_eq!(outcomes(&node).await, (112..=131).map(|run| (run * 10, "succeeded")).collect::<Vec<_>>());
+}
+
+#[tokio::test(start_paused = true)]
 async fn long_errors_and_outputs_leave_room_for_twenty_runs() {
     let lab = Lab::new();
     let a = lab.node("a");

@@ -34,6 +34,8 @@ pub(crate) enum Mode {
     Unrecorded,
     /// A write of a record takes 200 ms; all else is done at once.
     RecordedLate,
+    /// A write of a record is denied; all else is done.
+    RecordsDenied,
     /// The claim of a scheduled run fails; all else is done.
     Unclaimed,
     /// It is done, with a timer of the runtime's, as the driver of a server does it.
@@ -73,6 +75,7 @@ pub(crate) struct FaultStore {
     pub(crate) calls: Arc<AtomicU64>,
     /// How many records of leases were asked for and told.
     pub(crate) listed: Arc<AtomicU64>,
+    pub(crate) denied_writes: Arc<AtomicU64>,
     pub(crate) after_claim: Hook,
     pub(crate) watches: Arc<AtomicU64>,
     pub(crate) watching: Arc<AtomicU64>,
@@ -98,6 +101,7 @@ impl FaultStore {
             mode,
             calls,
             listed,
+            denied_writes: Arc::default(),
             after_claim: Hook::default(),
             watches,
             watching,
@@ -132,6 +136,7 @@ impl FaultStore {
             | Mode::Unrenewed
             | Mode::Unrecorded
             | Mode::RecordedLate
+            | Mode::RecordsDenied
             | Mode::Unclaimed => call.await,
             Mode::Timed => {
                 tokio::time::sleep(millis(1)).await;
@@ -248,6 +253,10 @@ impl Backend for FaultStore {
         write: &RecordWrite,
         limit: Duration,
     ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+        if self.mode() == Mode::RecordsDenied {
+            self.denied_writes.fetch_add(1, Ordering::SeqCst);
+            return Err(Failure::new(FailureKind::Denied, Effect::None, "the role may only read records"));
+        }
         if self.mode() == Mode::RecordedLate {
             tokio::time::sleep(millis(200)).await;
         }
