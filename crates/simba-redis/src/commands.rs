@@ -3,13 +3,13 @@
 //! The `redis` crate queues a command for its I/O task in a Tokio channel. A command that is queued at the
 //! moment when that task ends is neither sent nor dropped, so its caller would wait until the timeout.
 
-use std::{future::Future, io, pin::pin};
+use std::{future::Future, io, pin::pin, sync::Arc};
 
 use redis::{
     Cmd, Pipeline, RedisFuture, RedisResult, Value,
     aio::{ConnectionLike, MultiplexedConnection},
 };
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 /// A handle of a connection.
 #[derive(Clone)]
@@ -17,6 +17,7 @@ pub(crate) struct Commands {
     connection: MultiplexedConnection,
     /// The I/O task holds the sender.
     io_task: watch::Receiver<()>,
+    must_close: Arc<Notify>,
 }
 
 impl Commands {
@@ -26,11 +27,24 @@ impl Commands {
         driver: impl Future<Output = ()>,
     ) -> (Self, impl Future<Output = ()>) {
         let (running, io_task) = watch::channel(());
+        let must_close = Arc::new(Notify::new());
+        let commands = Self { connection, io_task, must_close: Arc::clone(&must_close) };
+
         let task = async move {
-            driver.await;
+            tokio::select! {
+                biased;
+                () = must_close.notified() => {}
+                () = driver => {}
+            }
             drop(running);
         };
-        (Self { connection, io_task }, task)
+
+        (commands, task)
+    }
+
+    /// Closes the connection for all its handles, and fails the commands in flight.
+    pub(crate) fn close(&self) {
+        self.must_close.notify_one();
     }
 }
 

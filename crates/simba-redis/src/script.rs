@@ -1,6 +1,16 @@
 //! The scripts, and how the server runs one.
+//!
+//! The driver matches replies to commands by their order. If a proxy loses a reply, an acquire can receive
+//! the grant of another lease, and its own lease has two owners. So each call has a random number, which its
+//! script returns with the result. A reply without that number closes the connection. An error of the server
+//! carries no number, but it grants nothing either.
 
-use redis::{Arg, Cmd, ErrorKind, FromRedisValue, RedisError, ServerErrorKind};
+use std::{
+    hash::{BuildHasher, RandomState},
+    io,
+};
+
+use redis::{Arg, Cmd, ErrorKind, FromRedisValue, RedisError, ServerErrorKind, Value};
 
 use crate::commands::Commands;
 
@@ -32,7 +42,7 @@ impl Scripts {
         let token = include_str!("scripts/token.lua");
         let record = include_str!("scripts/record.lua");
         let claim = include_str!("scripts/claim.lua");
-        let make = |text: &str| Script::new(format!("{prelude}\n{text}"));
+        let make = |text: &str| Script::new(&format!("{prelude}\n{text}"));
         let keyed = |text: &str| make(&format!("{}\n{text}", include_str!("scripts/keyed.lua")));
         Self {
             open: keyed(include_str!("scripts/open.lua")),
@@ -65,7 +75,11 @@ pub(crate) struct Script {
 }
 
 impl Script {
-    fn new(text: String) -> Self {
+    fn new(body: &str) -> Self {
+        // The body does not see the last argument, and keeps its line numbers. A nil would end the list.
+        let text = format!(
+            "local echo = table.remove(ARGV) local function body() {body}\nend return {{echo, body() or false}}"
+        );
         let hash = redis::Script::new(&text).get_hash().to_owned();
         Self { text, hash }
     }
@@ -77,24 +91,44 @@ impl Script {
         call
     }
 
-    /// Runs a call. A server that does not know the script has not run it, and gets the whole text.
+    /// Runs a call, and checks that the reply is its own.
     pub(crate) async fn run<T: FromRedisValue>(
         &self,
         mut connection: Commands,
         call: &Cmd,
     ) -> Result<T, RedisError> {
-        match call.query_async(&mut connection).await {
-            Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript) => {
-                let mut full = redis::cmd("EVAL");
-                full.arg(&self.text);
-                for arg in call.args_iter().skip(2) {
-                    if let Arg::Simple(arg) = arg {
-                        full.arg(arg);
-                    }
-                }
-                full.query_async(&mut connection).await
+        // Each state has other keys, so this is random without a system call.
+        let number: u64 = RandomState::new().hash_one(());
+        let mut call = call.clone();
+        call.arg(number);
+
+        let reply = self.send(&mut connection, &call).await?;
+
+        match <(u64, Value)>::from_redis_value(reply) {
+            Ok((echo, result)) if echo == number => Ok(T::from_redis_value(result)?),
+            Ok(_) | Err(_) => {
+                connection.close();
+                Err(io::Error::other("received the reply to another command, and closed the connection")
+                    .into())
             }
-            answer => answer,
         }
+    }
+
+    /// A server that does not know the script has not run it, and gets the whole text.
+    async fn send(&self, connection: &mut Commands, call: &Cmd) -> Result<Value, RedisError> {
+        match call.query_async(connection).await {
+            Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript) => {}
+            reply => return reply,
+        }
+
+        let mut full = redis::cmd("EVAL");
+        full.arg(&self.text);
+        for arg in call.args_iter().skip(2) {
+            if let Arg::Simple(arg) = arg {
+                full.arg(arg);
+            }
+        }
+
+        full.query_async(connection).await
     }
 }

@@ -6,6 +6,7 @@ mod forgotten;
 mod layouts;
 mod privileges;
 mod queues;
+mod replies;
 mod rig;
 mod sentinel;
 mod servers;

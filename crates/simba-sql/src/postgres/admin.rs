@@ -22,9 +22,10 @@ with begun as materialized (select simba_begin($4)), raised as (
     insert into simba_lease as l (name, token, changed_us) select $1, $2, simba_now() from begun
     on conflict (name) do update set token = $2 where l.token < $3
     returning token
-)
-select token from raised
-union all select token from simba_lease where name = $1 and not exists (select from raised)";
+), reply as (
+    select token from raised
+    union all select token from simba_lease where name = $1 and not exists (select from raised)
+)";
 
 /// Selects a page of leases. Parameters: the length of the namespace's prefix, the first possible key, the
 /// end, and how many rows. The server cannot see into a `case`. Otherwise it expects that few names match,

@@ -13,12 +13,13 @@ use std::{collections::HashSet, time::Duration};
 use simba_backend::{Acquired, Failure, LeaseName, Outcome};
 use simba_store::Deadline;
 use tokio::{sync::watch, time::timeout};
-use tokio_postgres::{Error, types::Type};
+use tokio_postgres::types::Type;
 
 use super::{
     calls::MarkedClient,
     config::PostgresConfig,
     connection::{STEP, step},
+    error::Error,
 };
 use crate::names::StoredNames;
 

@@ -377,7 +377,8 @@ impl Backend for PostgresBackend {
             (&above.as_i64(), Type::INT8),
             (&lock_wait(limit), Type::INT4),
         ];
-        let rows = self.query(limit, admin::RAISE, params).await?;
+        let call = |client: Arc<MarkedClient>| async move { client.query_with(admin::RAISE, params).await };
+        let rows = connection::call(&self.0.pool, false, limit, call).await?;
         self.parsed(replies::present_token(&rows))
     }
 

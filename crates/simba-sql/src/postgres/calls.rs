@@ -16,9 +16,9 @@ use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Failure, SessionId};
 use simba_store::new_session_id;
-use tokio_postgres::{Client, Error, Row, SimpleQueryMessage};
+use tokio_postgres::{Client, Row};
 
-use super::replies::Param;
+use super::{error::Error, exchange::Exchange, replies::Param};
 
 /// How long the attempt to cancel a call may take.
 pub(crate) const CANCELLING: Duration = Duration::from_secs(5);
@@ -26,7 +26,7 @@ pub(crate) const CANCELLING: Duration = Duration::from_secs(5);
 /// A client whose statements begin with a comment.
 #[derive(Clone)]
 pub(crate) struct MarkedClient {
-    client: Arc<Client>,
+    pub(crate) exchange: Arc<Exchange>,
     pub(crate) id: SessionId,
     limit: Duration,
     /// Whether the tables have queues that the user may use.
@@ -38,12 +38,17 @@ pub(crate) struct Either(pub(crate) &'static str, pub(crate) &'static str);
 
 impl MarkedClient {
     pub(crate) fn new(client: Client) -> Result<Self, Failure> {
-        Ok(Self { client: Arc::new(client), id: new_session_id()?, limit: CANCELLING, has_queues: false })
+        let id = new_session_id()?;
+        // These 62 random bits leave room to count up.
+        let first_number = i64::try_from(id.get() >> 66).unwrap_or_default();
+        let exchange = Arc::new(Exchange::new(client, first_number));
+
+        Ok(Self { exchange, id, limit: CANCELLING, has_queues: false })
     }
 
     /// The same client for a call.
     pub(crate) fn within(&self, limit: Duration) -> Self {
-        Self { client: Arc::clone(&self.client), limit, ..*self }
+        Self { exchange: Arc::clone(&self.exchange), limit, ..*self }
     }
 
     fn marked(&self, sql: &str) -> String {
@@ -51,11 +56,24 @@ impl MarkedClient {
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        self.client.is_closed()
+        self.exchange.is_closed()
     }
 
+    /// Whether the login has proved that no pooler is in between.
+    pub(crate) fn is_direct(&self) -> bool {
+        self.exchange.is_direct()
+    }
+
+    /// Runs a `select`, or a write with `returning`. Each row has
+    /// [more columns](super::exchange::PROOF_COLUMNS) behind its own.
     pub(crate) async fn query_typed(&self, sql: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
-        self.client.query_typed(&self.marked(sql), params).await
+        self.query_with(&format!("with reply as materialized ({sql})"), params).await
+    }
+
+    /// Runs a `with` clause, and returns the rows of its query `reply`. A clause with a write cannot be
+    /// nested.
+    pub(crate) async fn query_with(&self, clause: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
+        self.exchange.query(&self.marked(clause), params).await
     }
 
     pub(crate) async fn query_either(
@@ -67,7 +85,7 @@ impl MarkedClient {
     }
 
     pub(crate) async fn batch_execute(&self, sql: &str) -> Result<(), Error> {
-        self.client.batch_execute(&self.marked(sql)).await
+        self.run_short(&self.marked(sql)).await
     }
 
     /// Cancels the running call of another connection. Returns whether there was one.
@@ -89,12 +107,12 @@ impl MarkedClient {
             "set local role none; select pg_cancel_backend(pid) from pg_stat_activity \
              where usename = session_user and state = 'active' and {condition}"
         );
-        let replies = self.client.simple_query(&self.marked(&sql)).await?;
-        Ok(replies.iter().any(|reply| matches!(reply, SimpleQueryMessage::Row(_))))
+
+        Ok(self.exchange.batch(&self.marked(&sql)).await? > 0)
     }
 
     /// Runs a statement that waits for nothing, without the comment.
     pub(crate) async fn run_short(&self, sql: &str) -> Result<(), Error> {
-        self.client.batch_execute(sql).await
+        self.exchange.batch(sql).await.map(drop)
     }
 }

@@ -15,11 +15,11 @@ use tokio::{
     runtime::Handle,
     time::{sleep, timeout, timeout_at},
 };
-use tokio_postgres::Error;
 
 use super::{
     calls::{CANCELLING, MarkedClient},
     config::PostgresConfig,
+    error::Error,
     failure::{before, doubts_tables, during, keeps_connection},
     login::{Logins, OnClose, OpenConnection},
     tables,

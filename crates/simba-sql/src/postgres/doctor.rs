@@ -9,10 +9,11 @@ use super::{
     calls::MarkedClient,
     config::{PostgresConfig, is_socket},
     connection::{ConnectionPool, call},
+    error::Error,
     failure::before,
     identity::split,
     login::Listening,
-    pooler::{is_direct, notification_arrives},
+    pooler::notification_arrives,
     schema,
     tables::find_schema,
     watch::LISTEN,
@@ -93,10 +94,10 @@ union all select 'privileges', (has_table_privilege('simba_session', 'select, in
 union all select 'triggers', (select count(*)::text from pg_trigger \
     where tgrelid = to_regclass('simba_lease') and not tgisinternal and tgenabled in ('O', 'A'))";
 
-async fn facts(client: &MarkedClient) -> Result<Facts, tokio_postgres::Error> {
+async fn facts(client: &MarkedClient) -> Result<Facts, Error> {
     let rows = client.query_typed(ASK, &[]).await?;
     let pairs = rows.iter().map(|row| Ok((row.try_get(0)?, row.try_get(1)?)));
-    pairs.collect::<Result<_, tokio_postgres::Error>>().map(Facts)
+    pairs.collect::<Result<_, Error>>().map(Facts)
 }
 
 fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Finding> {
@@ -187,7 +188,7 @@ async fn hears_releases(pool: &ConnectionPool, deadline: Deadline) -> Result<boo
     let config: &PostgresConfig = pool.connector().config();
     // The other examinations need time too.
     let limit: Duration = deadline.left() / 4;
-    if call(pool, false, limit, |client| async move { Ok(is_direct(&client, limit).await) }).await? {
+    if call(pool, false, limit, |client| async move { Ok(client.is_direct()) }).await? {
         return Ok(true);
     }
     let late = || no_answer(config.shown(), Effect::None);

@@ -2,12 +2,9 @@
 
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::with_sources;
-use tokio_postgres::{
-    Error,
-    error::{DbError, SqlState},
-};
+use tokio_postgres::error::{DbError, SqlState};
 
-use super::config::PostgresConfig;
+use super::{config::PostgresConfig, error::Error};
 use crate::server::OWNER_IS_WORKING;
 
 /// An error before the call was sent: nothing has changed.
@@ -18,6 +15,11 @@ pub(crate) fn before(config: &PostgresConfig, error: &Error) -> Failure {
 /// An error of a call.
 pub(crate) fn during(config: &PostgresConfig, error: &Error) -> Failure {
     let at = config.shown();
+    if matches!(error, Error::ForeignReply) {
+        let text =
+            format!("{at}: {error}; reconnecting. If a pooler is in between, add ?broadcast=off to the URL");
+        return Failure::new(FailureKind::Unreachable, Effect::Unknown, text);
+    }
     if let Some(why) = config.tls.explain(error) {
         return Failure::new(FailureKind::Unreachable, Effect::Unknown, format!("{at}: {why}"));
     }

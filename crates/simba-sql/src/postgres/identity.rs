@@ -7,11 +7,12 @@ use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Failure, FailureKind, Finding, Identity, IdentityState, SchemaState, StoreId};
 use simba_store::{Deadline, Demand, Need, Purpose, ServerIdentity, identity, survey, unreadable};
-use tokio_postgres::{Error, Row, types::Type};
+use tokio_postgres::{Row, types::Type};
 
 use super::{
     calls::MarkedClient,
     connection::{ConnectionPool, call},
+    error::Error,
     login::Logins,
     replies::column,
     tables::find_schema,
@@ -29,7 +30,7 @@ select (select value from simba_meta where key = 'store'), not exists (select 1 
 /// Waits for another client that writes an identity at the same time. A role may have the durability off.
 const GIVE: &str = "\
 insert into simba_meta (key, value) select 'store', $1 where set_config('synchronous_commit', 'on', true) <> '' \
-on conflict do nothing";
+on conflict do nothing returning key";
 
 pub(crate) async fn identify(
     pool: &ConnectionPool,

@@ -5,7 +5,10 @@ use std::time::Duration;
 use simba_backend::{Failure, Finding};
 use simba_store::Deadline;
 
-use super::connection::{ConnectionPool, PostgresConnector, call, call_server};
+use super::{
+    connection::{ConnectionPool, PostgresConnector, call, call_server},
+    exchange::PROOF_COLUMNS,
+};
 use crate::{
     blockers::{BlockedWrites, Dialect, Scope, describe, unblock},
     statements::postgres::{LEASE_MARK, MARK_HELD, MARK_PAIR},
@@ -78,7 +81,9 @@ impl Dialect for PostgresConnector {
     async fn query(pool: &ConnectionPool, sql: String, limit: Duration) -> Result<Vec<Vec<String>>, Failure> {
         call(pool, false, limit, |client| async move {
             let rows = client.query_typed(&sql, &[]).await?;
-            rows.iter().map(|row| (0..row.len()).map(|column| row.try_get(column)).collect()).collect()
+            rows.iter()
+                .map(|row| (0..row.len() - PROOF_COLUMNS).map(|column| Ok(row.try_get(column)?)).collect())
+                .collect()
         })
         .await
     }
@@ -91,7 +96,8 @@ impl Dialect for PostgresConnector {
     fn expire(lease: &str) -> String {
         format!(
             "delete from simba_session where id = (select id from simba_session \
-             where id = (select session from simba_lease where name = '{lease}') and expires_us <= simba_now() for update skip locked)"
+             where id = (select session from simba_lease where name = '{lease}') and expires_us <= simba_now() for update skip locked) \
+             returning id::text"
         )
     }
 

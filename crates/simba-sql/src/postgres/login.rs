@@ -41,8 +41,8 @@ use super::{
     role,
 };
 
-/// Makes transactions read committed, whatever the role's default is.
-const OPTIONS: &str = r"-c default_transaction_isolation=read\ committed";
+/// Makes transactions read committed, whatever the role's default is. `role.rs` looks for the second setting.
+const OPTIONS: &str = r"-c default_transaction_isolation=read\ committed -c simba.direct=on";
 
 pub(crate) struct Logins {
     pub(crate) config: Arc<PostgresConfig>,
@@ -138,19 +138,20 @@ impl Handshake {
         let way =
             Way { negotiated: *last(), if_refused: config.encrypts_if_refused, tls: config.tls_connector()? };
         let (client, wire, negotiated) =
-            way.connect(server).await.map_err(|error| self.not_connected(&error))?;
+            way.connect(server).await.map_err(|error| self.not_connected(error))?;
         *last() = negotiated;
         let mut open = OpenConnection::new(MarkedClient::new(client)?, wire);
         open.server = role::of_primary(config, &open.client).await?;
-        open.pipelines = config.broadcast && !negotiated.pooled;
+        open.pipelines = config.broadcast && open.client.is_direct();
         Ok(open)
     }
 
-    fn not_connected(&self, error: &Error) -> Failure {
-        let failure = before(&self.config, error);
-        if failure.kind != FailureKind::Denied
-            && self.config.server.get_options().is_some()
-            && may_refuse_options(error)
+    fn not_connected(&self, error: Error) -> Failure {
+        let may_be_options = may_refuse_options(&error);
+        let has_answered = error.as_db_error().is_some();
+        let failure = before(&self.config, &error.into());
+
+        if failure.kind != FailureKind::Denied && self.config.server.get_options().is_some() && may_be_options
         {
             let text = format!(
                 "{}; poolers reject the options parameter: remove it, and run: alter role ROLE set search_path = SCHEMA",
@@ -160,7 +161,7 @@ impl Handshake {
         }
 
         // A full PgBouncer reports a broken connection. It has answered, so the node backs off.
-        if failure.kind == FailureKind::Unreachable && error.as_db_error().is_some() {
+        if failure.kind == FailureKind::Unreachable && has_answered {
             return Failure { kind: FailureKind::Busy, ..failure };
         }
         failure
@@ -212,6 +213,8 @@ impl OpenConnection {
                 }
             }
         };
+        let driver = client.exchange.drive(driver);
+
         Self {
             client,
             server: String::new(),

@@ -46,6 +46,8 @@ mod calls;
 mod config;
 mod connection;
 mod doctor;
+mod error;
+mod exchange;
 mod failure;
 pub mod fence;
 mod identity;

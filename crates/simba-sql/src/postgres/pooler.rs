@@ -12,22 +12,10 @@ use simba_store::{new_session_id, no_answer};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio_postgres::types::Type;
 
-use super::{
-    calls::MarkedClient,
-    connection::{ConnectionPool, call},
-};
+use super::connection::{ConnectionPool, call};
 
 /// The prefix of the test notification. No lease name has this character.
 const HELLO: &str = "?";
-
-/// Whether the options of this client's login have reached the server process. A pooler logs in with its own.
-pub(crate) async fn is_direct(client: &MarkedClient, limit: Duration) -> bool {
-    let sql: &str =
-        "select from pg_settings where name = 'default_transaction_isolation' and source = 'client'";
-    // The user may lack the right to this view.
-    let answer = tokio::time::timeout(limit, client.query_typed(sql, &[])).await;
-    answer.is_ok_and(|rows| rows.is_ok_and(|rows| !rows.is_empty()))
-}
 
 /// Sends a notification through `sender`, and returns whether it is `heard`. Sending and waiting may each
 /// take `limit`.

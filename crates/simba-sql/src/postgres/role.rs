@@ -1,17 +1,21 @@
-//! Asks a server whether it is the primary, which one, and whether the URL's choice of tables has reached it.
+//! Asks a server whether it is the primary, which one, whether a pooler is in between, and whether the URL's
+//! choice of tables has reached it.
 
 use simba_backend::{Effect, Failure, FailureKind};
-use tokio_postgres::Error;
 
-use super::{calls::MarkedClient, config::PostgresConfig, failure::before};
+use super::{calls::MarkedClient, config::PostgresConfig, error::Error, failure::before};
 
 /// The settings that decide which tables a connection finds.
 const CHOOSE_TABLES: [&str; 2] = ["search_path", "role"];
 
 /// The start time tells a running server from its copies, whatever proxies are in between.
+///
+/// `set_config` without a value returns the one with which the server process has started. So `simba.direct`
+/// is on only if this client's login has started it, even if a pooler repeats the login's options with `SET`.
 const ASK: &str = "\
 select concat(extract(epoch from pg_postmaster_start_time()), ' ', current_database()), pg_is_in_recovery()::text, \
-    current_setting('transaction_read_only'), current_setting('search_path'), current_setting('role')";
+    current_setting('transaction_read_only'), coalesce(set_config('simba.direct', null, true), ''), \
+    current_setting('search_path'), current_setting('role')";
 
 /// Finds a row if only this role is read-only, as for monitoring, and not the whole server or database.
 const IS_VIEWER: &str = "\
@@ -21,8 +25,12 @@ select from pg_settings where name = 'default_transaction_read_only' and source 
 pub(crate) async fn of_primary(config: &PostgresConfig, client: &MarkedClient) -> Result<String, Failure> {
     let refuse =
         |kind, what: &str| Err(Failure::new(kind, Effect::None, format!("{}: {what}", config.shown())));
-    let [server, is_standby, is_read_only, settings @ ..] =
+    let [server, is_standby, is_read_only, is_direct, settings @ ..] =
         ask(client).await.map_err(|error| before(config, &error))?;
+    if is_direct == "on" {
+        client.exchange.proved_direct();
+    }
+
     if is_standby == "true" {
         return refuse(
             FailureKind::Busy,
@@ -47,8 +55,8 @@ pub(crate) async fn of_primary(config: &PostgresConfig, client: &MarkedClient) -
     Ok(server)
 }
 
-async fn ask(client: &MarkedClient) -> Result<[String; 5], Error> {
-    let mut found: [String; 5] = Default::default();
+async fn ask(client: &MarkedClient) -> Result<[String; 6], Error> {
+    let mut found: [String; 6] = Default::default();
     for row in client.query_typed(ASK, &[]).await? {
         for (index, text) in found.iter_mut().enumerate() {
             *text = row.try_get(index)?;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use simba_backend::{Effect, Failure, FailureKind, SchemaState};
 use simba_store::{Deadline, no_answer};
-use tokio_postgres::{Error, error::SqlState};
+use tokio_postgres::error::SqlState;
 
-use super::{calls::MarkedClient, failure::before, login::Logins, schema};
+use super::{calls::MarkedClient, error::Error, failure::before, login::Logins, schema};
 use crate::server::not_made;
 
 /// Checks that the functions are those of this version. Returns whether there are queues that the user may
@@ -16,7 +16,7 @@ pub(crate) async fn find(logins: &Logins, client: &MarkedClient, create: bool) -
     let unsuitable = |what: &str| {
         Err(Failure::new(FailureKind::Unsuitable, Effect::None, format!("{}: {what}", config.shown())))
     };
-    // The server gets all three at once.
+    // On a direct connection the server gets all three at once.
     let (found, mut queues, ()) =
         tokio::join!(version(client), find_queues(client), logins.cancel_overdue(client));
     let found: u32 = match found.map_err(|error| before(config, &error))? {

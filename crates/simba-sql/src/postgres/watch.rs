@@ -18,7 +18,7 @@ use super::{
     connection::{ConnectionPool, STEP, checkout, step},
     failure::during,
     login::Listening,
-    pooler::{is_direct, notification_arrives},
+    pooler::notification_arrives,
 };
 use crate::names::StoredNames;
 
@@ -64,7 +64,7 @@ async fn listen(
     let config = pool.connector().config();
     let Some((client, mut heard)) = connection(pool).await? else { return Ok(()) };
     step(config, client.run_short(LISTEN)).await?;
-    if !is_direct(&client, STEP).await {
+    if !client.is_direct() {
         let sender = ConnectionPool::new(pool.connector(), Stays::Briefly);
         if !notification_arrives(&sender, &mut heard, STEP).await? {
             return Err(behind_a_pooler(config));

@@ -15,6 +15,7 @@ mod poolers;
 mod privileges;
 mod queues;
 mod race;
+mod replies;
 mod roles;
 mod urls;
 

@@ -66,6 +66,7 @@ const TABLE: &[Allowed] = &[
             "tokio",
             "tokio-postgres",
             "tokio-postgres-rustls",
+            "futures-core",
             "mysql_async",
             "rustls",
             "form_urlencoded",
