@@ -40,6 +40,7 @@ pub struct HintSink(Sinks);
 struct Sinks {
     hints: Arc<dyn Fn(Hint) + Send + Sync>,
     turns: Option<Arc<dyn Fn(Turn) + Send + Sync>>,
+    polling: Option<Arc<dyn Fn() + Send + Sync>>,
 }
 
 impl HintSink {
@@ -55,13 +56,26 @@ impl HintSink {
     /// ```
     #[must_use]
     pub fn new(take: impl Fn(Hint) + Send + Sync + 'static) -> Self {
-        Self(Sinks { hints: Arc::new(take), turns: None })
+        Self(Sinks { hints: Arc::new(take), turns: None, polling: None })
     }
 
     /// Passes each turn to `take`, which must not block.
     #[must_use]
     pub fn with_turns(self, take: impl Fn(Turn) + Send + Sync + 'static) -> Self {
         Self(Sinks { turns: Some(Arc::new(take)), ..self.0 })
+    }
+
+    /// Calls `start`, which must not block, for each [request for polling](Self::request_polling).
+    #[must_use]
+    pub fn with_polling(self, start: impl Fn() + Send + Sync + 'static) -> Self {
+        Self(Sinks { polling: Some(Arc::new(start)), ..self.0 })
+    }
+
+    /// Reports that this watch may not hear of releases, as behind a pooler. Candidates then poll too.
+    pub fn request_polling(&self) {
+        if let Some(start) = &self.0.polling {
+            start();
+        }
     }
 
     /// Passes a hint on.

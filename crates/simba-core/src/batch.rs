@@ -6,12 +6,12 @@
 //! faster together.
 //!
 //! # The idea
-//! Databases solved this long ago, with group commits. If no acquire is under way, the next one goes out at
+//! Databases solved this long ago, with group commits. If no acquire is in flight, the next one goes out at
 //! once. Otherwise it waits for the reply, together with all that come meanwhile, and they go out as one
 //! call. So a lone task never waits, and the batches grow with the load. Releases do the same, on a lane of
 //! their own.
 //!
-//! Two independent lanes would split the tasks into four groups: one under way and one waiting on each. So a
+//! Two independent lanes would split the tasks into four groups: one in flight and one waiting on each. So a
 //! call for several leases holds the other lane back too, and releases go first. Then the groups merge into
 //! two. The store works for one while the program works for the other, and each commit serves twice as many
 //! leases. On a distant store every call holds the other lane back, and the older call goes first. So the
@@ -36,21 +36,22 @@
 
 use alloc::{collections::VecDeque, vec::Vec};
 use core::time::Duration;
-use simba_backend::{Acquired, Effect, Failure, Profile, Released, SessionId, VersionStep};
+use simba_backend::{Acquired, Effect, Failure, Latency, Profile, Released, SessionId, VersionStep};
 
 use crate::{
     call::{CallId, Reply, Request},
-    depth::{Baseline, Depth},
+    depth::Depth,
     few::Few,
     flow::max_batch,
     pending::{timed_out, wrong_reply},
     time::Instant,
 };
 
-/// No call is late before this time.
+/// The least time for which a call holds the next one back. The scheduler alone can delay a reply as long.
 const MIN_HOLD: Duration = Duration::from_millis(10);
 
-/// From this round trip on, the order of calls matters more than the size of batches.
+/// From this round trip on, the order of calls matters more than the size of batches: the way takes longer
+/// than a commit.
 const DISTANT: Duration = Duration::from_millis(10);
 
 /// Below this round trip, a call costs more than the wait for a batch.
@@ -148,21 +149,29 @@ impl Batches {
     /// The next call to make now. Its id is that of one of its parts; hand the reply to
     /// [`answer`](Self::answer).
     pub fn next_call(&mut self, now: Instant) -> Option<Call> {
+        if !self.ready.is_empty() {
+            return self.ready.pop_front();
+        }
+
+        let has_room = self.has_room();
         let since = |lane: &Lane| lane.waiting.front().map_or(Instant::MAX, |waiting| waiting.since);
         let is_acquires_turn = self.releases.is_distant() && since(&self.acquires) < since(&self.releases);
-        let has_room = self.has_room();
-        self.ready
-            .pop_front()
-            .or_else(|| is_acquires_turn.then(|| self.acquires.next_call(now, &self.releases, has_room))?)
-            .or_else(|| self.releases.next_call(now, &self.acquires, has_room))
-            .or_else(|| self.acquires.next_call(now, &self.releases, has_room))
+
+        let mut first = &mut self.releases;
+        let mut second = &mut self.acquires;
+        if is_acquires_turn {
+            core::mem::swap(&mut first, &mut second);
+        }
+
+        first.next_call(now, second, has_room).or_else(|| second.next_call(now, first, has_room))
     }
 
     /// Whether the pipeline takes another call.
     fn has_room(&self) -> bool {
-        let in_flight = self.acquires.under_way.len() + self.releases.under_way.len();
-        self.acquires.round_trip.min(self.releases.round_trip) >= PIPELINES_FROM
-            && self.depth.as_ref().is_some_and(|depth| in_flight < depth.get())
+        let in_flight = self.acquires.in_flight.len() + self.releases.in_flight.len();
+        let round_trip = self.acquires.round_trip.baseline().min(self.releases.round_trip.baseline());
+
+        round_trip >= PIPELINES_FROM && self.depth.as_ref().is_some_and(|depth| in_flight < depth.get())
     }
 
     /// The reply to a call, as one reply for each of its parts, and a failure for each call that has timed
@@ -181,15 +190,20 @@ impl Batches {
         result: Result<Reply, Failure>,
         answers: &mut Vec<Answer>,
     ) {
-        if let Some((_, sent_at)) = self.probe.take_if(|(probe, _)| *probe == id && result.is_ok()) {
-            self.acquires.round_trip = now.saturating_since(sent_at);
-            self.releases.round_trip = self.acquires.round_trip;
+        let answered_probe = self.probe.take_if(|(probe, _)| *probe == id && result.is_ok());
+        if let Some((_, sent_at)) = answered_probe {
+            let took = now.saturating_since(sent_at);
+            self.acquires.round_trip.record_behind(0, took);
+            self.releases.round_trip.record_behind(0, took);
         }
+
         let finish = |lane: &mut Lane| lane.finish(now, id, result.is_ok(), self.depth.as_mut());
-        match [&mut self.releases, &mut self.acquires].into_iter().find_map(finish) {
+        let parts = [&mut self.releases, &mut self.acquires].into_iter().find_map(finish);
+        match parts {
             Some(parts) if parts.len() > 1 => answers.extend(split(&parts, result)),
             Some(_) | None => answers.push((id, result)),
         }
+
         self.releases.expire(now, answers);
         self.acquires.expire(now, answers);
     }
@@ -198,13 +212,10 @@ impl Batches {
     #[must_use]
     pub fn next_wakeup(&self) -> Option<Instant> {
         let has_room = self.has_room();
-        [
-            self.acquires.next_wakeup(&self.releases, has_room),
-            self.releases.next_wakeup(&self.acquires, has_room),
-        ]
-        .into_iter()
-        .flatten()
-        .min()
+        let acquires = self.acquires.next_wakeup(&self.releases, has_room);
+        let releases = self.releases.next_wakeup(&self.acquires, has_room);
+
+        acquires.into_iter().chain(releases).min()
     }
 }
 
@@ -212,12 +223,11 @@ impl Batches {
 #[derive(Debug)]
 struct Lane {
     waiting: VecDeque<Waiting>,
-    under_way: Vec<UnderWay>,
-    /// How long the last successful call of this kind took.
-    latency: Option<Duration>,
-    /// How long the last open or keep-alive took, or a quicker call since.
-    round_trip: Duration,
-    baseline: Baseline,
+    in_flight: Vec<InFlight>,
+    /// Of the calls of this kind.
+    latency: Latency,
+    /// Its baseline is how long the last open or keep-alive took, or a quicker call since.
+    round_trip: Latency,
     overlaps_from: Option<usize>,
     batches_key_releases: bool,
     max_batch: usize,
@@ -230,7 +240,7 @@ struct Waiting {
 }
 
 #[derive(Debug)]
-struct UnderWay {
+struct InFlight {
     parts: Few<Part>,
     sent_at: Instant,
     is_batch: bool,
@@ -255,10 +265,9 @@ impl Lane {
     fn new(profile: &Profile) -> Self {
         Self {
             waiting: VecDeque::new(),
-            under_way: Vec::new(),
-            latency: None,
-            round_trip: Duration::ZERO,
-            baseline: Baseline::default(),
+            in_flight: Vec::new(),
+            latency: Latency::default(),
+            round_trip: Latency::assuming(Duration::ZERO),
             overlaps_from: profile.overlaps_from,
             batches_key_releases: profile.batches_key_releases,
             max_batch: max_batch(profile),
@@ -270,14 +279,16 @@ impl Lane {
     }
 
     fn is_distant(&self) -> bool {
-        self.round_trip >= DISTANT
+        self.round_trip.baseline() >= DISTANT
     }
 
     /// How long the newest call holds the next one back.
     fn hold(&self) -> Duration {
-        let longest = self.round_trip.saturating_mul(8).max(NEARBY_HOLD);
-        let hold = self.latency.unwrap_or(self.round_trip).saturating_mul(3).clamp(MIN_HOLD, longest);
-        self.under_way.iter().skip(1).fold(hold, |hold, _| hold.saturating_mul(4))
+        let round_trip = self.round_trip.baseline();
+        let longest = round_trip.saturating_mul(8).max(NEARBY_HOLD);
+        let hold = self.latency.latest().unwrap_or(round_trip).saturating_mul(3).clamp(MIN_HOLD, longest);
+
+        self.in_flight.iter().skip(1).fold(hold, |hold, _| hold.saturating_mul(4))
     }
 
     fn would_conflict(&self) -> bool {
@@ -285,13 +296,15 @@ impl Lane {
             let Request::Release(release) = &waiting.call.request else { return false };
             release.grants().iter().any(|grant| grant.name.is_keyed())
         };
-        self.batches_key_releases && !self.under_way.is_empty() && self.waiting.iter().any(has_key)
+
+        self.batches_key_releases && !self.in_flight.is_empty() && self.waiting.iter().any(has_key)
     }
 
     fn may_overlap(&self, other: &Self) -> bool {
         let leases =
             |from: usize| self.waiting.iter().take(from).map(|w| w.call.request.leases()).sum::<usize>();
-        self.under_way.len() + other.under_way.len() == 1
+
+        self.in_flight.len() + other.in_flight.len() == 1
             && self.overlaps_from.is_some_and(|from| leases(from) >= from)
     }
 
@@ -300,31 +313,47 @@ impl Lane {
         if (has_room && !self.would_conflict()) || self.may_overlap(other) {
             return Some(since);
         }
-        let own = self
-            .under_way
-            .last()
-            .map_or(since, |newest| newest.sent_at.saturating_add(self.hold()).max(since));
+
+        let after_this_lane = self.in_flight.last().map(|newest| newest.sent_at.saturating_add(self.hold()));
+
         // A stream of batches on the other lane holds a call back no longer than one of them.
-        let batch = other.under_way.last().filter(|newest| newest.is_batch || other.is_distant());
-        Some(batch.map_or(own, |batch| own.max(batch.sent_at.min(since).saturating_add(other.hold()))))
+        let batch = other.in_flight.last().filter(|newest| newest.is_batch || other.is_distant());
+        let after_other_lane = batch.map(|batch| batch.sent_at.min(since).saturating_add(other.hold()));
+
+        Some(since).max(after_this_lane).max(after_other_lane)
+    }
+
+    /// How many of the waiting calls fit into the next batch. A single one may be larger than a batch.
+    fn batch_length(&self) -> usize {
+        let session = self.waiting.front().and_then(|first| first.call.request.session());
+        let mut leases = 0;
+
+        for (index, waiting) in self.waiting.iter().enumerate() {
+            leases += waiting.call.request.leases();
+            if waiting.call.request.session() != session || leases > self.max_batch {
+                return index.max(1);
+            }
+        }
+
+        self.waiting.len()
     }
 
     fn next_call(&mut self, now: Instant, other: &Self, has_room: bool) -> Option<Call> {
-        self.next_wakeup(other, has_room).filter(|&at| at <= now)?;
-        let (session, mut leases) = (self.waiting.front()?.call.request.session(), 0);
-        let mut fits = |waiting: &&Waiting| {
-            leases += waiting.call.request.leases();
-            waiting.call.request.session() == session && leases <= self.max_batch
-        };
-        // A single one may be larger.
-        let count = self.waiting.iter().take_while(&mut fits).count().max(1);
+        if self.next_wakeup(other, has_room)? > now {
+            return None;
+        }
+
+        let count = self.batch_length();
         let part = |waiting: &Waiting| Part { id: waiting.call.id, leases: waiting.call.request.leases() };
         let parts: Few<Part> = self.waiting.range(..count).map(part).collect();
         let until = self.waiting.range(..count).map(Waiting::until).max()?;
+
         let id = parts.first()?.id;
         let request = Request::joint(self.waiting.drain(..count).map(|waiting| waiting.call.request))?;
-        let ahead = self.under_way.len() + other.under_way.len();
-        self.under_way.push(UnderWay { parts, sent_at: now, is_batch: request.leases() > 1, ahead });
+
+        let ahead = self.in_flight.len() + other.in_flight.len();
+        self.in_flight.push(InFlight { parts, sent_at: now, is_batch: request.leases() > 1, ahead });
+
         Some(Call { id, request, patience: until.saturating_since(now) })
     }
 
@@ -336,17 +365,22 @@ impl Lane {
         has_succeeded: bool,
         depth: Option<&mut Depth>,
     ) -> Option<Few<Part>> {
-        let is_it = |call: &UnderWay| call.parts.first().is_some_and(|part| part.id == id);
-        let call = self.under_way.remove(self.under_way.iter().position(is_it)?);
+        let has_id = |call: &InFlight| call.parts.first().is_some_and(|part| part.id == id);
+        let position = self.in_flight.iter().position(has_id)?;
+        let call = self.in_flight.remove(position);
+
         if has_succeeded {
             let took = now.saturating_since(call.sent_at);
-            (self.latency, self.round_trip) = (Some(took), self.round_trip.min(took));
+            self.latency.record_behind(call.ahead, took);
+            self.round_trip.record(took);
+
             if let Some(depth) = depth {
-                depth.replied(call.ahead, took, self.baseline.update(call.ahead, took) * 5 / 4);
+                depth.replied(call.ahead, took, self.latency.baseline() * 5 / 4);
             }
         } else if let Some(depth) = depth {
             depth.failed();
         }
+
         Some(call.parts)
     }
 
@@ -384,6 +418,7 @@ impl Request {
         if requests.len() == 0 {
             return Some(first);
         }
+
         Some(match first {
             Self::Acquire { session, names } => {
                 let mut all = names.to_vec();

@@ -15,18 +15,15 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
-use simba_backend::{Failure, FailureKind};
+use simba_backend::{Failure, FailureKind, Latency};
 
-use crate::{
-    depth::{Baseline, Depth},
-    time::Instant,
-};
+use crate::{depth::Depth, time::Instant};
 
 /// These calls cannot be batched, so one slow call must not hold up all others of its kind.
 const MIN_DEPTH: usize = 4;
 
-/// On a nearby store, a delay below this is noise.
-const SLACK: Duration = Duration::from_millis(10);
+/// A delay that does not reduce the depth. On a nearby store, the scheduler alone causes as much.
+const TOLERATED_DELAY: Duration = Duration::from_millis(10);
 
 /// Calls of one kind cost about the same. Of two kinds with equally many in flight, the earlier one goes
 /// first.
@@ -85,9 +82,9 @@ pub struct InFlight {
 pub struct CallQueue<T> {
     lanes: BTreeMap<Kind, Lane<T>>,
     depth: Depth,
-    /// The baseline of all kinds together. It bounds that of a new kind, whose first call may have waited
-    /// behind many others.
-    quickest: Baseline,
+    /// The latency of all kinds together. It bounds the baseline of a new kind, whose first call may have
+    /// waited behind many others.
+    overall: Latency,
     limit: Duration,
 }
 
@@ -95,7 +92,7 @@ pub struct CallQueue<T> {
 struct Lane<T> {
     waiting: VecDeque<T>,
     in_flight: usize,
-    baseline: Option<Baseline>,
+    latency: Option<Latency>,
     served_at: Option<Instant>,
 }
 
@@ -103,13 +100,13 @@ impl<T> CallQueue<T> {
     /// A queue for calls with this time limit.
     #[must_use]
     pub fn new(limit: Duration) -> Self {
-        Self { lanes: BTreeMap::new(), depth: Depth::default(), quickest: Baseline::default(), limit }
+        Self { lanes: BTreeMap::new(), depth: Depth::default(), overall: Latency::default(), limit }
     }
 
     /// Adds a call behind the others of its kind.
     pub fn add(&mut self, kind: Kind, call: T) {
-        let new = || Lane { waiting: VecDeque::new(), in_flight: 0, baseline: None, served_at: None };
-        self.lanes.entry(kind).or_insert_with(new).waiting.push_back(call);
+        let new_lane = || Lane { waiting: VecDeque::new(), in_flight: 0, latency: None, served_at: None };
+        self.lanes.entry(kind).or_insert_with(new_lane).waiting.push_back(call);
     }
 
     /// The next call to make now.
@@ -117,34 +114,44 @@ impl<T> CallQueue<T> {
         let ahead: usize = self.lanes.values().map(|lane| lane.in_flight).sum();
         let waiting = self.lanes.iter_mut().filter(|(_, lane)| !lane.waiting.is_empty());
         let (&kind, lane) = waiting.min_by_key(|(_, lane)| lane.in_flight)?;
+
         if lane.in_flight > 0 && ahead >= self.depth.get().max(MIN_DEPTH) {
             return None;
         }
+
+        let call = lane.waiting.pop_front()?;
         lane.in_flight += 1;
-        Some((lane.waiting.pop_front()?, InFlight { kind, sent_at: now, ahead }))
+        Some((call, InFlight { kind, sent_at: now, ahead }))
     }
 
     /// Takes the end of a call. Returns the waiting calls that fail with it.
     pub fn finish(&mut self, now: Instant, call: InFlight, end: End) -> VecDeque<T> {
         let Some(lane) = self.lanes.get_mut(&call.kind) else { return VecDeque::new() };
         lane.in_flight -= 1;
+
         match end {
             End::Served => {
                 let took = now.saturating_since(call.sent_at);
-                self.quickest.update(call.ahead, took);
-                let baseline = lane.baseline.get_or_insert(self.quickest.doubled());
-                let target = (baseline.update(call.ahead, took) * 2 + SLACK).min(self.limit / 4);
+                self.overall.record_behind(call.ahead, took);
+
+                let latency = lane.latency.get_or_insert(Latency::assuming(self.overall.baseline() * 2));
+                latency.record_behind(call.ahead, took);
+
+                let target = (latency.baseline() * 2 + TOLERATED_DELAY).min(self.limit / 4);
                 self.depth.replied(call.ahead, took, target);
                 lane.served_at = Some(now);
             }
             End::TimedOut => {
                 self.depth.failed();
-                if lane.served_at <= Some(call.sent_at) {
+
+                let is_silent = lane.served_at <= Some(call.sent_at);
+                if is_silent {
                     return core::mem::take(&mut lane.waiting);
                 }
             }
             End::Unmeasured => {}
         }
+
         VecDeque::new()
     }
 }

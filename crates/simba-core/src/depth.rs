@@ -35,26 +35,11 @@ impl Depth {
             let served = (target.as_nanos() * (ahead as u128 + 1)).div_ceil(took.as_nanos());
             usize::try_from(served).unwrap_or(DEEPEST)
         };
+
         self.0 = calls.min(DEEPEST);
     }
 
     pub(crate) const fn failed(&mut self) {
         self.0 = 1;
-    }
-}
-
-/// The latency of one kind of calls without load.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Baseline(Option<Duration>);
-
-impl Baseline {
-    pub(crate) fn doubled(self) -> Self {
-        Self(self.0.map(|known| known * 2))
-    }
-
-    /// Only a call that had no other one `ahead` raises it, so that a queue does not look like distance.
-    pub(crate) fn update(&mut self, ahead: usize, took: Duration) -> Duration {
-        let known = self.0.filter(|_| ahead > 0).unwrap_or(took);
-        *self.0.insert(known.min(took))
     }
 }

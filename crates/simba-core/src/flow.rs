@@ -41,24 +41,31 @@ impl Engine {
     /// Resizes the window after the reply to a call, or its timeout.
     pub(crate) fn resize_window(&mut self, sent_at: Instant, before: Progress, has_succeeded: bool) {
         let Some(target) = self.live().map(|live| self.flow.target(live.period)) else { return };
-        let (took, span) = (self.now.saturating_since(sent_at), self.now.saturating_since(before.since));
-        let leases = self.calls.served().wrapping_sub(before.served);
-        let served = target.as_nanos() * leases as u128 / span.as_nanos().max(1);
-        let served = usize::try_from(served).unwrap_or(usize::MAX);
+        let took = self.now.saturating_since(sent_at);
+
+        let span = self.now.saturating_since(before.since);
+        let served_in_span = self.calls.served().wrapping_sub(before.served);
+        let served_in_target = target.as_nanos() * served_in_span as u128 / span.as_nanos().max(1);
+        let measured = usize::try_from(served_in_target).unwrap_or(usize::MAX);
+
         if took > target {
-            self.flow.window = served;
+            self.flow.window = measured;
         } else if has_succeeded {
-            self.flow.window = self.flow.window.max(served);
+            self.flow.window = self.flow.window.max(measured);
         }
     }
 
+    fn is_renewal_late(&self) -> bool {
+        let Some(live) = self.live() else { return false };
+        let in_flight = live.keep_alive.as_ref().and_then(|keep_alive| self.calls.get(keep_alive.call));
+        let waited = in_flight.map(|pending| self.now.saturating_since(pending.sent_at));
+
+        live.suspended || waited.is_some_and(|waited| waited > self.flow.target(live.period) / 2)
+    }
+
     fn window(&self) -> usize {
-        let is_renewal_late = self.live().is_some_and(|live| {
-            let sent = live.keep_alive.as_ref().and_then(|keep_alive| self.calls.get(keep_alive.call));
-            let waited = sent.map(|pending| self.now.saturating_since(pending.sent_at));
-            live.suspended || waited.is_some_and(|waited| waited > self.flow.target(live.period) / 2)
-        });
-        let window = if is_renewal_late { MIN_WINDOW } else { self.flow.window.max(MIN_WINDOW) };
+        let window = if self.is_renewal_late() { MIN_WINDOW } else { self.flow.window.max(MIN_WINDOW) };
+
         // One batch at the store, and one that waits for it.
         window.min(max_batch(&self.profile).saturating_mul(2))
     }

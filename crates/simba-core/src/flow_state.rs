@@ -1,6 +1,7 @@
 //! What the engine has measured for [flow control](crate::flow).
 
 use core::time::Duration;
+use simba_backend::Latency;
 
 /// The window before the first reply.
 const INITIAL_WINDOW: usize = 256;
@@ -8,28 +9,26 @@ const INITIAL_WINDOW: usize = 256;
 #[derive(Debug)]
 pub(crate) struct Flow {
     pub(crate) window: usize,
-    round_trip: Option<Duration>,
+    /// Of all calls of the engine.
+    pub(crate) latency: Latency,
 }
 
 impl Flow {
-    pub(crate) const fn new() -> Self {
-        Self { window: INITIAL_WINDOW, round_trip: None }
+    pub(crate) fn new() -> Self {
+        Self { window: INITIAL_WINDOW, latency: Latency::default() }
     }
 
-    /// The latency of the store without load: that of the quickest recent call.
-    pub(crate) fn round_trip(&self) -> Duration {
-        self.round_trip.unwrap_or_default()
-    }
-
-    /// Takes the latency of a successful call. Only keep-alives raise the estimate, and slowly, so that load
-    /// does not look like distance.
+    /// Takes the latency of a successful call.
     pub(crate) fn replied(&mut self, took: Duration, is_keep_alive: bool) {
-        let known = self.round_trip.map_or(took, |known| known.min(took));
-        self.round_trip = Some(if is_keep_alive { known + (took - known) / 16 } else { known });
+        if is_keep_alive {
+            self.latency.record_periodic(took);
+        } else {
+            self.latency.record(took);
+        }
     }
 
     /// A batch may wait for two other calls before its own round trip.
     pub(crate) fn target(&self, limit: Duration) -> Duration {
-        (limit / 4).saturating_add(self.round_trip().saturating_mul(3)).min(limit / 2)
+        (limit / 4).saturating_add(self.latency.baseline().saturating_mul(3)).min(limit / 2)
     }
 }

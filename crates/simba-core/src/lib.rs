@@ -85,6 +85,7 @@ mod turnstile;
 mod validity;
 mod waiting;
 mod waiting_state;
+mod watch;
 
 pub use call::{CallId, Release, Reply, Request};
 pub use deadline::local_validity;
@@ -98,4 +99,4 @@ pub use term::{RevokeReason, Term, TermId};
 pub use time::Instant;
 pub use timing::{Drift, DriftError, Timing, TimingBuilder, TimingError, TimingWarning};
 pub use validity::{DeadlineCell, DeadlineWriter, Latched};
-pub use waiting_state::{Visit, Wait, WaitAction};
+pub use waiting_state::{Visit, Wait, WaitAction, WatchEvent};

@@ -6,7 +6,7 @@
 //! | it was refused, or its attempt failed | after half a renew interval plus jitter |
 //! | the store is slow, or has given the lease to others since the last refusal | near the end of that range |
 //! | the store returned how long the owner's session lives | at its end, if that is sooner |
-//! | the store sends no notifications | after a quarter of the time for which it has known the term, if that is sooner |
+//! | the store sends no notifications, or they [may not arrive](crate::watch) | after a quarter of the time for which it has known the term, if that is sooner |
 //! | the lease is free, but reserved for another waiter | after the reservation, if that is sooner and the queue is not moving |
 //! | a release is announced to all, or was this client's own | within the spread, and a spread after the node's last attempt |
 //! | it is notified in a queue, or admitted by a [turnstile](crate::turnstile) | at once |
@@ -42,28 +42,24 @@ use crate::{
     engine::Engine,
     mark::Mark,
     time::Instant,
-    waiting_state::{ForeignTerm, Wait, WaitAction},
+    waiting_state::{ForeignTerm, Wait, WaitAction, Waiter},
 };
 
-/// The first poll after a refusal. Many clients of one database may wait.
+/// The pause before the first poll. A request hardly notices it, and a waiter makes at most 40 calls a
+/// second.
 const FIRST_POLL: Duration = Duration::from_millis(25);
 
-/// The poll of the one client that a turnstile has admitted, while the owner is one that has not come through
-/// it.
+/// The poll interval of a client that a turnstile has admitted, while the owner is one that has not come
+/// through it. It is shorter, because only one client is admitted.
 const ADMITTED_POLL: Duration = Duration::from_millis(10);
 
-/// The longest poll interval. A database that sleeps when nobody uses it must not be woken for polls.
-const LAST_POLL: Duration = Duration::from_millis(2_500);
+/// The longest poll interval, which is the earliest normal retry with the default timing. With a longer renew
+/// interval, a database that sleeps when nobody uses it must not be woken for polls.
+const LONGEST_POLL: Duration = Duration::from_millis(2_500);
 
-/// How much longer the interval is for each lease that the client waits for, because a call for many takes
-/// longer.
+/// The least poll interval for each lease that the client waits for. So a client polls at most 4,000 leases a
+/// second.
 const POLL_PER_LEASE: Duration = Duration::from_micros(250);
-
-/// An attempt that takes this much longer than its round trips indicates overload.
-const SLOW: Duration = Duration::from_millis(50);
-
-/// The next poll then waits so many times the excess.
-const RELIEF: u32 = 8;
 
 /// The pauses of a single attempt that finds its lease reserved. A live waiter usually comes within the
 /// first. The second outlasts the reservation, and lets the next waiter come first.
@@ -73,14 +69,29 @@ const RECHECKS: [Duration; 2] = [Duration::from_millis(10), Duration::from_milli
 pub(crate) struct Round {
     took: Duration,
     leases: usize,
+    /// Their normal retry.
     retry: Option<Instant>,
-    aim: Option<Instant>,
+    /// The instant from which they count the time that their owners have left.
+    expiry_from: Option<Instant>,
 }
 
 impl Round {
     pub(crate) const fn new(took: Duration, leases: usize) -> Self {
-        Self { took, leases, retry: None, aim: None }
+        Self { took, leases, retry: None, expiry_from: None }
     }
+}
+
+/// What a refusal shows, together with the candidate's earlier ones.
+struct Refusal {
+    /// Whether the lease has changed owners since the last one.
+    has_moved: bool,
+    /// When the candidate first saw this term.
+    known_since: Instant,
+    /// Since when the lease has been reserved for a waiter that may be dead.
+    stalled_since: Option<Instant>,
+    is_admitted: bool,
+    /// When the store has told the candidate to try.
+    turn_at: Option<Instant>,
 }
 
 /// For the driver.
@@ -90,9 +101,13 @@ impl Engine {
         let is_default = wait == Wait::Standby || (wait != Wait::Once && self.waiting.contention.is_none());
         let Some(index) = self.elections.find(election).filter(|_| !is_default) else { return };
         self.waiting.waiters.entry(index).or_default().wait = wait;
-        if matches!(self.elections.get(index).map(|e| e.phase()), Some(Phase::Waiting { .. }))
-            && let Some(at) = self.enter_turnstile(index)
-        {
+
+        if !matches!(self.elections.get(index).map(|e| e.phase()), Some(Phase::Waiting { .. })) {
+            return;
+        }
+
+        let visit_ends = self.enter_turnstile(index);
+        if let Some(at) = visit_ends {
             self.elections.set_phase(index, Phase::Waiting { at });
         }
     }
@@ -107,11 +122,12 @@ impl Engine {
     pub fn once_in(&self, request: &Request) -> Vec<LeaseName> {
         let Request::Acquire { names, .. } = request else { return Vec::new() };
         let is_once = |index: u32| self.waiting.waiters.get(&index).is_some_and(|w| w.wait == Wait::Once);
+
         names.iter().filter(|name| self.elections.by_name(name).is_none_or(is_once)).cloned().collect()
     }
 
     /// Does nothing.
-    #[deprecated(note = "retries no longer depend on the watch; remove the call")]
+    #[deprecated(note = "use `handle_watch_failure`")]
     pub const fn handle_watch_ended(&mut self) {}
 }
 
@@ -119,6 +135,7 @@ impl Engine {
 impl Engine {
     pub(crate) const fn attempted(&mut self) {
         self.waiting.last_attempt = Some(self.now);
+
         // It was planned before this attempt, so it may be less than a spread after it.
         self.waiting.hinted_at = None;
     }
@@ -140,6 +157,7 @@ impl Engine {
             self.mark(Mark::JoinedRetry);
             return joined;
         }
+
         from.saturating_add(self.rng.below(jitter))
     }
 
@@ -165,11 +183,12 @@ impl Engine {
     /// that case.
     pub(crate) fn waits_out_reservation(&mut self, index: u32, held: &Held) -> bool {
         let is_reserved = self.is_reserved(held) && held.holder.is_none();
-        let waiter = self.waiting.waiters.get_mut(&index).filter(|w| is_reserved && w.wait == Wait::Once);
-        let Some((&pause, waiter)) = waiter.and_then(|w| Some((RECHECKS.get(usize::from(w.rechecks))?, w)))
-        else {
+        let Some(waiter) = self.waiting.waiters.get_mut(&index) else { return false };
+        if !is_reserved || waiter.wait != Wait::Once {
             return false;
-        };
+        }
+        let Some(&pause) = RECHECKS.get(usize::from(waiter.rechecks)) else { return false };
+
         waiter.rechecks += 1;
         self.elections.set_phase(index, Phase::Waiting { at: self.now.saturating_add(pause) });
         true
@@ -183,75 +202,123 @@ impl Engine {
         notification: Notification,
         round: &mut Round,
     ) {
-        let (now, is_reserved, waiting) = (self.now, self.is_reserved(held), &mut self.waiting);
-        let notifies = self.profile.capabilities.broadcast;
-        if (notifies || self.profile.polls_awaited) && !core::mem::replace(&mut waiting.has_watch, true) {
-            waiting.actions.push_back(WaitAction::Watch);
-        }
-        let polls = waiting.knows_store && !notifies;
-        let waiter = waiting.waiters.entry(index).or_default();
-        let has_moved = waiter.term.take_if(|term| term.token != held.token).is_some();
-        let had_place = core::mem::replace(&mut waiter.has_place, notification == Notification::Nothing);
-        let may_stall = is_reserved && !(had_place && has_moved);
-        let term = waiter.term.get_or_insert(ForeignTerm { token: held.token, since: now, stalled: None });
-        let (since, stalled) = (term.since, may_stall.then(|| *term.stalled.get_or_insert(now)));
-        let (is_admitted, turn) = (waiter.visits.is_admitted(now), waiter.turn_at.filter(|&at| at > now));
+        self.request_watch();
 
-        let visit_ends = if has_moved { self.on_overtaken(index) } else { None };
-        let own = visit_ends.unwrap_or_else(|| {
-            let normal = self.shared_retry(notifies && (has_moved || !self.excess(round).is_zero()), round);
-            let poll =
-                if is_admitted { ADMITTED_POLL } else { FIRST_POLL.max(now.saturating_since(since) / 4) };
-            let poll = if polls { self.poll_at(poll, round) } else { None };
-            let recheck = stalled.map(|stalled| self.after_reservation(stalled, round));
-            [poll, recheck, turn, self.aim(held, round)].into_iter().flatten().fold(normal, Instant::min)
-        });
+        let refusal = self.record_refusal(index, held, notification);
+        let visit_ends = if refusal.has_moved { self.on_overtaken(index) } else { None };
+        let planned = visit_ends.unwrap_or_else(|| self.earliest_retry(&refusal, held, round));
+
         // A notification only brings a candidate forward, however wide the spread is.
         let at = match notification {
-            Notification::Nothing => own,
-            Notification::Freed => own.min(self.hinted_at()),
-            Notification::Turn(at) => own.min(at),
+            Notification::Nothing => planned,
+            Notification::Freed => planned.min(self.hinted_at()),
+            Notification::Turn(at) => planned.min(at),
         };
         self.elections.set_phase(index, Phase::Waiting { at });
     }
 
-    /// How much longer an attempt took than on a store without load.
-    fn excess(&self, round: &Round) -> Duration {
-        round.took.saturating_sub(self.flow.round_trip().saturating_mul(4).saturating_add(SLOW))
+    fn request_watch(&mut self) {
+        let can_watch = self.profile.capabilities.broadcast || self.profile.polls_awaited;
+
+        if can_watch && !self.waiting.watch.is_requested {
+            self.waiting.watch.is_requested = true;
+            self.waiting.actions.push_back(WaitAction::Watch);
+        }
+    }
+
+    fn record_refusal(&mut self, index: u32, held: &Held, notification: Notification) -> Refusal {
+        let now = self.now;
+        let is_reserved = self.is_reserved(held);
+        let waiter = self.waiting.waiters.entry(index).or_default();
+
+        let has_moved = waiter.term.as_ref().is_some_and(|term| term.token != held.token);
+        if has_moved {
+            waiter.term = None;
+        }
+        let term = waiter.term.get_or_insert(ForeignTerm { token: held.token, since: now, stalled: None });
+
+        // A notification during the attempt may have taken the place that the attempt has got.
+        let had_place = waiter.has_place;
+        waiter.has_place = notification == Notification::Nothing;
+
+        let may_stall = is_reserved && !(had_place && has_moved);
+        if may_stall {
+            term.stalled.get_or_insert(now);
+        }
+
+        Refusal {
+            has_moved,
+            known_since: term.since,
+            stalled_since: term.stalled.filter(|_| may_stall),
+            is_admitted: waiter.visits.is_admitted(now),
+            turn_at: waiter.turn_at.filter(|&at| at > now),
+        }
+    }
+
+    /// The earliest of the times in the table above.
+    fn earliest_retry(&mut self, refusal: &Refusal, held: &Held, round: &mut Round) -> Instant {
+        let is_notified = self.is_notified();
+        let is_busy = refusal.has_moved || !self.overload_backoff(round).is_zero();
+        let polls = self.waiting.knows_store && !is_notified;
+
+        let normal = self.shared_retry(is_notified && is_busy, round);
+        let poll = if polls { self.poll_at(refusal, round) } else { None };
+        let recheck = refusal.stalled_since.map(|since| self.after_reservation(since, round));
+        let expiry = self.after_expiry(held, round);
+
+        [poll, recheck, refusal.turn_at, expiry].into_iter().flatten().fold(normal, Instant::min)
+    }
+
+    fn overload_backoff(&self, round: &Round) -> Duration {
+        self.flow.latency.backoff_after(round.took)
     }
 
     /// The retry after a reservation. The interval doubles while the lease stays without an owner, as it does
     /// behind a locked row.
-    fn after_reservation(&mut self, stalled: Instant, round: &Round) -> Instant {
-        let relief = self.excess(round).saturating_mul(RELIEF);
-        let least = [self.now.saturating_since(stalled), relief, self.profile.min_poll_interval];
-        let interval = least.into_iter().fold(Turn::NEXT_AFTER, Duration::max);
+    fn after_reservation(&mut self, stalled_since: Instant, round: &Round) -> Instant {
+        let interval = Turn::NEXT_AFTER
+            .max(self.now.saturating_since(stalled_since))
+            .max(self.overload_backoff(round))
+            .max(self.profile.min_poll_interval);
+
         self.join_or_draw(self.now.saturating_add(interval), self.timing.spread())
     }
 
-    /// The next poll, after at least `interval`; `None` if only the normal retry is left.
-    fn poll_at(&mut self, interval: Duration, round: &Round) -> Option<Instant> {
-        let relief = self.excess(round).saturating_mul(RELIEF).max(round.took);
+    /// The next poll; `None` if only the normal retry is left.
+    fn poll_at(&mut self, refusal: &Refusal, round: &Round) -> Option<Instant> {
+        let term_age = self.now.saturating_since(refusal.known_since);
         let leases = u32::try_from(self.waiting.waiters.len().max(round.leases)).unwrap_or(u32::MAX);
         let spread = self.timing.spread();
-        let least = [relief, POLL_PER_LEASE.saturating_mul(leases), self.profile.min_poll_interval, spread];
-        let interval = least.into_iter().fold(interval, Duration::max);
-        (interval < LAST_POLL.min(self.timing.renew() / 2))
-            .then(|| self.join_or_draw(self.now.saturating_add(interval), spread.max(interval / 8)))
+
+        let wanted = if refusal.is_admitted { ADMITTED_POLL } else { FIRST_POLL.max(term_age / 4) };
+        let interval = wanted
+            .max(round.took)
+            .max(self.overload_backoff(round))
+            .max(POLL_PER_LEASE.saturating_mul(leases))
+            .max(self.profile.min_poll_interval)
+            .max(spread);
+        if interval >= LONGEST_POLL.min(self.timing.renew() / 2) {
+            return None;
+        }
+
+        Some(self.join_or_draw(self.now.saturating_add(interval), spread.max(interval / 8)))
     }
 
     /// An instant shortly after the end of the owner's session, if the store returned that. A store that
     /// returns "no time left" again and again gets one call per spread.
-    fn aim(&mut self, held: &Held, round: &mut Round) -> Option<Instant> {
+    fn after_expiry(&mut self, held: &Held, round: &mut Round) -> Option<Instant> {
         let remaining = held.remaining?.max(self.profile.min_poll_interval);
         self.mark(Mark::AimedAtExpiry);
-        Some(round.aim.get_or_insert_with(|| self.within_spread()).saturating_add(remaining))
+
+        let from = round.expiry_from.get_or_insert_with(|| self.within_spread());
+        Some(from.saturating_add(remaining))
     }
 
     /// A random instant within a spread, and at least a spread after the last attempt.
     fn within_spread(&mut self) -> Instant {
         let spread = self.timing.spread();
         let soon = self.now.saturating_add(self.rng.below(spread));
+
         self.waiting.last_attempt.map_or(soon, |last| soon.max(last.saturating_add(spread)))
     }
 
@@ -259,6 +326,7 @@ impl Engine {
     fn hinted_at(&mut self) -> Instant {
         let planned = self.waiting.hinted_at.filter(|&at| at > self.now);
         let at = planned.unwrap_or_else(|| self.within_spread());
+
         *self.waiting.hinted_at.insert(at)
     }
 }
@@ -270,6 +338,7 @@ impl Engine {
     pub(crate) fn wait_succeeded(&mut self, index: u32) {
         let Some(waiter) = self.waiting.waiters.get_mut(&index) else { return };
         waiter.term = None;
+
         if waiter.wait == Wait::Standby {
             self.waiting.waiters.remove(&index);
         }
@@ -283,6 +352,7 @@ impl Engine {
             Some(waiter) if waiter.term.is_some() => true,
             _ => matches!(self.elections.get(index).map(|e| e.phase()), Some(Phase::Attempting(_))),
         };
+
         let may_be_queued = self.profile.keeps_queues && self.is_current(session) && self.closing.is_none();
         if may_be_queued && !self.elections.by_name(name).is_some_and(inherits) {
             self.waiting.actions.push_back(WaitAction::LeaveQueue { session, name: name.clone() });
@@ -292,16 +362,20 @@ impl Engine {
     /// The election stops waiting, and leaves the queue and the turnstile. Returns how it waited.
     pub(crate) fn stop_waiting(&mut self, index: u32) -> Wait {
         let Some(waiter) = self.waiting.waiters.remove(&index) else { return Wait::Standby };
-        let may_be_queued = self.waiting.has_watch && waiter.term.is_some() && waiter.wait != Wait::Once;
+        let may_be_queued =
+            self.waiting.watch.is_requested && waiter.term.is_some() && waiter.wait != Wait::Once;
+
         // A close ends the session, and its places with it.
         if let Some(session) = self.live().map(|live| live.id).filter(|_| self.closing.is_none())
             && let Some(election) = self.elections.get(index).filter(|_| may_be_queued)
         {
             self.waiting.actions.push_back(WaitAction::LeaveQueue { session, name: election.name.clone() });
         }
+
         if waiter.visits.has_begun() {
             self.waiting.actions.push_back(WaitAction::LeaveTurnstile { election: self.elections.id(index) });
         }
+
         waiter.wait
     }
 }
@@ -315,8 +389,7 @@ impl Engine {
             Hint::Freed(name) => self.on_freed(name),
             Hint::Missed => {
                 for index in self.elections.in_any_order() {
-                    // A single attempt would spend its last repeat within the reservation.
-                    if self.waiting.waiters.get(&index).is_none_or(|w| w.rechecks == 0 || w.term.is_some()) {
+                    if self.waiting.waiters.get(&index).is_none_or(Waiter::reacts_to_missed) {
                         self.hint_election(index);
                     }
                 }
@@ -352,6 +425,7 @@ impl Engine {
         if self.elections.get(index).is_some_and(|e| e.regressed) {
             return;
         }
+
         match self.elections.get(index).map(|e| e.phase()) {
             Some(&Phase::Waiting { at }) => {
                 let soon = self.hinted_at();
@@ -382,13 +456,16 @@ impl Engine {
             // Another client shares the store's connections, or the session is over and has no turns.
             return true;
         }
+
         let Some(index) = self.elections.by_name(&turn.name) else { return false };
         self.doubt_place(index);
         let Some(election) = self.elections.get(index).filter(|e| !e.regressed) else { return false };
+
         let turn_at = self.now.saturating_add(turn.after);
         if let Some(waiter) = self.waiting.waiters.get_mut(&index) {
             waiter.turn_at = Some(turn_at);
         }
+
         match *election.phase() {
             Phase::Waiting { at } => {
                 self.elections.set_phase(index, Phase::Waiting { at: at.min(turn_at) });

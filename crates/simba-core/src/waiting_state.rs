@@ -6,7 +6,8 @@ use simba_backend::{Admission, FencingToken, LeaseName, SessionId};
 
 use crate::{election::ElectionId, time::Instant};
 
-/// How long a lock counts as contended after this client has encountered another one there.
+/// How long a lock counts as contended after this client has encountered another one there. It bridges the
+/// gap between the requests of a busy service, and soon spares a quiet lock the turnstile.
 pub(crate) const CONTENDED: Duration = Duration::from_secs(2);
 
 /// How an election waits for a lease that another client holds; see
@@ -58,6 +59,32 @@ pub enum WaitAction {
     },
 }
 
+/// What happens to a watch before it ends; see [`Engine::handle_watch`](crate::Engine::handle_watch).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WatchEvent {
+    /// The driver has called the backend.
+    Started,
+    /// The backend reports releases from now on.
+    Listening,
+    /// The backend has [requested polling](simba_backend::HintSink::request_polling).
+    Unreliable,
+}
+
+/// The state of the [watch](crate::watch).
+#[derive(Debug, Default)]
+pub(crate) struct Watch {
+    /// Whether the driver was asked for one.
+    pub(crate) is_requested: bool,
+    pub(crate) started_at: Instant,
+    /// Until it listens: the session's deadline at its start, if renewals were succeeding then.
+    pub(crate) deadline_at_start: Option<Instant>,
+    pub(crate) is_unreliable: bool,
+    /// Whether the store has refused a watch, and none has listened since.
+    pub(crate) is_refused: bool,
+    pub(crate) last_pause: Duration,
+}
+
 /// All that the engine remembers for waiting.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
@@ -68,9 +95,10 @@ pub(crate) struct Waiting {
     pub(crate) contention: Option<Contention>,
     /// Whether the driver has described its store. Otherwise the engine does not poll, and has no actions.
     pub(crate) knows_store: bool,
-    pub(crate) has_watch: bool,
-    /// When the last acquire call went out, and when candidates try that have heard of a release.
+    pub(crate) watch: Watch,
+    /// When the last acquire call went out.
     pub(crate) last_attempt: Option<Instant>,
+    /// When candidates try that have heard of a release.
     pub(crate) hinted_at: Option<Instant>,
 }
 
@@ -85,6 +113,16 @@ pub(crate) struct Waiter {
     /// How often a single attempt has been repeated for a reserved lease.
     pub(crate) rechecks: u8,
     pub(crate) visits: Visits,
+}
+
+impl Waiter {
+    /// Whether a notification that any lease may be free is a reason to try.
+    pub(crate) const fn reacts_to_missed(&self) -> bool {
+        // A single attempt would spend its last repeat within the reservation.
+        let waits_out_reservation = self.rechecks > 0 && self.term.is_none();
+
+        !waits_out_reservation && !self.visits.is_waiting()
+    }
 }
 
 /// The term in the last refusal.
@@ -124,10 +162,12 @@ pub(crate) struct Contention {
 impl Contention {
     pub(crate) fn record(&mut self, now: Instant, name: &LeaseName, waited: Option<Duration>) {
         let waited = waited.or_else(|| Some(self.locks.get(name)?.1)).unwrap_or_default();
+
         if now >= self.prune_at {
             self.locks.retain(|_, (at, _)| now.saturating_since(*at) < CONTENDED);
             self.prune_at = now.saturating_add(CONTENDED);
         }
+
         self.locks.insert(name.clone(), (now, waited));
     }
 }
@@ -143,6 +183,11 @@ pub(crate) struct Visits {
 impl Visits {
     pub(crate) const fn has_begun(&self) -> bool {
         self.last.is_some()
+    }
+
+    /// Whether the candidate waits for its admission.
+    pub(crate) const fn is_waiting(&self) -> bool {
+        matches!(self.last, Some((_, None)))
     }
 
     pub(crate) fn is_admitted(&self, now: Instant) -> bool {

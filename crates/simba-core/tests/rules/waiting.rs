@@ -1,8 +1,8 @@
 //! The waiting policy: polls, queues and the turnstile.
 
 use crate::rig::*;
-use simba_backend::{Acquired, Held, Hint, Outcome, Profile, VersionStep};
-use simba_core::{ElectionId, Instant, Reply, Request, StartOptions, Visit, Wait, WaitAction};
+use simba_backend::{Acquired, FailureKind, Held, Hint, Outcome, Profile, VersionStep};
+use simba_core::{ElectionId, Instant, Reply, Request, StartOptions, Visit, Wait, WaitAction, WatchEvent};
 
 fn notifying() -> Rig {
     let mut profile = Profile::default();
@@ -340,4 +340,86 @@ fn a_slow_store_gets_a_later_retry_after_a_reservation() {
     rig.advance_renewing(150);
     refuse(&mut rig, 1);
     assert_retries_after(&rig, 800);
+}
+
+/// Starts a watch that fails after this time. Returns the milliseconds until the next one.
+fn watch_fails(rig: &mut Rig, after_ms: u64, kind: FailureKind) -> u128 {
+    rig.engine.handle_watch(rig.now(), WatchEvent::Started);
+    rig.advance_renewing(after_ms);
+
+    rig.engine.handle_watch_failure(rig.now(), kind).as_millis()
+}
+
+#[test]
+fn the_pause_doubles_until_a_watch_lasts() {
+    let mut rig = notifying();
+    let lasted = [0, 0, 0, 0, 0, 0, 0, 0, 6_000, 0];
+
+    let pauses = lasted.map(|ms| watch_fails(&mut rig, ms, FailureKind::Unreachable));
+    assert_eq!(pauses, [100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000, 100, 200]);
+}
+
+#[test]
+fn a_refused_watch_backs_off_for_minutes_however_long_the_refusal_takes() {
+    let mut rig = notifying();
+
+    let pauses = [6_000; 14].map(|ms| watch_fails(&mut rig, ms, FailureKind::Unsuitable));
+    assert_eq!(pauses[..2], [100, 200]);
+    assert_eq!(pauses[12..], [300_000; 2]);
+}
+
+#[test]
+fn the_clients_of_an_overloaded_store_return_at_different_times() {
+    let mut rig = notifying();
+
+    let mut pauses = [6_000; 100].map(|ms| watch_fails(&mut rig, ms, FailureKind::TimedOut));
+    pauses.sort_unstable();
+    assert!((5_000..10_000).contains(&pauses[0]) && (50_000..55_000).contains(&pauses[99]), "{pauses:?}");
+}
+
+#[test]
+fn a_failed_poll_wakes_nobody_and_the_next_one_comes_seconds_later_at_random() {
+    let mut profile = Profile::default();
+    profile.polls_awaited = true;
+    let mut rig = Rig::on(&profile, false);
+    rig.start("job");
+    refuse(&mut rig, 1);
+    let planned = pause(&rig);
+
+    let mut pauses = [0; 100].map(|ms| watch_fails(&mut rig, ms, FailureKind::TimedOut));
+    pauses.sort_unstable();
+    assert!((5_000..7_000).contains(&pauses[0]) && (18_000..20_000).contains(&pauses[99]), "{pauses:?}");
+    assert_eq!(pause(&rig), planned);
+}
+
+#[test]
+fn a_new_watch_wakes_nobody_at_the_turnstile() {
+    let (mut rig, _) = overtaken(Instant::MAX);
+    let planned = pause(&rig);
+
+    rig.engine.handle_hint(rig.now(), &Hint::Missed);
+    assert_eq!(pause(&rig), planned);
+}
+
+#[test]
+fn candidates_poll_while_the_watch_is_unreliable_or_refused() {
+    for is_refused in [false, true] {
+        let mut rig = notifying();
+        rig.start("job");
+        refuse(&mut rig, 1);
+
+        if is_refused {
+            watch_fails(&mut rig, 0, FailureKind::Denied);
+        } else {
+            rig.engine.handle_watch(rig.now(), WatchEvent::Unreliable);
+            rig.engine.handle_watch(rig.now(), WatchEvent::Listening);
+        }
+        let calls = polls(&mut rig, 20);
+        assert!((330..=400).contains(&calls), "{calls}");
+
+        rig.engine.handle_watch(rig.now(), WatchEvent::Started);
+        rig.engine.handle_watch(rig.now(), WatchEvent::Listening);
+        let calls = polls(&mut rig, 20);
+        assert!(calls <= 4, "{calls}");
+    }
 }

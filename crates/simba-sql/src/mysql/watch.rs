@@ -7,6 +7,8 @@
 //! A lease that has changed owners between two attempts is left out until the next attempt. Its candidate
 //! retries soon, or waits at the turnstile. Otherwise each handover of a contended lock would make all its
 //! waiters try, however slow the server has become.
+//!
+//! A failed poll ends the watch. The engine then spreads the return of the nodes.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -15,23 +17,20 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use simba_backend::{Acquired, Failure, FencingToken, Hint, HintSink, LeaseName, Outcome};
+use simba_backend::{Acquired, Failure, FencingToken, Hint, HintSink, Latency, LeaseName, Outcome};
 use simba_store::{Deadline, again_if_cut};
 use tokio::{sync::mpsc, time::sleep};
 
 use super::connection::{ConnectionPool, MysqlConnector};
 use crate::{blockers::Dialect, names::StoredNames};
 
-/// The shortest pause between two polls.
+/// The shortest pause between two polls. It bounds the delay of a handover, at five reads a second.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// A read that takes this much longer than a few round trips indicates overload. The next one waits so many
-/// times the excess.
-const SLOW: Duration = Duration::from_millis(50);
-const RELIEF: u32 = 8;
-
-/// The limit of a read, and its most names.
+/// The time limit of a read, as of any call with the default timing.
 const LIMIT: Duration = Duration::from_secs(5);
+
+/// The most names in a read.
 const PART: usize = 1_000;
 
 /// By default a candidate repeats its attempt within the limit of a call. After so many limits without one it
@@ -82,17 +81,22 @@ impl Watches {
     ) -> Result<Infallible, Failure> {
         let (sender, mut changes) = mpsc::unbounded_channel();
         self.0.lock().push(sender);
+
         // Every candidate tries again, which tells this watch what is awaited.
         sink.send(Hint::Missed);
         // A poll is not worth the login of a spare connection.
         let pool = &pool.urgent();
-        let (mut awaited, mut pause, mut fastest) = (Awaited::default(), INTERVAL, INTERVAL / 2);
+        let mut awaited = Awaited::default();
+        let mut pause = INTERVAL;
+        let mut latency = Latency::assuming(INTERVAL / 2);
+
         loop {
             if awaited.0.is_empty() {
                 awaited.update(changes.recv().await);
             }
             sleep(pause).await;
             awaited.update(std::iter::from_fn(|| changes.try_recv().ok()));
+
             pause = Duration::ZERO;
             for part in awaited.polled().chunks(PART) {
                 let begun = Deadline::after(LIMIT);
@@ -101,9 +105,10 @@ impl Watches {
                     awaited.freed(name);
                     sink.send(Hint::Freed(name.clone()));
                 }
+
                 let took = LIMIT.saturating_sub(begun.left());
-                fastest = fastest.min(took);
-                pause += pause_after(took, fastest);
+                latency.record(took);
+                pause += pause_after(took, latency);
             }
             pause = pause.max(INTERVAL);
         }
@@ -112,8 +117,8 @@ impl Watches {
 
 /// At least as long as the read took, so that the other calls keep half of the connection's time. Longer if
 /// the server seems overloaded.
-fn pause_after(took: Duration, fastest: Duration) -> Duration {
-    took.max(took.saturating_sub(fastest * 4 + SLOW) * RELIEF).min(LIMIT)
+fn pause_after(took: Duration, latency: Latency) -> Duration {
+    took.max(latency.backoff_after(took)).min(LIMIT)
 }
 
 /// The last refusal of each awaited lease, and whether the lease is polled.
@@ -172,8 +177,8 @@ mod tests {
     #[test]
     fn polls_back_off_on_an_overloaded_server_and_not_on_a_slow_link() {
         let ms = Duration::from_millis;
-        assert_eq!(pause_after(ms(200), ms(100)), ms(200));
-        assert!(pause_after(ms(200), ms(1)) > ms(1_000));
-        assert_eq!(pause_after(ms(4_000), ms(1)), LIMIT);
+        assert_eq!(pause_after(ms(200), Latency::assuming(ms(100))), ms(200));
+        assert!(pause_after(ms(200), Latency::assuming(ms(1))) > ms(1_000));
+        assert_eq!(pause_after(ms(4_000), Latency::assuming(ms(1))), LIMIT);
     }
 }

@@ -197,7 +197,7 @@ async fn hears_releases(pool: &ConnectionPool, deadline: Deadline) -> Result<boo
     let (client, mut heard): Listening = open.listen(limit).ok_or_else(late)?;
     let listens = tokio::time::timeout_at(step.0, client.run_short(LISTEN)).await;
     listens.map_err(|_| late())?.map_err(|error| before(config, &error))?;
-    notification_arrives(pool, &mut heard, limit.min(NOTIFICATION)).await
+    notification_arrives(pool, &client, &mut heard, limit.min(NOTIFICATION)).await
 }
 
 /// Each process needs one or two.

@@ -17,9 +17,27 @@ use super::connection::{ConnectionPool, call};
 /// The prefix of the test notification. No lease name has this character.
 const HELLO: &str = "?";
 
-/// Sends a notification through `sender`, and returns whether it is `heard`. Sending and waiting may each
-/// take `limit`.
+/// The limit of a step that holds up the listener's calls. It allows for a round trip to another continent.
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
+/// Whether `listener` hears the notifications that `sender` sends. Each step may take `limit`.
 pub(crate) async fn notification_arrives(
+    sender: &ConnectionPool,
+    listener: &MarkedClient,
+    heard: &mut UnboundedReceiver<String>,
+    limit: Duration,
+) -> Result<bool, Failure> {
+    if !send_and_wait(sender, heard, limit).await? {
+        return Ok(false);
+    }
+
+    // A call may just have borrowed the server connection that listens. So a second notification must arrive
+    // while no call runs.
+    let _no_calls = listener.exchange.pause().await;
+    send_and_wait(sender, heard, limit.min(LONGEST_PAUSE)).await
+}
+
+async fn send_and_wait(
     sender: &ConnectionPool,
     heard: &mut UnboundedReceiver<String>,
     limit: Duration,
@@ -30,6 +48,7 @@ pub(crate) async fn notification_arrives(
         client.query_typed("select pg_notify('simba_freed', $1)", &[(&word, Type::TEXT)]).await.map(drop)
     })
     .await?;
+
     let arrives = async {
         while let Some(word) = heard.recv().await {
             if word == hello {

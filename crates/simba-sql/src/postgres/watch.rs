@@ -63,10 +63,14 @@ async fn listen(
 ) -> Result<(), Failure> {
     let config = pool.connector().config();
     let Some((client, mut heard)) = connection(pool).await? else { return Ok(()) };
+    if !client.is_direct() {
+        sink.request_polling();
+    }
+
     step(config, client.run_short(LISTEN)).await?;
     if !client.is_direct() {
         let sender = ConnectionPool::new(pool.connector(), Stays::Briefly);
-        if !notification_arrives(&sender, &mut heard, STEP).await? {
+        if !notification_arrives(&sender, &client, &mut heard, STEP).await? {
             return Err(behind_a_pooler(config));
         }
     }
@@ -136,8 +140,8 @@ fn pass_on(word: &str, names: &StoredNames, sink: &HintSink) {
 
 fn behind_a_pooler(config: &PostgresConfig) -> Failure {
     let text: String = format!(
-        "{}: notifications do not arrive, which is typical behind a pooler; use a direct connection, or add ?broadcast=off to the URL \
-         to stop listening",
+        "{}: notifications do not arrive, which is typical behind a pooler, so waiters poll; use a direct connection, \
+         or add ?broadcast=off to the URL to stop listening",
         config.shown()
     );
     Failure::new(FailureKind::Unsuitable, Effect::None, text)

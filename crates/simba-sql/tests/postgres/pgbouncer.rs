@@ -13,7 +13,10 @@ fn behind_a_pooler_a_watch_says_that_it_hears_nothing() {
     for start in [PgBouncer::start, PgBouncer::start_dropping_options] {
         let pooler: PgBouncer = start(database.server);
         let node = node(&pooler.url(&database.name));
-        let failure = wait(node.store.watch(simba_backend::HintSink::new(drop)));
+        let (request, requests) = std::sync::mpsc::channel();
+        let sink = simba_backend::HintSink::new(drop).with_polling(move || request.send(()).unwrap());
+        let failure = wait(node.store.watch(sink));
+        assert_eq!(requests.try_recv(), Ok(()), "the waiters poll");
         assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure:?}");
         assert!(failure.message.contains("broadcast=off"), "{failure}");
         let examined = format!("{:?}", wait(node.store.examine(PLENTY)));

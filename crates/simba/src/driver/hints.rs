@@ -1,6 +1,7 @@
-//! Watches the store for releases, and starts another watch when one ends.
+//! Watches the store for releases, and starts another watch when the engine says so.
 
-use simba_backend::{DynBackend, Failure, FailureKind, Hint, HintSink};
+use simba_backend::{DynBackend, Failure, Hint, HintSink};
+use simba_core::WatchEvent;
 use std::{
     sync::{
         Arc,
@@ -13,108 +14,67 @@ use tokio::task::AbortHandle;
 use super::{events::Event, input::Input, shared::Shared};
 use crate::user_code::{caught, of_store};
 
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-
-/// The clients of an overloaded store spread their next watches over so many renew intervals. They poll
-/// meanwhile.
-const SPREAD: u32 = 10;
+/// A backend need not report that its watch has begun. It is assumed to listen after this time, which allows
+/// for a login.
+const ASSUMED_START: Duration = Duration::from_secs(1);
 
 /// Keeps the store's notifications running for as long as the client lives. Some may be missed before each
 /// start.
-pub(super) fn watch(shared: &Arc<Shared>, backend: &Arc<dyn DynBackend>, seed: u64) -> AbortHandle {
-    let (shared, backend) = (Arc::clone(shared), Arc::clone(backend));
-    let mut pauses: Pauses = Pauses::new(shared.timing.renew(), seed);
-    let begun = Arc::new(AtomicBool::new(false));
-    let sink = {
-        let shared = Arc::clone(&shared);
-        let (hears, begun) = (Arc::clone(&shared), Arc::clone(&begun));
-        HintSink::new(move |hint| {
-            begun.fetch_or(hint == Hint::Missed, Ordering::Relaxed);
-            hears.report(Input::Hint(hint));
-        })
-        .with_turns(move |turn| shared.report(Input::Turn(turn)))
-    };
-    tokio::spawn(async move {
+pub(super) fn watch(shared: &Arc<Shared>, backend: &Arc<dyn DynBackend>) -> AbortHandle {
+    let shared = Arc::clone(shared);
+    let backend = Arc::clone(backend);
+
+    let watches = async move {
         loop {
-            let started = shared.clock.now();
-            let was_in_reach: bool = !shared.renewals.are_failing();
-            let failure = one_watch(&shared, &*backend, &sink, &begun).await;
-            // The store was in reach before and meanwhile, and had no time to begin the watch.
-            let is_overloaded: bool = failure.kind == FailureKind::TimedOut
-                && !begun.load(Ordering::Relaxed)
-                && was_in_reach
-                && shared.renewals.has_counted_since(started);
-            let lasted: Duration = shared.clock.now().saturating_since(started);
-            let retry_in: Duration = if is_overloaded { pauses.overloaded } else { pauses.after(lasted) };
+            shared.report(Input::Watch(WatchEvent::Started));
+            let failure = one_watch(&shared, &*backend).await;
+
+            // As a message, so that the engine has seen all events of this watch before.
+            let (reply, pause) = tokio::sync::oneshot::channel();
+            shared.report(Input::WatchFailed(failure.kind, reply));
+            let Ok(retry_in) = pause.await else { return };
+
             shared.events.publish(Event::WatchEnded { failure, retry_in });
             tokio::time::sleep(retry_in).await;
         }
-    })
-    .abort_handle()
+    };
+
+    tokio::spawn(watches).abort_handle()
 }
 
-async fn one_watch(
-    shared: &Shared,
-    backend: &dyn DynBackend,
-    sink: &HintSink,
-    begun: &AtomicBool,
-) -> Failure {
-    begun.store(false, Ordering::Relaxed);
-    let watch = async {
-        let ended = caught(backend.watch(sink.clone())).await;
-        ended.unwrap_or_else(|panic| of_store(&panic))
-    };
-    // What was freed before the watch began was not heard of. The stores say when that was. Others may not,
-    // and get a second.
-    let begins = async {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        if !begun.load(Ordering::Relaxed) {
+async fn one_watch(shared: &Arc<Shared>, backend: &dyn DynBackend) -> Failure {
+    let has_begun = Arc::new(AtomicBool::new(false));
+    let watch = caught(backend.watch(sink(shared, Arc::clone(&has_begun))));
+
+    // Nobody has heard of the releases before the watch began.
+    let assume_start = async {
+        tokio::time::sleep(ASSUMED_START).await;
+        if !has_begun.load(Ordering::Relaxed) {
             shared.send(Input::Hint(Hint::Missed));
         }
         std::future::pending().await
     };
+
     tokio::select! {
-        ended = watch => ended,
-        never = begins => never,
+        ended = watch => ended.unwrap_or_else(|panic| of_store(&panic)),
+        never = assume_start => never,
     }
 }
 
-/// The pauses between watches.
-struct Pauses {
-    next: Duration,
-    longest: Duration,
-    overloaded: Duration,
-}
+fn sink(shared: &Arc<Shared>, has_begun: Arc<AtomicBool>) -> HintSink {
+    let for_hints = Arc::clone(shared);
+    let for_turns = Arc::clone(shared);
+    let for_polling = Arc::clone(shared);
 
-impl Pauses {
-    fn new(renew: Duration, seed: u64) -> Self {
-        let longest: Duration = renew.max(FIRST_PAUSE);
-        let share: Duration = longest / 256 * u32::from(seed.to_le_bytes()[0]);
-        Self { next: FIRST_PAUSE, longest, overloaded: longest.saturating_add(share.saturating_mul(SPREAD)) }
-    }
+    let on_hint = move |hint| {
+        let had_begun = has_begun.fetch_or(hint == Hint::Missed, Ordering::Relaxed);
+        if !had_begun {
+            for_hints.report(Input::Watch(WatchEvent::Listening));
+        }
+        for_hints.report(Input::Hint(hint));
+    };
 
-    /// The pause doubles while watches end soon.
-    fn after(&mut self, lasted: Duration) -> Duration {
-        let pause: Duration = if lasted > self.longest { FIRST_PAUSE } else { self.next };
-        self.next = pause.saturating_mul(2).min(self.longest);
-        pause
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_pause_doubles_until_a_watch_lasts() {
-        let mut pauses: Pauses = Pauses::new(Duration::from_millis(300), 0);
-        let after = |seconds: u64| pauses.after(Duration::from_secs(seconds)).as_millis();
-        assert_eq!([0, 0, 0, 0, 1, 0].map(after), [100, 200, 300, 300, 100, 200]);
-    }
-
-    #[test]
-    fn the_clients_of_an_overloaded_store_return_at_different_times() {
-        let pause = |seed: u64| Pauses::new(Duration::from_secs(5), seed).overloaded.as_secs();
-        assert_eq!([0, 128, u64::MAX].map(pause), [5, 30, 54]);
-    }
+    HintSink::new(on_hint)
+        .with_turns(move |turn| for_turns.report(Input::Turn(turn)))
+        .with_polling(move || for_polling.report(Input::Watch(WatchEvent::Unreliable)))
 }

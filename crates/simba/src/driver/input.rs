@@ -1,8 +1,10 @@
 //! What the handles of a client send to its driver, and how the driver reports back.
 
-use simba_backend::{BoxFuture, DynBackend, Failure, FencingToken, Grant, Hint, LeaseName, SessionId, Turn};
+use simba_backend::{
+    BoxFuture, DynBackend, Failure, FailureKind, FencingToken, Grant, Hint, LeaseName, SessionId, Turn,
+};
 use simba_core::{
-    CallId, ElectionId, Instant, Reply, RevokeReason, Term, TermId,
+    CallId, ElectionId, Instant, Reply, RevokeReason, Term, TermId, WatchEvent,
     call_queue::{End, InFlight, Kind},
 };
 use std::{
@@ -63,6 +65,9 @@ pub(crate) enum Input {
         result: Result<Reply, Failure>,
     },
     Hint(Hint),
+    Watch(WatchEvent),
+    /// The reply is the pause before the next watch.
+    WatchFailed(FailureKind, oneshot::Sender<Duration>),
     /// The store notifies a session in the queue of a lease.
     Turn(Turn),
     WorkExited(TermId),

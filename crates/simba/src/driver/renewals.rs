@@ -42,14 +42,6 @@ impl Renewals {
         *since = SinceRenewed { renewed: Some(now), round, ..SinceRenewed::default() };
     }
 
-    pub(super) fn are_failing(&self) -> bool {
-        lock(&self.0).failed > 0
-    }
-
-    pub(super) fn has_counted_since(&self, instant: Instant) -> bool {
-        lock(&self.0).renewed.is_some_and(|renewed| renewed > instant)
-    }
-
     pub(super) fn sent(&self) -> Sent {
         let mut since = lock(&self.0);
         since.in_flight += 1;

@@ -151,7 +151,7 @@ impl Driver {
             shared: Arc::clone(&shared),
             queue,
             backlog: Vec::new(),
-            waits: Waits::new(&backend, seed),
+            waits: Waits::new(&backend),
             backend,
             owner: Arc::new(owner),
             batches: Batches::new(&profile),
@@ -378,6 +378,11 @@ impl Driver {
                 }
             }
             Input::Hint(hint) => self.engine(|engine, now| engine.handle_hint(now, &hint)),
+            Input::Watch(event) => self.engine(|engine, now| engine.handle_watch(now, event)),
+            Input::WatchFailed(kind, reply) => {
+                // The client may have stopped watching.
+                reply.send(self.engine(|engine, now| engine.handle_watch_failure(now, kind))).ok();
+            }
             Input::Turn(turn) => {
                 if !self.engine(|engine, now| engine.handle_turn(now, &turn)) {
                     self.waits.leave(turn.session, turn.name);

@@ -23,7 +23,6 @@ const MOST_LEAVES: usize = 100;
 
 pub(super) struct Waits {
     backend: Arc<dyn DynBackend>,
-    seed: u64,
     watch: Option<AbortHandle>,
     /// Dropping a guard ends the visit to the turnstile.
     visits: HashMap<ElectionId, DropGuard>,
@@ -32,10 +31,9 @@ pub(super) struct Waits {
 }
 
 impl Waits {
-    pub(super) fn new(backend: &Arc<dyn DynBackend>, seed: u64) -> Self {
+    pub(super) fn new(backend: &Arc<dyn DynBackend>) -> Self {
         Self {
             backend: Arc::clone(backend),
-            seed,
             watch: None,
             visits: HashMap::default(),
             leaving: BTreeMap::new(),
@@ -50,7 +48,7 @@ impl Waits {
         let next = || lock(&shared.engine).poll_wait();
         while let Some(action) = next() {
             match action {
-                WaitAction::Watch => self.watch = Some(hints::watch(shared, &self.backend, self.seed)),
+                WaitAction::Watch => self.watch = Some(hints::watch(shared, &self.backend)),
                 WaitAction::LeaveQueue { session, name } if self.backend.profile().keeps_queues => {
                     self.leave(session, name);
                 }
