@@ -221,8 +221,10 @@ impl<T: Send + Sync + 'static> Credentials<T> {
     }
 }
 
-async fn keep_fresh<T>(fetch: Fetch<T>, state: watch::Sender<State<T>>) {
+async fn keep_fresh<T: 'static>(fetch: Fetch<T>, state: watch::Sender<State<T>>) {
     let mut changes = state.subscribe();
+    let mut fetches = Fetches { hung: JoinSet::new(), last_given_up: Instant::now() };
+
     loop {
         let (due, is_refused) = {
             let state = changes.borrow_and_update();
@@ -231,26 +233,65 @@ async fn keep_fresh<T>(fetch: Fetch<T>, state: watch::Sender<State<T>>) {
         if due > Instant::now() && timeout_at(due, changes.changed()).await.is_ok() {
             continue;
         }
-        let late = |_| {
-            Err(unavailable(format!(
-                "the source of the credentials did not answer within {}",
-                Roughly(LIMIT)
-            )))
-        };
-        let mut running = fetch(is_refused);
-        let mut fetched = timeout(SLOW, &mut running).await;
-        if fetched.is_err() {
-            if state.borrow().accepted.is_none() {
-                tracing::warn!("still waiting for the store's credentials after {}", Roughly(SLOW));
-            }
-            fetched = timeout(LIMIT - SLOW, running).await;
-        }
-        let fetched = fetched.unwrap_or_else(late);
+
+        let is_awaited = state.borrow().accepted.is_none();
+        let fetched = fetches.run(|| fetch(is_refused), is_awaited).await;
+
         let was_working: bool = matches!(*state.borrow(), State { failures: 0, accepted: Some(_), .. });
         if was_working && let Err(failure) = &fetched {
             tracing::warn!("{failure}; continuing with the last credentials while the store accepts them");
         }
         state.send_modify(|state| state.finish(fetched));
+    }
+}
+
+/// Limits the time of a fetch, and the number of those that hang.
+///
+/// A function that hangs keeps its thread, and nothing can stop it. With a fixed limit on such threads, a
+/// node would never log in again. So each one makes the next fetch wait four times as long: a day leaves
+/// seven of them.
+struct Fetches {
+    hung: JoinSet<()>,
+    last_given_up: Instant,
+}
+
+impl Fetches {
+    async fn run<T: 'static>(
+        &mut self,
+        start: impl FnOnce() -> BoxFuture<'static, Result<T, Failure>>,
+        is_awaited: bool,
+    ) -> Result<T, Failure> {
+        let no_answer =
+            || unavailable(format!("the source of the credentials did not answer within {}", Roughly(LIMIT)));
+
+        std::iter::from_fn(|| self.hung.try_join_next()).for_each(drop);
+        if self.last_given_up.elapsed() < self.pause() {
+            return Err(no_answer());
+        }
+
+        let mut running = start();
+        if let Ok(fetched) = timeout(SLOW, &mut running).await {
+            return fetched;
+        }
+
+        if is_awaited {
+            tracing::warn!("still waiting for the store's credentials after {}", Roughly(SLOW));
+        }
+        if let Ok(fetched) = timeout(LIMIT - SLOW, &mut running).await {
+            return fetched;
+        }
+
+        // Its result may have expired by the time it comes.
+        self.hung.spawn(async { drop(running.await) });
+        self.last_given_up = Instant::now();
+        Err(no_answer())
+    }
+
+    fn pause(&self) -> Duration {
+        match self.hung.len() {
+            0 | 1 => Duration::ZERO,
+            hung => (1..hung).fold(LIMIT, |pause, _| pause.saturating_mul(4)),
+        }
     }
 }
 
@@ -283,6 +324,28 @@ mod tests {
 
     const fn seconds(seconds: u64) -> Duration {
         Duration::from_secs(seconds)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn hung_fetches_do_not_pile_up_and_fetching_resumes_when_they_return() {
+        let is_hung = watch::Sender::new(true);
+        let source = is_hung.clone();
+        let tokens = Credentials::new(move |_| {
+            let mut is_hung = source.subscribe();
+            // Like a thread, it runs on when nobody waits for it.
+            let fetch = tokio::spawn(async move { is_hung.wait_for(|is_hung| !is_hung).await.is_ok() });
+            async { Ok(Fetched { value: fetch.await.unwrap(), refresh_in: DAY }) }
+        });
+        let log_in = || tokens.with(|token| async move { Ok(*token) });
+
+        log_in().await.unwrap_err();
+        sleep(DAY).await;
+        assert_eq!(is_hung.receiver_count(), 7);
+        assert!(log_in().await.unwrap_err().message.contains("did not answer"));
+
+        is_hung.send_replace(false);
+        sleep(seconds(11)).await;
+        assert_eq!(log_in().await, Ok(true));
     }
 
     /// Each token is the second in which it was issued. A fetch takes 2 s, and fails during `outage`.

@@ -3,6 +3,7 @@
 
 mod cache;
 mod password;
+mod process_tree;
 mod program;
 
 pub use cache::{Credentials, Fetched, refresh_before};

@@ -2,7 +2,7 @@
 
 use std::{
     io::{self, Read},
-    process::{Command, Stdio},
+    process::{Child, Command, ExitStatus, Stdio},
     sync::mpsc,
     thread,
     time::Duration,
@@ -11,9 +11,13 @@ use std::{
 use simba_backend::{Effect, Failure, FailureKind, Roughly};
 use tokio::sync::oneshot;
 
+use super::process_tree::ProcessTree;
+use crate::platform::boot_nanos;
+
 /// How long a fetch may take. A person may have to log in through a browser.
 pub(super) const LIMIT: Duration = Duration::from_secs(60);
 
+/// How often a program is checked for its exit. A login hardly notices this delay.
 const POLL: Duration = Duration::from_millis(10);
 
 /// The most bytes of a program's output, and the most characters of its errors in a message.
@@ -40,40 +44,60 @@ pub async fn on_thread<T: Send + 'static>(
 }
 
 /// Runs a program, and returns its standard output. Only an interactive one gets this process's standard
-/// input and standard error.
+/// input and standard error. After a minute it is killed, with its children.
 ///
 /// # Errors
 /// Its status and its standard error. The error shows neither the command nor its standard output, which may
 /// hold secrets.
 pub fn run(command: &mut Command, is_interactive: bool) -> io::Result<String> {
+    run_within(LIMIT, command, is_interactive)
+}
+
+fn run_within(limit: Duration, command: &mut Command, is_interactive: bool) -> io::Result<String> {
     if !is_interactive {
         command.stdin(Stdio::null()).stderr(Stdio::piped());
     }
-    let mut child = command.stdout(Stdio::piped()).spawn()?;
-    let (output, errors) = (read(child.stdout.take()), read(child.stderr.take()));
-    let mut left: Duration = LIMIT;
-    let status = loop {
-        if let Some(status) = child.try_wait()? {
-            break status;
-        }
-        if left.is_zero() {
-            child.kill().and_then(|()| child.wait())?;
-            return Err(io::Error::other(format!("it did not finish within {}", Roughly(LIMIT))));
-        }
-        thread::sleep(POLL);
-        left = left.saturating_sub(POLL);
-    };
-    let output: String = output?
-        .recv_timeout(left)
-        .map_err(|_| io::Error::other("one of its children keeps its output open"))?;
+    let mut tree = ProcessTree::spawn(command.stdout(Stdio::piped()))?;
+    let output = read(tree.root.stdout.take())?;
+    let errors = read(tree.root.stderr.take())?;
+
+    let (status, output) = finish(limit, &mut tree.root, &output)?;
+    tree.spare();
+
     if output.len() as u64 >= LARGEST {
         return Err(io::Error::other("it printed more than 1 MiB"));
     }
     if status.success() {
         return Ok(output);
     }
-    let errors: String = hide(errors?.recv_timeout(Duration::from_secs(1)).unwrap_or_default(), &output);
+
+    let errors: String = hide(errors.recv_timeout(Duration::from_secs(1)).unwrap_or_default(), &output);
     Err(io::Error::other(format!("{status}: {}", errors.trim()).trim_end_matches([':', ' '])))
+}
+
+/// Waits for the exit of a program, and for the end of its output.
+fn finish(
+    limit: Duration,
+    program: &mut Child,
+    output: &mpsc::Receiver<String>,
+) -> io::Result<(ExitStatus, String)> {
+    let start = boot_nanos();
+    let left = || limit.saturating_sub(Duration::from_nanos(boot_nanos() - start));
+
+    let status = loop {
+        if let Some(status) = program.try_wait()? {
+            break status;
+        }
+        if left().is_zero() {
+            return Err(io::Error::other(format!("it did not finish within {}", Roughly(limit))));
+        }
+        thread::sleep(POLL);
+    };
+
+    let output = output
+        .recv_timeout(left().max(POLL))
+        .map_err(|_| io::Error::other("one of its children keeps its output open"))?;
+    Ok((status, output))
 }
 
 /// Hides each line of `secret` in a text, and shortens it. A script that traces its commands prints its
@@ -104,5 +128,11 @@ mod tests {
         assert_eq!(run("cat; echo noise >&2; echo 'a&b%c'"), Ok("a&b%c\n".into()));
         assert_eq!(run("echo hunter2; echo lost hunter2 >&2; exit 3"), Err("exit status: 3: lost *".into()));
         assert_eq!(run("yes"), Err("it printed more than 1 MiB".into()));
+    }
+
+    #[test]
+    fn a_hung_pipeline_fails_at_its_limit() {
+        let failure = run_within(Duration::from_secs(1), &mut shell("sleep 20 | cat"), false).unwrap_err();
+        assert!(failure.to_string().starts_with("it did not finish within"), "{failure}");
     }
 }

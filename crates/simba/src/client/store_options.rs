@@ -105,8 +105,8 @@ impl StoreOptions {
         self
     }
 
-    /// Like [`password`](Self::password), with a shell command that prints the password. The shell is killed
-    /// after a minute.
+    /// Like [`password`](Self::password), with a shell command that prints the password. It is killed after a
+    /// minute, with its children.
     pub fn password_command(self, command: impl Into<String>) -> Self {
         let command: String = command.into();
         self.password(move || {
