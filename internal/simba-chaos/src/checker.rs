@@ -3,7 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{Event, Goal, LEASE, Record, after};
+use crate::{
+    fault::Fault,
+    history::{Event, Goal, LEASE, LOGIN_WITHIN, Record, after},
+};
 
 #[cfg(test)]
 mod tests;
@@ -61,6 +64,7 @@ pub(crate) fn check(history: &[Record]) -> Verdict {
     let crashed = history.iter().filter(|record| record.event == Event::Crashed);
     verdict.violations.extend(crashed.map(|record| format!("crash: {} exited on its own", record.process)));
     verdict.violations.extend(unmet_progress(history));
+    verdict.violations.extend(missed_logins(history));
     verdict
 }
 
@@ -204,7 +208,7 @@ pub(crate) fn unmet_progress(history: &[Record]) -> Vec<String> {
     let unmet = history.iter().filter_map(|record| {
         let Event::Expect { goal, name } = &record.event else { return None };
         let what = match goal {
-            Goal::Fault => return None,
+            Goal::Fault | Goal::Login => return None,
             Goal::Term | Goal::Process => "new term",
             Goal::Write => "accepted write",
             Goal::Run => "run",
@@ -221,4 +225,30 @@ pub(crate) fn unmet_progress(history: &[Record]) -> Vec<String> {
         (!is_reached).then(|| format!("progress: {name} had no {what} after the faults"))
     });
     unmet.collect()
+}
+
+/// The faults after which the bystander was locked out. A fault of the servers in that time is an excuse, and
+/// is checked at its own end.
+fn missed_logins(history: &[Record]) -> Vec<String> {
+    if !history.iter().any(|record| matches!(record.event, Event::Expect { goal: Goal::Login, .. })) {
+        return Vec::new();
+    }
+
+    let missed = history.iter().filter_map(|fault| {
+        let Event::Fault { kind, .. } = &fault.event else { return None };
+        let deadline = after(fault.time, LOGIN_WITHIN);
+
+        let mut later = history.iter().filter(|record| record.time > fault.time);
+        let is_met_or_excused = later.any(|record| match &record.event {
+            Event::Login => record.time <= deadline,
+            Event::Fault { kind, since, .. } => {
+                *since <= deadline && Fault::OF_SERVERS.iter().any(|outage| outage.name() == kind)
+            }
+            _ => false,
+        });
+
+        (!is_met_or_excused)
+            .then(|| format!("bystander: no login within {LOGIN_WITHIN:?} after {kind} at {}", fault.time))
+    });
+    missed.collect()
 }

@@ -17,6 +17,10 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
+    /// Those during which nobody can expect to log in.
+    pub(crate) const OF_SERVERS: [Self; 4] =
+        [Self::PauseServer, Self::KillServer, Self::Failover, Self::LoseData];
+
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::PauseNode => "pause-node",

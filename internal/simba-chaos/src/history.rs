@@ -9,6 +9,9 @@ use simba::clock::{BootClock, Clock};
 /// The lease duration of every node.
 pub(crate) const LEASE: Duration = Duration::from_secs(2);
 
+/// How soon after a fault the bystander must have logged in. It allows for three attempts that fail.
+pub(crate) const LOGIN_WITHIN: Duration = Duration::from_secs(4);
+
 pub(crate) fn now() -> u64 {
     BootClock.now().as_nanos()
 }
@@ -45,6 +48,8 @@ pub(crate) enum Event {
     /// Between `since` and the record's time, which is `unix_millis` on the wall clock, the store may have
     /// lost writes.
     Loss { since: u64, unix_millis: u64 },
+    /// The bystander has logged in.
+    Login,
     /// The process exited without being killed.
     Crashed,
     /// The last fault is over.
@@ -65,14 +70,17 @@ pub(crate) enum Goal {
     Run,
     /// After the faults, this process begins a new term.
     Process,
+    /// The bystander logs in soon after each fault.
+    Login,
 }
 
-const GOALS: [(Goal, &str); 5] = [
+const GOALS: [(Goal, &str); 6] = [
     (Goal::Fault, "fault"),
     (Goal::Term, "term"),
     (Goal::Write, "write"),
     (Goal::Run, "run"),
     (Goal::Process, "process"),
+    (Goal::Login, "login"),
 ];
 
 impl fmt::Display for Record {
@@ -87,6 +95,7 @@ impl fmt::Display for Record {
             Event::Info { name, detail } => write!(f, "info {name} {}", detail.replace('\n', " ")),
             Event::Fault { kind, since, bit } => write!(f, "fault {kind} {since} {bit}"),
             Event::Loss { since, unix_millis } => write!(f, "loss {since} {unix_millis}"),
+            Event::Login => write!(f, "login"),
             Event::Crashed => write!(f, "crashed"),
             Event::Healed => write!(f, "healed"),
             Event::Expect { goal, name } => {
@@ -122,6 +131,7 @@ fn parse(line: &str) -> Option<Record> {
             Event::Fault { kind: kind.into(), since: number(since)?, bit: bit.parse().ok()? }
         }
         ["loss", since, millis] => Event::Loss { since: number(since)?, unix_millis: number(millis)? },
+        ["login"] => Event::Login,
         ["crashed"] => Event::Crashed,
         ["healed"] => Event::Healed,
         ["expect", goal, name] => {
@@ -139,7 +149,7 @@ mod tests {
     #[test]
     fn every_record_is_written_as_it_was_read() {
         let events = "valid a 7 3,run a 250,write a 7,accepted a 7,rejected a 6,info raised a above 7,\
-                      fault drop 3 true,loss 3 250,crashed,healed,expect write a";
+                      fault drop 3 true,loss 3 250,login,crashed,healed,expect write a";
         for line in events.split(',').map(|event| format!("5 n0.1 {event}")) {
             assert_eq!(line.parse::<Record>().map(|record| record.to_string()), Ok(line));
         }

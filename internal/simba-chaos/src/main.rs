@@ -3,6 +3,7 @@
 
 #![expect(clippy::print_stdout, reason = "the table of results is the program's output")]
 
+mod bystander;
 mod checker;
 mod fault;
 mod history;

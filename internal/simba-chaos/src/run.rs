@@ -5,9 +5,10 @@ use std::{collections::BTreeMap, error::Error, fs, path::Path, thread, time::Dur
 use simba::{FencingToken, Simba, blocking::wait};
 
 use crate::{
+    bystander,
     checker::{self, Verdict},
     fault::{Fault, Random},
-    history::{Event, Goal, LEASE, Record, after, now},
+    history::{Event, Goal, LEASE, LOGIN_WITHIN, Record, after, now},
     nemesis::{Nemesis, NetworkNemesis, NodeNemesis, ServerNemesis, attack},
     nodes::{NODES, Node, route},
     recorder::{HISTORY, Recorder, wait_for},
@@ -46,6 +47,8 @@ fn drive(topology: Topology, seed: u64, duration: Duration, python_nodes: usize,
     };
     // The checker reports a node that never works.
     if wait_for(PATIENCE, || nodes.iter().all(has_led)) {
+        let direct_url = servers.store.url_of(0);
+        let has_servers = !servers.store.processes().is_empty();
         let pages = servers.store.pages();
         let network: &[Fault] = match (proxies[0].is_empty(), pages.is_empty()) {
             (true, _) => &[],
@@ -58,12 +61,24 @@ fn drive(topology: Topology, seed: u64, duration: Duration, python_nodes: usize,
             (&mut servers, topology.server_faults),
         ];
         let (mut seeds, end) = (Random(seed), after(now(), duration));
-        thread::scope(|scope| {
-            for (nemesis, kinds) in nemeses {
-                let seed = seeds.next();
-                scope.spawn(move || attack(nemesis, kinds, seed, end, recorder));
-            }
-        });
+        let inject_faults = || {
+            thread::scope(|scope| {
+                for (nemesis, kinds) in nemeses {
+                    let seed = seeds.next();
+                    scope.spawn(move || attack(nemesis, kinds, seed, end, recorder));
+                }
+            })
+        };
+
+        if has_servers {
+            recorder.record(Event::Expect { goal: Goal::Login, name: "bystander".into() });
+            bystander::during(&direct_url, recorder, || {
+                inject_faults();
+                thread::sleep(LOGIN_WITHIN);
+            });
+        } else {
+            inject_faults();
+        }
     }
     servers.track_primary(recorder);
 

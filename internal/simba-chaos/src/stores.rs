@@ -29,11 +29,14 @@ const SINGLE: &[Fault] = &[PauseServer, KillServer];
 const REPLICATED: &[Fault] = &[PauseServer, Failover];
 const DATA_LOSS: &[Fault] = &[PauseServer, LoseData];
 
+/// Five for each node and for the bystander, so that nodes which hoard connections lock it out.
+const FEW_CONNECTIONS: &str = "max_connections=30";
+
 pub(crate) const TOPOLOGIES: &[Topology] = &[
     topology("sqlite", &[], || Box::new(Sqlite::create(1))),
-    topology("postgres", SINGLE, || Box::new(Postgres::start())),
-    topology("mariadb", SINGLE, || with_database(MariaDb::start())),
-    topology("mysql", SINGLE, || with_database(MySql::start())),
+    topology("postgres", SINGLE, || Box::new(Postgres::start_with(&[FEW_CONNECTIONS]))),
+    topology("mariadb", SINGLE, || with_database(MariaDb::start_with(&[&format!("--{FEW_CONNECTIONS}")]))),
+    topology("mysql", SINGLE, || with_database(MySql::start_with(&[&format!("--{FEW_CONNECTIONS}")]))),
     topology("redis", SINGLE, || Box::new(Redis::start_durable())),
     topology("etcd", SINGLE, || Box::new(Etcd::start())),
     topology("zookeeper", SINGLE, || Box::new(ZooKeeper::start())),
@@ -45,6 +48,7 @@ pub(crate) const TOPOLOGIES: &[Topology] = &[
     topology("zookeeper-ensemble", REPLICATED, || Box::new(Ensemble::start())),
     topology("postgres-sync-standby", REPLICATED, || Box::new(Replicated::start(true))),
     topology("postgres-async-standby", REPLICATED, || Box::new(Replicated::start(false))),
+    topology("mariadb-replica", REPLICATED, || Box::new(MariaDbPair::start())),
     topology("redis-sentinel", REPLICATED, || Box::new(Sentinels::start())),
     topology("redis-cluster", REPLICATED, || Box::new(Cluster::start())),
     topology("sqlite-data-loss", &[LoseData], || Box::new(Sqlite::create(1))),
@@ -312,6 +316,95 @@ impl Store for Replicated {
         }
         assert_eq!(new.sql("postgres", "select pg_promote(true, 60)"), "t");
         old.start_as_standby_of(new);
+    }
+}
+
+/// A MariaDB primary and its asynchronous replica.
+struct MariaDbPair {
+    servers: [MariaDb; 2],
+    primary: usize,
+    /// A replica skips the events that have its own ID, so each new one gets another.
+    last_server_id: u32,
+}
+
+impl MariaDbPair {
+    fn start() -> Self {
+        let start = |_| MariaDb::start_with(&["--log-bin=binlog", "--log-slave-updates", "--read-only"]);
+        let mut pair = Self { servers: std::array::from_fn(start), primary: 0, last_server_id: 1 };
+
+        // Each server has created its users itself, so they must not be in the log.
+        assert_eq!(pair.servers[0].sql("mysql", "reset master; set global read_only = off"), "");
+        pair.servers[0].create_database("chaos");
+
+        pair.attach_replica();
+        pair
+    }
+
+    fn replica(&self) -> &MariaDb {
+        &self.servers[1 - self.primary]
+    }
+
+    /// Lets the empty replica replay the primary's whole log.
+    fn attach_replica(&mut self) {
+        self.last_server_id += 1;
+
+        let follow = format!(
+            "reset master; set global server_id = {}; \
+             change master to master_host = '127.0.0.1', master_port = {}, master_user = 'root', master_use_gtid = no; \
+             start slave",
+            self.last_server_id,
+            self.servers[self.primary].port()
+        );
+        assert_eq!(self.replica().sql("mysql", &follow), "");
+
+        self.wait_for_replica();
+    }
+
+    fn wait_for_replica(&self) {
+        let status = self.servers[self.primary].sql("mysql", "show master status");
+        let (file, position) = status.split_once('\t').expect("a position in the log");
+
+        let has_caught_up = format!("select master_pos_wait('{file}', {position}, 60) >= 0");
+        assert_eq!(self.replica().sql("mysql", &has_caught_up), "1");
+    }
+}
+
+impl Store for MariaDbPair {
+    fn url_of(&self, _: usize) -> String {
+        let [first, second] = self.servers.each_ref().map(MariaDb::port);
+        format!("mysql://simba:simba@127.0.0.1:{first},127.0.0.1:{second}/chaos")
+    }
+
+    fn proxied_ports(&self) -> Vec<u16> {
+        self.servers.iter().map(MariaDb::port).collect()
+    }
+
+    fn processes(&self) -> Vec<&Process> {
+        self.servers.iter().map(MariaDb::process).collect()
+    }
+
+    fn primary(&self) -> usize {
+        self.primary
+    }
+
+    fn replicates_asynchronously(&self) -> bool {
+        true
+    }
+
+    /// The replica falls behind, so that the failover loses writes.
+    fn before_failover(&mut self) {
+        self.wait_for_replica();
+        assert_eq!(self.replica().sql("mysql", "stop slave"), "");
+        thread::sleep(LEASE / 2);
+    }
+
+    /// The old primary has writes that the new one lacks, so it is rebuilt.
+    fn recover(&mut self, server: usize) {
+        assert_eq!(self.replica().sql("mysql", "reset slave all; set global read_only = off"), "");
+        self.primary = 1 - server;
+
+        self.servers[server].start_empty();
+        self.attach_replica();
     }
 }
 

@@ -26,6 +26,12 @@ fn thorough_a_short_seed_on_postgres_has_no_violation() {
 }
 
 #[test]
+fn thorough_the_nodes_follow_a_failover_of_mariadb_to_its_replica() {
+    let (code, table, errors) = outcome(&mut chaos("mariadb-replica --seed 1 --seconds 5"));
+    assert_eq!(code, Some(0), "{table}{errors}");
+}
+
+#[test]
 fn thorough_python_nodes_beside_rust_nodes_on_redis_have_no_violation() {
     let (code, table, errors) = outcome(&mut chaos("redis --seed 1 --seconds 5 --python 2"));
     assert_eq!(code, Some(0), "{table}{errors}");

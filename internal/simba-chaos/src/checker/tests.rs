@@ -14,7 +14,9 @@ fn verdict(parts: &[&str]) -> Verdict {
     let record = |line: &str| {
         let mut record: Record = line.parse().unwrap();
         record.time *= SECOND;
-        if let Event::Valid { since, .. } | Event::Loss { since, .. } = &mut record.event {
+        if let Event::Valid { since, .. } | Event::Loss { since, .. } | Event::Fault { since, .. } =
+            &mut record.event
+        {
             *since *= SECOND;
         }
         record
@@ -132,4 +134,17 @@ fn a_run_that_did_nothing_fails() {
 #[test]
 fn a_crashed_node_fails() {
     breaks(&["5 n0 crashed"], &["crash"]);
+}
+
+#[test]
+fn the_bystander_must_log_in_within_four_seconds_after_each_fault() {
+    const EXPECTED: &str = "0 harness expect login bystander";
+
+    breaks(&[EXPECTED, "6 harness login"], &[]);
+    breaks(&[EXPECTED, "1 harness login; 7 harness login"], &["bystander"]);
+
+    breaks(&[EXPECTED, "20 harness fault pause-server 3 true; 21 harness login"], &[]);
+    breaks(&[EXPECTED, "20 harness fault pause-server 3 true; 25 harness login"], &["bystander"]);
+    breaks(&[EXPECTED, "20 harness fault pause-server 7 true; 21 harness login"], &["bystander"]);
+    breaks(&[EXPECTED, "20 harness fault pause-node 3 true; 21 harness login"], &["bystander"]);
 }
