@@ -18,7 +18,11 @@ use simba_backend::{Failure, SessionId};
 use simba_store::new_session_id;
 use tokio_postgres::{Client, Row};
 
-use super::{error::Error, exchange::Exchange, replies::Param};
+use super::{
+    error::Error,
+    exchange::{Exchange, Form},
+    replies::Param,
+};
 
 /// How long the attempt to cancel a call may take.
 pub(crate) const CANCELLING: Duration = Duration::from_secs(5);
@@ -73,7 +77,7 @@ impl MarkedClient {
     /// Runs a `with` clause, and returns the rows of its query `reply`. A clause with a write cannot be
     /// nested.
     pub(crate) async fn query_with(&self, clause: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
-        self.exchange.query(&self.marked(clause), params).await
+        self.exchange.query(Form::WithReply, &self.marked(clause), params).await
     }
 
     pub(crate) async fn query_either(
@@ -82,6 +86,17 @@ impl MarkedClient {
         params: &[Param<'_>],
     ) -> Result<Vec<Row>, Error> {
         self.query_typed(if self.has_queues { with } else { without }, params).await
+    }
+
+    /// Like [`query_either`](Self::query_either), for the frequent statements in [`Form::OneRow`].
+    pub(crate) async fn query_one_row(
+        &self,
+        Either(without, with): Either,
+        params: &[Param<'_>],
+    ) -> Result<Vec<Row>, Error> {
+        let sql = if self.has_queues { with } else { without };
+
+        self.exchange.query(Form::OneRow, &self.marked(sql), params).await
     }
 
     pub(crate) async fn batch_execute(&self, sql: &str) -> Result<(), Error> {

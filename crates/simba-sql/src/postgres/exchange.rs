@@ -34,6 +34,27 @@ pub(crate) const PROOF_COLUMNS: usize = 2;
 /// this, the next statement may time out.
 const END_OF_REJECTION: Duration = Duration::from_millis(100);
 
+/// How a query is written.
+#[derive(Clone, Copy)]
+pub(crate) enum Form {
+    /// A `with` clause whose query `reply` has the result.
+    WithReply,
+    /// A `select` of one row, without `from`. The server plans it in half the time.
+    OneRow,
+}
+
+impl Form {
+    fn with_proof(self, sql: &str, number: i64) -> String {
+        match self {
+            // The join gives an empty result one row for the number, with null in place of `true`.
+            Self::WithReply => format!(
+                "{sql} select *, {number}::int8 from (select) one left join (select *, true from reply) r on true"
+            ),
+            Self::OneRow => format!("{sql}, true, {number}::int8"),
+        }
+    }
+}
+
 /// The statements and replies of one connection.
 pub(crate) struct Exchange {
     client: Client,
@@ -88,13 +109,10 @@ impl Exchange {
         if self.is_direct() { None } else { Some(self.turn.lock().await) }
     }
 
-    /// Returns the rows of the query named `reply`, which the `with` clause `with_reply` defines.
-    pub(crate) async fn query(&self, with_reply: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
+    /// Returns the rows of a query.
+    pub(crate) async fn query(&self, form: Form, sql: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
         self.in_turn(|number| async move {
-            // The join gives an empty result one row for the number, with null in place of `true`.
-            let sql = format!(
-                "{with_reply} select *, {number}::int8 from (select) one left join (select *, true from reply) r on true"
-            );
+            let sql = form.with_proof(sql, number);
 
             let started = self.client.query_typed_raw(&sql, params.to_vec()).await;
             if !self.is_direct() && started.as_ref().is_err_and(|error| error.as_db_error().is_some()) {
@@ -102,8 +120,11 @@ impl Exchange {
             }
             let rows = read_to_end(started?).await?;
 
-            let (has_rows, _) =
-                rows.first().and_then(proof).filter(|&(_, echo)| echo == number).ok_or(Error::ForeignReply)?;
+            let (has_rows, _) = rows
+                .first()
+                .and_then(proof)
+                .filter(|&(_, echo)| echo == number)
+                .ok_or(Error::ForeignReply)?;
             Ok(if has_rows { rows } else { Vec::new() })
         })
         .await

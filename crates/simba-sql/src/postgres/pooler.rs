@@ -12,7 +12,10 @@ use simba_store::{new_session_id, no_answer};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio_postgres::types::Type;
 
-use super::connection::{ConnectionPool, call};
+use super::{
+    calls::MarkedClient,
+    connection::{ConnectionPool, call},
+};
 
 /// The prefix of the test notification. No lease name has this character.
 const HELLO: &str = "?";

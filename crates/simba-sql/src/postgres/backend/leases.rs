@@ -143,7 +143,8 @@ impl PostgresBackend {
             "select simba_acquire_one($1::text::uuid, $2, $3, $4)",
             "select simba_queue_acquire_one($1::text::uuid, $2, $5, $4)",
         );
-        let rows = self.query_either(limit, ACQUIRE, params).await?;
+        let call = |client: Arc<MarkedClient>| async move { client.query_one_row(ACQUIRE, params).await };
+        let rows = connection::call(&self.0.pool, false, limit, call).await?;
         self.parsed(replies::acquired_one(&rows))
     }
 
@@ -194,7 +195,8 @@ impl PostgresBackend {
             "select simba_queue_release_one($1::text::uuid, $2, $3, $5)",
         );
 
-        let rows = self.query_either(limit, RELEASE, params).await?;
+        let call = |client: Arc<MarkedClient>| async move { client.query_one_row(RELEASE, params).await };
+        let rows = connection::call(&self.0.pool, false, limit, call).await?;
         let counts = self.parsed(replies::released_one(&rows))?;
         ReleasedPart::new(std::slice::from_ref(grant), counts, || Ok(Vec::new()))
     }
