@@ -15,7 +15,7 @@
 //! A win becomes a term only under four conditions: it answers the election's **current** attempt, in the
 //! current session, before the deadline, and its token is above the floor of the name. The term shares the
 //! session's deadline. The engine releases any other win with the token it named, unless the token belongs to
-//! the current term.
+//! the current term. After a loss of data, the [quarantine](crate::quarantine) must be over too.
 //!
 //! # Tokens that go back
 //! A store that has lost data counts tokens from the beginning, and the resource refuses them. So the engine
@@ -71,6 +71,10 @@ impl Engine {
     /// Sends the attempts that are due, the oldest first, while the window has room.
     pub(crate) fn send_attempts(&mut self) {
         let Some(session) = self.live().map(|live| live.id) else { return };
+        if self.is_quarantined() {
+            return self.postpone_attempts();
+        }
+
         while self.elections.next_retry().is_some_and(|at| at <= self.now) {
             let room = self.room_for_attempts().min(max_batch(&self.profile));
             let indices: Few<u32> = self.elections.due_candidates(self.now).take(room).collect();
@@ -136,6 +140,10 @@ impl Engine {
         let mut round = Round::new(self.now.saturating_since(sent_at), names.len());
         let mut releasing: Option<Names> = None;
         for ((name, &index), outcome) in names.iter().zip(indices).zip(outcomes) {
+            if let Outcome::Held(held) = &outcome {
+                self.see_lease_duration(held.remaining.unwrap_or_default());
+            }
+
             let current = self.attempt_of(index, id);
             match outcome {
                 Outcome::Won { token } => {
@@ -182,7 +190,7 @@ impl Engine {
         token: FencingToken,
     ) -> bool {
         // The deadline needs no check here: `advance` has ended the session if it had passed.
-        if !current || !self.is_current(session) {
+        if !current || !self.is_current(session) || self.is_quarantined() {
             return false;
         }
         if let Some(floor) = self.floors.get(name).filter(|&floor| token <= floor) {

@@ -3,7 +3,7 @@
 
 use alloc::{collections::VecDeque, vec::Vec};
 use core::time::Duration;
-use simba_backend::{Failure, Hint, LeaseName, Profile, SessionId, Turn};
+use simba_backend::{Failure, Hint, LeaseName, Profile, SessionId, StoreId, Turn};
 
 use crate::{
     Timing,
@@ -59,6 +59,11 @@ pub struct Engine {
     pub(crate) elections: Elections,
     pub(crate) calls: Calls,
     pub(crate) floors: Floors,
+    /// The last identity that the store had.
+    pub(crate) store_id: Option<StoreId>,
+    /// Of this node and the owners that it has seen.
+    pub(crate) longest_lease: Duration,
+    pub(crate) quarantine_ends: Instant,
     pub(crate) progress: ProgressChecks,
     pub(crate) queued: VecDeque<QueuedRelease>,
     pub(crate) next_backlog_pass: Instant,
@@ -97,6 +102,9 @@ impl Engine {
             elections: Elections::new(seed),
             calls: Calls::default(),
             floors: Floors::default(),
+            store_id: None,
+            longest_lease: timing.lease(),
+            quarantine_ends: now,
             progress: ProgressChecks::default(),
             queued: VecDeque::new(),
             next_backlog_pass: now,

@@ -69,6 +69,7 @@ mod pending;
 mod progress;
 mod progress_cell;
 mod progress_state;
+mod quarantine;
 mod retry;
 mod rng;
 pub mod schedule;

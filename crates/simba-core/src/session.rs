@@ -181,6 +181,9 @@ impl Engine {
             self.open_failed(None);
             return;
         }
+
+        self.see_lease_duration(opened.granted);
+
         let session = opened.session;
         let failures = if let Session::Opening(opening) = &self.session { opening.failures } else { 0 };
         self.session = Session::Live(Live {

@@ -11,6 +11,7 @@ mod groups;
 mod handover;
 mod history;
 mod progress;
+mod quarantine;
 mod queues;
 mod rig;
 mod sessions;

@@ -1,13 +1,16 @@
 //! Which store the client uses.
 //!
 //! The client asks before each session, when it has no term that could wait for the answer. A store that
-//! fails to answer is used all the same, unless the user has named the only store to use.
+//! fails to answer is used all the same, unless the user has named the only store to use, or the client
+//! knows an identity and the failure may pass: the store may have restarted without its data.
 //!
 //! This is the first call on a new connection. With a store far away it may take longer than the engine waits
 //! for a session. Its answer then counts for the next attempt, so that each attempt gets further than the one
 //! before.
 
-use simba_backend::{DynBackend, Effect, Expiry, Failure, Identity, IdentityState, Profile, StoreId};
+use simba_backend::{
+    DynBackend, Effect, Expiry, Failure, FailureKind, Identity, IdentityState, Profile, StoreId,
+};
 use std::{sync::Mutex, time::Duration};
 
 use super::{events::Event, timeout::bounded};
@@ -27,8 +30,8 @@ pub(crate) struct KnownStore {
 #[derive(Debug, Default)]
 struct Memory {
     found: Option<Identity>,
-    /// The store has answered, and no session was asked for since.
-    is_fresh: bool,
+    /// What the store has answered, if no session was asked for since.
+    fresh: Option<IdentityState>,
     /// Offered to a store whose answer was lost. The next store needs another one, even if it is at the same
     /// place.
     offered: Option<StoreId>,
@@ -46,30 +49,37 @@ impl KnownStore {
         lock(&self.memory).found.clone()
     }
 
-    /// Returns what there is to report about the store, or why no session may be opened on it.
+    /// Returns the store's identity and what there is to report, or why no session may be opened on it.
     pub(super) async fn check(
         &self,
         backend: &dyn DynBackend,
         limit: Duration,
-    ) -> Result<Option<Event>, Failure> {
+    ) -> Result<(Option<StoreId>, Option<Event>), Failure> {
         let _asking = self.asking.lock().await;
-        if lock(&self.memory).is_fresh {
-            return Ok(None);
+        if let Some(state) = &lock(&self.memory).fresh {
+            return Ok((state.id(), None));
         }
+
         match bounded(limit, self.ask(backend, limit)).await {
             Ok(found) => {
                 found.check(self.wanted)?;
-                lock(&self.memory).is_fresh = true;
-                Ok(self.remember(found))
+                lock(&self.memory).fresh = Some(found.state.clone());
+                Ok((found.id(), self.remember(found)))
             }
-            Err(failure) if self.wanted.is_some() => Err(Failure { effect: Effect::None, ..failure }),
-            Err(_) => Ok(None),
+            Err(failure) if self.must_ask_again(&failure) => Err(Failure { effect: Effect::None, ..failure }),
+            Err(_) => Ok((None, None)),
         }
+    }
+
+    fn must_ask_again(&self, failure: &Failure) -> bool {
+        let may_pass = !matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable);
+        let had_identity = self.found().is_some_and(|found| found.id().is_some());
+        self.wanted.is_some() || (may_pass && had_identity)
     }
 
     /// A session is asked for. The next one needs a new answer.
     pub(super) fn use_answer(&self) {
-        lock(&self.memory).is_fresh = false;
+        lock(&self.memory).fresh = None;
     }
 
     async fn ask(&self, backend: &dyn DynBackend, limit: Duration) -> Result<Identity, Failure> {

@@ -1,7 +1,8 @@
 //! What the handles of a client send to its driver, and how the driver reports back.
 
 use simba_backend::{
-    BoxFuture, DynBackend, Failure, FailureKind, FencingToken, Grant, Hint, LeaseName, SessionId, Turn,
+    BoxFuture, DynBackend, Failure, FailureKind, FencingToken, Grant, Hint, LeaseName, SessionId, StoreId,
+    Turn,
 };
 use simba_core::{
     CallId, ElectionId, Instant, Reply, RevokeReason, Term, TermId, WatchEvent,
@@ -64,6 +65,8 @@ pub(crate) enum Input {
         id: CallId,
         result: Result<Reply, Failure>,
     },
+    /// The store on which a session has opened. It precedes that reply.
+    StoreIdentity(Option<StoreId>),
     Hint(Hint),
     Watch(WatchEvent),
     /// The reply is the pause before the next watch.

@@ -66,16 +66,21 @@ async fn call_store(
         Request::Open { lease } => {
             let begun = shared.clock.now();
             // In a box, because every call would carry its size.
-            if let Some(event) = Box::pin(shared.store.check(backend, limit * (CONNECTING - 1))).await? {
+            let (id, event) = Box::pin(shared.store.check(backend, limit * (CONNECTING - 1))).await?;
+            if let Some(event) = event {
                 shared.events.publish(event);
             }
+
             if shared.clock.now().saturating_since(begun) >= limit {
                 // The engine has given this call up, and the next one finds the connection open.
                 let text = format!("connecting took longer than {}; trying again", Roughly(limit));
                 return Err(Failure::new(FailureKind::TimedOut, Effect::None, text));
             }
+
             shared.store.use_answer();
-            Reply::Opened(backend.open(lease, owner, limit).await?)
+            let opened = backend.open(lease, owner, limit).await?;
+            shared.report(Input::StoreIdentity(id));
+            Reply::Opened(opened)
         }
         Request::KeepAlive { session, known } => {
             Reply::KeepAlive(backend.keep_alive(session, known, limit).await?)

@@ -377,6 +377,7 @@ impl Driver {
                     self.shared.with_engine(|engine, now| engine.handle_reply(now, id, result));
                 }
             }
+            Input::StoreIdentity(id) => self.engine(|engine, now| engine.handle_store_identity(now, id)),
             Input::Hint(hint) => self.engine(|engine, now| engine.handle_hint(now, &hint)),
             Input::Watch(event) => self.engine(|engine, now| engine.handle_watch(now, event)),
             Input::WatchFailed(kind, reply) => {

@@ -33,6 +33,22 @@ fn a_server_that_is_emptied_ends_every_session_and_serves_new_ones() {
     contenders.recovers();
 }
 
+/// The owner renews so rarely that it does not notice.
+#[test]
+fn a_flushed_redis_gives_a_running_node_no_lock_that_is_held() {
+    let server = Redis::start();
+    let timing = simba::Timing::builder().lease(secs(3_600)).build().unwrap();
+    let start = || Simba::builder_from_url(&server.url()).unwrap().timing(timing).build().unwrap();
+    let owner = start();
+    let other = start();
+    wait(other.ready(secs(50))).unwrap();
+    let _held = wait(async { owner.lock("account").unwrap().acquire().await }).unwrap();
+
+    assert_eq!(server.0.cli(&["flushdb"]), "OK");
+    let refused = wait(async { other.lock("account").unwrap().try_acquire().await }).unwrap_err();
+    assert!(refused.to_string().contains("emptied or replaced"), "{refused}");
+}
+
 /// An answer takes a quarter of the lease time, and a new connection needs several of them.
 #[test]
 fn a_store_far_away_opens_a_session() {
