@@ -81,6 +81,7 @@ impl Engine {
             if indices.is_empty() {
                 return;
             }
+
             self.attempted();
             let names: Arc<[LeaseName]> =
                 indices.iter().map(|&index| self.elections.name(index).clone()).collect();
@@ -88,6 +89,7 @@ impl Engine {
             for &index in indices.iter() {
                 self.elections.set_phase(index, Phase::attempting(id, Notification::Nothing));
             }
+
             let kind = CallKind::Acquire { session, names: Arc::clone(&names), indices };
             self.call(kind, Request::Acquire { session, names }, self.patience());
         }
@@ -98,7 +100,8 @@ impl Engine {
 impl Engine {
     pub(crate) fn on_acquired(
         &mut self,
-        (id, sent_at): (CallId, Instant),
+        id: CallId,
+        sent_at: Instant,
         session: SessionId,
         names: &Arc<[LeaseName]>,
         indices: &[u32],
@@ -107,7 +110,7 @@ impl Engine {
         match result {
             Ok(Reply::Acquired(Acquired::Judged { step, outcomes })) if outcomes.len() == names.len() => {
                 self.apply_step(session, step);
-                self.judge_outcomes((id, sent_at), session, names, indices, outcomes);
+                self.judge_outcomes(id, sent_at, session, names, indices, outcomes);
             }
             Ok(Reply::Acquired(Acquired::Expired)) => {
                 if self.is_current(session) {
@@ -131,7 +134,8 @@ impl Engine {
 
     fn judge_outcomes(
         &mut self,
-        (id, sent_at): (CallId, Instant),
+        id: CallId,
+        sent_at: Instant,
         session: SessionId,
         names: &[LeaseName],
         indices: &[u32],
@@ -139,40 +143,46 @@ impl Engine {
     ) {
         let mut round = Round::new(self.now.saturating_since(sent_at), names.len());
         let mut releasing: Option<Names> = None;
+
         for ((name, &index), outcome) in names.iter().zip(indices).zip(outcomes) {
             if let Outcome::Held(held) = &outcome {
                 self.see_lease_duration(held.remaining.unwrap_or_default());
             }
 
             let current = self.attempt_of(index, id);
-            match outcome {
-                Outcome::Won { token } => {
-                    if self.may_adopt(session, current.is_some(), index, name, token) {
+            match (outcome, current) {
+                (Outcome::Won { token }, Some(_)) => {
+                    let may_adopt = self.check_win(session, index, name, token);
+                    if may_adopt {
                         self.adopt(index, session, token);
                     } else {
-                        self.refuse_win(session, current.is_some(), name, token, &mut releasing);
-                        if current.is_some() {
-                            self.wait_after_failure(index, &mut round);
-                        }
+                        self.refuse_win(session, name, token, &mut releasing);
+                        self.wait_after_failure(index, &mut round);
                     }
                 }
-                Outcome::Held(_) if current.is_none() => self.leave_after_refusal(session, name),
-                Outcome::Held(held) => {
-                    if let Some(notification) = current
-                        && !self.waits_out_reservation(index, &held)
-                    {
-                        self.wait_after_refusal(index, &held, notification, &mut round);
-                        if let Some(token) = held.token {
-                            self.see(index, name, token);
-                        }
-                        self.push(Output::Notice(Notice::Refused { name: name.clone(), held }));
+                (Outcome::Won { token }, None) => {
+                    self.mark(Mark::LateWinReleased);
+                    self.refuse_win(session, name, token, &mut releasing);
+                }
+                (Outcome::Held(_), None) => self.leave_after_refusal(session, name),
+                (Outcome::Held(held), Some(notification)) => {
+                    let is_repeated = self.waits_out_reservation(index, &held);
+                    if is_repeated {
+                        continue;
                     }
+
+                    self.wait_after_refusal(index, &held, notification, &mut round);
+                    if let Some(token) = held.token {
+                        self.see_foreign_token(index, name, token);
+                    }
+                    self.push(Output::Notice(Notice::Refused { name: name.clone(), held }));
                 }
             }
         }
     }
 
-    /// If this call is the election's current attempt: what came since.
+    /// If this call is the election's current attempt, returns the notification that came while it was in
+    /// flight.
     fn attempt_of(&self, index: u32, id: CallId) -> Option<Notification> {
         match self.elections.get(index).map(|e| e.phase()) {
             Some(Phase::Attempting(attempt)) if attempt.call == id => Some(attempt.notification),
@@ -180,19 +190,14 @@ impl Engine {
         }
     }
 
-    /// Whether a win may become a term.
-    fn may_adopt(
-        &mut self,
-        session: SessionId,
-        current: bool,
-        index: u32,
-        name: &LeaseName,
-        token: FencingToken,
-    ) -> bool {
+    /// Returns whether the win of a current attempt may become a term. Reports a token that went back.
+    fn check_win(&mut self, session: SessionId, index: u32, name: &LeaseName, token: FencingToken) -> bool {
         // The deadline needs no check here: `advance` has ended the session if it had passed.
-        if !current || !self.is_current(session) || self.is_quarantined() {
+        if !self.is_current(session) || self.is_quarantined() {
             return false;
         }
+
+        // The release of this very token may be in flight.
         if let Some(floor) = self.floors.get(name).filter(|&floor| token <= floor) {
             self.mark(Mark::WinBelowFloor);
             if token < floor {
@@ -200,6 +205,7 @@ impl Engine {
             }
             return false;
         }
+
         let highest = self.elections.get(index).and_then(|e| e.highest);
         let highest = highest.max(self.elections.seen.family_floor(name));
         if let Some(seen) = highest.filter(|&seen| token <= seen) {
@@ -218,7 +224,7 @@ impl Engine {
     }
 
     /// Compares the token of another owner with those seen before.
-    fn see(&mut self, index: u32, name: &LeaseName, token: FencingToken) {
+    fn see_foreign_token(&mut self, index: u32, name: &LeaseName, token: FencingToken) {
         let Some(election) = self.elections.get_mut(index) else { return };
         match election.highest {
             Some(seen) if token < seen => self.regressed(name, seen, token),
@@ -239,12 +245,14 @@ impl Engine {
         debug_assert!(live.id == session);
         let held = LiveTerm::new(serial, index, token, live.writer.cell(), self.now);
         self.next_serial += 1;
+
         let id = self.elections.id(index);
         let Some(election) = self.elections.get_mut(index) else { return };
         election.highest = Some(token);
         election.running = election.work;
         election.silent = false;
         election.regressed = false;
+
         let term = held.term(election.name.clone());
         self.elections.seen.see_family(term.name(), token);
         self.elections.set_phase(index, Phase::Holding(held));
@@ -257,28 +265,27 @@ impl Engine {
     fn refuse_win(
         &mut self,
         session: SessionId,
-        current: bool,
         name: &LeaseName,
         token: FencingToken,
         releasing: &mut Option<Names>,
     ) {
-        if !current {
-            self.mark(Mark::LateWinReleased);
-        }
         let owned =
             self.elections.by_name(name).and_then(|s| self.elections.get(s)).and_then(|e| e.phase().owned());
         if self.is_current(session) && owned.is_some_and(|(_, held)| held == token) {
             self.mark(Mark::LateWinIsCurrent);
             return;
         }
+
         if self.is_current(session) && self.floors.get(name).is_some_and(|floor| token <= floor) {
             self.mark(Mark::WonAgain);
             // If no release is in flight, it was lost, or the store has lost it. Without another one the
             // lease would stay ours on the store, and no node could win it.
-            if releasing.get_or_insert_with(|| self.names_being_released()).contains(name) {
+            let releasing = releasing.get_or_insert_with(|| self.names_being_released());
+            if releasing.contains(name) {
                 return;
             }
         }
+
         self.queue_unadopted(session, Grant { name: name.clone(), token });
     }
 
@@ -287,6 +294,7 @@ impl Engine {
         if matches!(self.session, Session::Closing { .. } | Session::Closed) {
             return;
         }
+
         if self.is_current(session) {
             self.floors.raise(&grant.name, grant.token, self.calls.next_id());
         }
@@ -295,13 +303,15 @@ impl Engine {
 
     /// Lets the elections of a failed attempt wait for the next one.
     fn attempt_failed(&mut self, id: CallId, names: &Arc<[LeaseName]>, indices: &[u32], failure: Failure) {
-        let (mut round, mut is_awaited) = (Round::new(Duration::ZERO, indices.len()), false);
+        let mut round = Round::new(Duration::ZERO, indices.len());
+        let mut is_awaited = false;
         for &index in indices {
             if self.attempt_of(index, id).is_some() {
                 self.wait_after_failure(index, &mut round);
                 is_awaited = true;
             }
         }
+
         if is_awaited {
             self.push(Output::Notice(Notice::AttemptFailed { names: Arc::clone(names), failure }));
         }
@@ -311,7 +321,9 @@ impl Engine {
         let Some(CallKind::Acquire { names, indices, .. }) = self.calls.get(id).map(|p| &p.kind) else {
             return;
         };
-        let (names, indices) = (Arc::clone(names), indices.clone());
+
+        let names = Arc::clone(names);
+        let indices = indices.clone();
         self.attempt_failed(id, &names, &indices, timed_out());
     }
 }

@@ -231,7 +231,7 @@ impl Engine {
             CallKind::Open => self.on_opened(id, &pending, result),
             CallKind::KeepAlive { session } => self.on_kept_alive(id, session, pending.sent_at, result),
             CallKind::Acquire { session, names, indices } => {
-                self.on_acquired((id, pending.sent_at), session, &names, &indices, result)
+                self.on_acquired(id, pending.sent_at, session, &names, &indices, result)
             }
             CallKind::Release { session, grants, indices } => {
                 self.on_released(id, session, &grants, &indices, result)

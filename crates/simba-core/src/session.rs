@@ -33,8 +33,9 @@ use crate::{
     validity::DeadlineWriter,
 };
 
-/// The shortest keep-alive period. A store whose leases need a shorter one is of no use.
-const LEAST_PERIOD: Duration = Duration::from_millis(1);
+/// The shortest keep-alive period. Timers are no finer than a millisecond, so a store that grants too little
+/// for this period could keep no session alive.
+const MIN_RENEWAL_PERIOD: Duration = Duration::from_millis(1);
 
 /// Time.
 impl Engine {
@@ -155,10 +156,12 @@ impl Engine {
         let Session::Opening(opening) = &mut self.session else { return };
         opening.call = None;
         opening.failures = opening.failures.saturating_add(1);
+
         let doubled = self.timing.min_backoff().saturating_mul(1 << (opening.failures - 1).min(16));
         let backoff = doubled.min(self.timing.renew());
         let retry_in = backoff / 2 + self.rng.below(backoff / 2);
         opening.retry_at = self.now.saturating_add(retry_in);
+
         if let Some(failure) = failure {
             self.push(Output::Notice(Notice::OpenFailed { failure, retry_in }));
         }
@@ -170,7 +173,8 @@ impl Engine {
         let validity = local_validity(opened.granted, &self.timing);
         let shortened = opened.granted < requested && self.timing.renew() * 2 > validity;
         let period = if shortened { validity / 3 } else { self.timing.renew() };
-        if period < LEAST_PERIOD {
+
+        if period < MIN_RENEWAL_PERIOD {
             self.send_close(opened.session);
             self.open_failed(Some(grant_too_short(requested, opened.granted)));
             return;
@@ -199,12 +203,14 @@ impl Engine {
             known: Some(Version::default()),
             blocked: BlockedReleases::default(),
         });
+
         self.push(Output::Notice(Notice::SessionOpened { session, granted: opened.granted, period }));
         if shortened {
             self.mark(Mark::LeaseShortened);
             let granted = opened.granted;
             self.push(Output::Notice(Notice::LeaseShortened { session, requested, granted, period }));
         }
+
         for index in self.elections.in_any_order() {
             if matches!(self.elections.get(index).map(|e| e.phase()), Some(Phase::Parked)) {
                 self.contend(index);
@@ -218,7 +224,8 @@ impl Engine {
     fn send_keep_alive(&mut self) {
         let patience = self.patience();
         let later_terms = self.next_serial;
-        let Some((session, known)) = self.live().map(|live| (live.id, live.known)) else { return };
+        let Some(&Live { id: session, known, .. }) = self.live() else { return };
+
         let call =
             self.call(CallKind::KeepAlive { session }, Request::KeepAlive { session, known }, patience);
         if let Some(live) = self.live_mut() {
@@ -239,10 +246,12 @@ impl Engine {
             }
             return;
         }
+
         let in_flight = self.live_mut().and_then(|live| live.keep_alive.take_if(|k| k.call == id));
         match (result, in_flight) {
             (Ok(Reply::KeepAlive(KeepAlive::Alive { remaining, owned })), Some(in_flight)) => {
-                if self.renew(sent_at, remaining) {
+                let lives_on = self.renew(sent_at, remaining);
+                if lives_on {
                     self.compare_owned(id, owned, in_flight.later_terms);
                 }
             }
@@ -260,37 +269,43 @@ impl Engine {
     }
 
     pub(crate) fn keep_alive_gave_up(&mut self, id: CallId, session: SessionId) {
-        if self.is_current(session)
-            && self.live_mut().and_then(|live| live.keep_alive.take_if(|k| k.call == id)).is_some()
-        {
+        let in_flight = self.live().and_then(|live| live.keep_alive.as_ref());
+        if self.is_current(session) && in_flight.is_some_and(|keep_alive| keep_alive.call == id) {
             self.keep_alive_failed(timed_out());
         }
     }
 
     /// Moves the deadline after a successful keep-alive. Returns whether the session lives on.
     fn renew(&mut self, sent_at: Instant, remaining: Duration) -> bool {
-        let to = local_deadline(sent_at, remaining, &self.timing);
-        let (now, least) = (self.now, self.timing.min_backoff());
+        let deadline = local_deadline(sent_at, remaining, &self.timing);
+        let now = self.now;
+        let min_backoff = self.timing.min_backoff();
         let Some(live) = self.live_mut() else { return false };
-        let close_call = live.deadline.saturating_since(now) < live.granted / 100;
+
+        let was_nearly_over = live.deadline.saturating_since(now) < live.granted / 100;
         let recovered = core::mem::replace(&mut live.suspended, false);
         live.unproven = None;
+
         // The newest reply counts, even if it grants less time than the one before.
-        live.deadline = to;
-        live.next_at = next_renewal(sent_at.saturating_add(live.period), now, live, least);
-        let set = live.writer.set(to);
-        if set.is_err() {
+        live.deadline = deadline;
+        live.next_at = next_renewal(sent_at.saturating_add(live.period), now, live, min_backoff);
+
+        // A reader on another thread may just have seen the old deadline pass. That is final.
+        let is_latched = live.writer.set(deadline).is_err();
+        if is_latched {
             self.mark(Mark::ExtensionLostToLatch);
         }
-        if set.is_err() || to <= now {
+        if is_latched || deadline <= now {
             self.end_session(SessionEnd::DeadlinePassed);
             return false;
         }
-        if close_call {
+
+        if was_nearly_over {
             self.mark(Mark::RenewedAtLastMoment);
         }
         let Some(live) = self.live() else { return false };
-        let (session, remaining) = (live.id, live.deadline.saturating_since(now));
+        let session = live.id;
+        let remaining = live.deadline.saturating_since(now);
         if recovered {
             self.mark(Mark::SuspensionRecovered);
             self.push(Output::Notice(Notice::SessionResumed { session }));
@@ -300,19 +315,21 @@ impl Engine {
     }
 
     fn keep_alive_failed(&mut self, failure: Failure) {
-        let (now, least) = (self.now, self.timing.min_backoff());
+        let now = self.now;
+        let min_backoff = self.timing.min_backoff();
         let Some(live) = self.live_mut() else { return };
         live.keep_alive = None;
+
         let time_left = live.deadline.saturating_since(now);
-        let at = now.saturating_add((time_left / 2).min(live.period).max(least));
+        let at = now.saturating_add((time_left / 2).min(live.period).max(min_backoff));
         live.next_at = (at < live.deadline).then_some(at);
-        let last = live.next_at.is_none();
-        let first = !core::mem::replace(&mut live.suspended, true);
+
         let session = live.id;
-        if last {
+        let was_suspended = core::mem::replace(&mut live.suspended, true);
+        if live.next_at.is_none() {
             self.mark(Mark::NoTimeForAnotherTry);
         }
-        if first {
+        if !was_suspended {
             self.push(Output::Notice(Notice::SessionSuspended { session, failure }));
         }
     }
@@ -329,24 +346,31 @@ impl Engine {
         if live.suspended && reason == SessionEnd::DeadlinePassed {
             self.mark(Mark::SuspensionEnded);
         }
+
         let revoke = match reason {
             SessionEnd::DeadlinePassed => RevokeReason::DeadlinePassed,
             SessionEnd::Expired => RevokeReason::SessionExpired,
             SessionEnd::Closed => RevokeReason::Stopped,
         };
         self.calls.abandon_session(live.id);
+
         // The store frees the other leases with the session: it has ended there already, or the close below
         // ends it.
         self.queued.retain(|queued| queued.session != live.id || queued.index.is_none());
+
         for index in self.elections.in_name_order() {
             self.session_ended_for(index, revoke);
         }
+
         self.floors.clear();
         self.elections.seen.end_session();
         self.push(Output::Notice(Notice::SessionEnded { session: live.id, reason }));
+
+        // The session lives a little longer on the store, where a late keep-alive could even renew it.
         if reason == SessionEnd::DeadlinePassed {
             self.send_close(live.id);
         }
+
         // Without this backoff, two servers that both believe to lead could end each other's sessions without
         // a pause.
         if let Some(failures) = live.unproven
@@ -357,7 +381,7 @@ impl Engine {
             opening.failures = failures + 1;
             if failures > 0 {
                 self.mark(Mark::ExpiredBeforeRenewal);
-                self.open_failed(Some(over_at_once()));
+                self.open_failed(Some(expired_at_once()));
             }
         }
     }
@@ -371,9 +395,9 @@ impl Engine {
                     handover.ended.record_loss(reason);
                 }
 
-                let notified = matches!(handover.stage, Stage::Releasing(_));
+                let is_revoked = matches!(handover.stage, Stage::Releasing(_));
                 self.mark(Mark::SessionEndedInHandover);
-                if !notified {
+                if !is_revoked {
                     self.push_revoked(index);
                 }
                 self.finish_handover(index);
@@ -395,6 +419,7 @@ impl Engine {
         if self.closing.is_none() || !self.elections.is_empty() || !self.queued.is_empty() {
             return;
         }
+
         match &self.session {
             Session::Opening(opening) if opening.call.is_some() => {}
             Session::Opening(_) => self.finish_closing(),
@@ -404,6 +429,7 @@ impl Engine {
                 let Some(live) = self.replace_live(Session::Closed) else { return };
                 live.writer.end();
                 self.calls.abandon_session(session);
+
                 let call = self.call(CallKind::Close, Request::Close { session }, patience);
                 self.session = Session::Closing { call, session };
             }
@@ -431,11 +457,12 @@ impl Engine {
 
 /// When to send the next keep-alive after a successful one: after the period, or after half the time left if
 /// the store granted less than that.
-fn next_renewal(periodic: Instant, now: Instant, live: &Live, least: Duration) -> Option<Instant> {
+fn next_renewal(periodic: Instant, now: Instant, live: &Live, min_backoff: Duration) -> Option<Instant> {
     if periodic < live.deadline {
         return Some(periodic);
     }
-    let half = now.saturating_add((live.deadline.saturating_since(now) / 2).max(least));
+
+    let half = now.saturating_add((live.deadline.saturating_since(now) / 2).max(min_backoff));
     (half < live.deadline).then_some(half)
 }
 
@@ -448,7 +475,7 @@ fn no_session_within(limit: Duration) -> Failure {
     Failure::new(FailureKind::TimedOut, Effect::Unknown, text)
 }
 
-fn over_at_once() -> Failure {
+fn expired_at_once() -> Failure {
     let text = "the store opens sessions and expires them immediately; check that only one server is the primary, and that nobody \
         evicts this client's sessions";
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
