@@ -3,9 +3,9 @@
 use crate::{
     Acquired, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken, Forced,
     ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection,
-    KeepAlive, LeaseName, LeaseQuery, Listing, MissingAdditions, Opened, Owner, PlannedInstant, Profile,
-    RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema,
-    SchemaState, SessionId, StoreId, Turnstile, Version, record::unsupported,
+    KeepAlive, LeaseName, LeaseQuery, Listing, MissingAdditions, MissingObjects, Opened, Owner,
+    PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released,
+    Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version, record::unsupported,
 };
 use alloc::sync::Arc;
 use core::{fmt, future::Future, time::Duration};
@@ -370,7 +370,20 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         core::future::ready(Ok(MissingAdditions::new()))
     }
 
-    /// Creates the tables if they are missing. Many processes may do so at once.
+    /// Lists what an incomplete schema lacks. The list is empty if the store has all of its schema, or
+    /// nothing of it. Changes nothing.
+    ///
+    /// # Errors
+    /// A [`Failure`].
+    fn missing_objects(
+        &self,
+        limit: Duration,
+    ) -> impl Future<Output = Result<MissingObjects, Failure>> + Send {
+        let _unused = limit;
+        core::future::ready(Ok(MissingObjects::new()))
+    }
+
+    /// Creates whatever is missing of the schema. Many processes may do so at once.
     ///
     /// # Errors
     /// A [`Failure`].
@@ -396,6 +409,19 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         core::future::ready(Ok(Identity::default()))
     }
 
+    /// Gives an existing store another identity, for the operator of a copy. Leases and tokens stay.
+    ///
+    /// # Errors
+    /// A [`Failure`]. The caller may repeat the call. The default implementation fails, and changes nothing.
+    fn replace_identity(
+        &self,
+        new: StoreId,
+        limit: Duration,
+    ) -> impl Future<Output = Result<(), Failure>> + Send {
+        let _unused = (new, limit);
+        core::future::ready(Err(cannot_replace_identity()))
+    }
+
     /// Reports releases until the caller drops the future. It returns only if it cannot continue. Then the
     /// caller starts it again, and may have missed releases. Called only if the backend claims
     /// [`Capabilities::broadcast`] or [`Profile::polls_awaited`].
@@ -409,5 +435,11 @@ pub(crate) fn cannot_raise() -> Failure {
 
 pub(crate) fn cannot_forget() -> Failure {
     let text = "this store keeps the last token of each name, and cannot forget any; reuse a bounded set of names, such as order % 1000";
+    Failure::new(FailureKind::Unsuitable, Effect::None, text)
+}
+
+pub(crate) fn cannot_replace_identity() -> Failure {
+    let text =
+        "this store's backend cannot change its identity; its author can implement Backend::replace_identity";
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
 }

@@ -41,8 +41,10 @@ macro_rules! with_calls {
                 = Ok($crate::record::unsupported());
             check_schema() -> $crate::SchemaState;
             check_additions() -> $crate::MissingAdditions = Ok($crate::MissingAdditions::new());
+            missing_objects() -> $crate::MissingObjects = Ok($crate::MissingObjects::new());
             apply_schema() -> ();
             identify(new: Option<$crate::StoreId>) -> $crate::Identity = Ok($crate::Identity::default());
+            replace_identity(new: $crate::StoreId) -> () = Err($crate::backend::cannot_replace_identity());
         }
     };
 }

@@ -129,7 +129,7 @@ pub use reply::{
     Acquired, Forced, Grant, Held, HeldRecord, InspectQuery, Inspection, KeepAlive, LeaseRecord, Opened,
     Outcome, Owned, ReleaseReport, Released, Version, VersionStep,
 };
-pub use schema::{MissingAdditions, Schema, SchemaState};
+pub use schema::{MissingAdditions, MissingObjects, Schema, SchemaState};
 pub use session::{Owner, SessionId, SessionIdError};
 pub use token::{FencingToken, TokenError};
 pub use turnstile::{Admission, SharedTurnstile, Turnstile};

@@ -23,7 +23,7 @@ pub enum SchemaState {
     NotNeeded,
     /// It has the tables of this version.
     Present,
-    /// It has none of them.
+    /// It has none of them, or [lacks a part](crate::Backend::missing_objects).
     Missing,
     /// It has damaged tables or those of another version, described here.
     Other(String),
@@ -31,3 +31,6 @@ pub enum SchemaState {
 
 /// A finding for each optional part of the schema that is missing, or on which the user lacks privileges.
 pub type MissingAdditions = Vec<Finding>;
+
+/// The kind and name of each object that an incomplete schema lacks, such as `table simba_lease`.
+pub type MissingObjects = Vec<String>;

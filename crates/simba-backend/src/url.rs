@@ -8,7 +8,7 @@ use core::fmt;
 /// Returns a store's URL without the whitespace, invisible characters and quotes around it.
 ///
 /// ```
-/// assert_eq!(simba_backend::trim_url("\u{feff} \"redis://cache\"\r\n"), "redis://cache");
+/// assert_eq!(simba_backend::trim_url("\u{feff} \"redis://leases\"\r\n"), "redis://leases");
 /// ```
 #[must_use]
 pub fn trim_url(text: &str) -> &str {

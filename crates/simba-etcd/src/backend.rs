@@ -401,6 +401,10 @@ impl Backend for EtcdBackend {
         Some(Schema { version: 1, sql: "# etcd needs no tables.\n".to_owned(), grants: Some(grants) })
     }
 
+    async fn replace_identity(&self, new: StoreId, limit: Duration) -> Result<(), Failure> {
+        identity::replace(&self.0.context, &self.0.pool, new, limit).await
+    }
+
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
         let Inner { context, pool, .. } = &*self.0;
         identity::identify(context, pool, new, limit).await

@@ -31,6 +31,20 @@ pub(crate) async fn identify(
     Ok(identity(place, state, split))
 }
 
+pub(crate) async fn replace(
+    context: &Context,
+    connection: &Connection,
+    new: StoreId,
+    limit: Duration,
+) -> Result<(), Failure> {
+    let write = |mut client: Client| async move {
+        let success = vec![put(&context.layout.identity(), new.to_string(), 0)];
+        client.call(TxnRequest { success, ..TxnRequest::default() }).await?;
+        Ok::<(), Fault>(())
+    };
+    call(connection, limit, write).await
+}
+
 /// Reads the identity. A store without one gets `new` in the same transaction.
 async fn find(layout: &Layout, mut client: Client, new: Option<StoreId>) -> Result<IdentityState, Fault> {
     let (key, records) = (layout.identity(), layout.records());

@@ -141,6 +141,10 @@ impl<S: ObjectStore> Protocol<S> {
         Ok(Identity::new(self.store.place(), IdentityState::of(id, new, was_empty)))
     }
 
+    pub(crate) async fn replace_identity(&self, call: &Call<'_, S>, new: StoreId) -> Result<(), Failure> {
+        call.update(IDENTITY, |found: Option<&StoreId>| ((found != Some(&new)).then_some(new), ())).await
+    }
+
     pub(crate) async fn examine(&self, call: &Call<'_, S>) -> Examination {
         let mut examination: Examination = match call.in_time(self.store.examine()).await {
             Ok(examination) => examination,

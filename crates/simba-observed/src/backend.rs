@@ -201,6 +201,10 @@ impl<S: ObjectStore> Backend for Observed<S> {
         self.0.store.schema()
     }
 
+    async fn replace_identity(&self, new: StoreId, limit: Duration) -> Result<(), Failure> {
+        self.0.replace_identity(&self.0.call(limit), new).await
+    }
+
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
         self.0.identify(&self.0.call(limit), new).await
     }

@@ -21,6 +21,16 @@ pub(crate) fn not_made(failure: Failure) -> Failure {
     Failure { message, ..failure }
 }
 
+/// The failure of a change for which the privileges of a node are not enough.
+pub(crate) fn needs_owner(failure: Failure) -> Failure {
+    if failure.kind != FailureKind::Denied {
+        return failure;
+    }
+
+    let cause = failure.message.split("; ").next().unwrap_or_default();
+    Failure { message: format!("{cause}; run this as the owner of Simba's tables"), ..failure }
+}
+
 /// What to do if a transaction of a live owner keeps a lease from a forced release.
 pub(crate) const OWNER_IS_WORKING: &str = "try again when it has finished, or `simba evict` the owner, \
     after which the next owner terminates a fenced transaction";

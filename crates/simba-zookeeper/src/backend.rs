@@ -317,6 +317,10 @@ impl Backend for ZooKeeperBackend {
         Some(Schema { version: 1, sql: "# ZooKeeper needs no tables.\n".to_owned(), grants: Some(grants) })
     }
 
+    async fn replace_identity(&self, new: StoreId, limit: Duration) -> Result<(), Failure> {
+        identity::replace(&self.0.shared, new, Deadline::after(limit)).await
+    }
+
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
         identity::identify(&self.0.shared, new, Deadline::after(limit)).await
     }

@@ -8,7 +8,7 @@ use simba_store::{Deadline, Need, identity, other_store};
 
 use crate::{
     config::ZooKeeperConfig,
-    connection::{Connection, Op, Read},
+    connection::{ANY, Connection, Op, Read},
     failure::{Fault, missing},
     responsive::responsive,
     shared::SharedConnection,
@@ -35,6 +35,21 @@ pub(crate) async fn identify(
     let state = state.map_err(|fault| shared.failed(&connection, fault))?;
     let split = split(config, Need::Most { own: state.id() }, deadline.left() / 2).await;
     Ok(identity(format!("zk://{}{}", config.hosts(), config.base()), state, split))
+}
+
+pub(crate) async fn replace(
+    shared: &SharedConnection,
+    new: StoreId,
+    deadline: Deadline,
+) -> Result<(), Failure> {
+    let connection = shared.get(deadline).await?;
+    let failed = |fault| shared.failed(&connection, fault);
+
+    // Only a node that exists can be set.
+    find(&shared.config, &connection, Some(new), deadline).await.map_err(failed)?;
+
+    let write = [Op::Set(shared.config.layout().identity(), new.to_string().into_bytes(), ANY)];
+    connection.commit(&write, deadline).await.map(drop).map_err(failed)
 }
 
 async fn connect(config: &Arc<ZooKeeperConfig>, deadline: Deadline) -> Result<Connection, Failure> {

@@ -199,7 +199,7 @@ pub(crate) enum SchemaCommand {
     Print,
     /// Print the statements that grant the minimum privileges for using leases.
     Grants,
-    /// Create the tables if they are missing.
+    /// Create the tables, or repair whatever is missing of the schema.
     Apply {
         /// Do not ask for confirmation.
         #[arg(long)]
@@ -207,8 +207,20 @@ pub(crate) enum SchemaCommand {
     },
     /// Check that the tables exist and have the expected version.
     ///
-    /// Exits with 1 if they are missing or have a different version.
+    /// Exits with 1 if a table, index, routine, trigger or sequence is missing, or the version differs.
     Check,
+    /// Give the store a new ID, and print it.
+    ///
+    /// Run this on a copy, such as a staging database, which has the ID of its original. Leases and tokens
+    /// stay. Nodes whose `store_id` names the old ID refuse the store from their next session on.
+    NewId {
+        /// Use this ID instead of a random one, so that a refreshed copy keeps its own.
+        #[arg(long, value_name = "ID")]
+        to: Option<simba::StoreId>,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 #[derive(Debug, Subcommand)]

@@ -1,17 +1,17 @@
-//! `simba schema`: prints, creates or checks the store's tables.
+//! `simba schema`: prints, creates or checks the store's tables, and changes its ID.
 
 use std::process::ExitCode;
 
 use serde::Serialize;
 use simba::{
-    Inspector,
+    IdentityState, Inspector, StoreId,
     backend::{Finding, Level, Schema, SchemaState},
 };
 
 use super::{confirm::Confirm, doctor::finding_json};
 use crate::{
     args::SchemaCommand,
-    exit::{Exit, NO},
+    exit::{Exit, NO, UNAVAILABLE},
     identity, log,
     output::{self, Format},
     runtime::block_on,
@@ -26,32 +26,70 @@ pub(crate) fn schema(
     no_input: bool,
     format: Format,
 ) -> Result<ExitCode, Exit> {
-    let Some(schema) = simba::store_schema(&settings.url)? else {
-        log::info("this store has no tables");
-        if matches!(what, SchemaCommand::Check) && format == Format::Json {
-            output::json(&StateJson { v: 1, state: "not_needed", ..StateJson::default() });
+    match (what, simba::store_schema(&settings.url)?) {
+        (SchemaCommand::NewId { to, yes }, _) => {
+            new_id(settings, *to, Confirm::required(*yes, no_input)?, format)?;
         }
-        return Ok(ExitCode::SUCCESS);
-    };
-    match what {
-        SchemaCommand::Print => {
+        (_, None) => {
+            log::info("this store has no tables");
+            if matches!(what, SchemaCommand::Check) && format == Format::Json {
+                output::json(&StateJson { v: 1, state: "not_needed", ..StateJson::default() });
+            }
+        }
+        (SchemaCommand::Print, Some(schema)) => {
             output::line(schema.sql.trim_end());
         }
-        SchemaCommand::Grants => match &schema.grants {
-            Some(grants) => {
-                output::line(grants.trim_end());
-            }
-            None => log::info(
-                "this store has no user accounts; anyone with write permission on the file can use its leases",
-            ),
-        },
-        SchemaCommand::Apply { yes } => {
+        (SchemaCommand::Grants, Some(Schema { grants: Some(grants), .. })) => {
+            output::line(grants.trim_end());
+        }
+        (SchemaCommand::Grants, Some(_)) => log::info(
+            "this store has no user accounts; anyone with write permission on the file can use its leases",
+        ),
+        (SchemaCommand::Apply { yes }, Some(schema)) => {
             apply(settings, &schema, Confirm { yes: *yes, no_input })?;
             identify(settings)?;
         }
-        SchemaCommand::Check => check(settings, &schema, format)?,
+        (SchemaCommand::Check, Some(schema)) => check(settings, &schema, format)?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn new_id(settings: &Settings, to: Option<StoreId>, confirm: Confirm, format: Format) -> Result<(), Exit> {
+    // A refreshed copy gets back the ID that its hosts have pinned.
+    if to != settings.client.store_id {
+        store::check_id(settings, true)?;
+    }
+    let store = store::open_unchecked(settings, Open::Existing)?;
+    let inspector = Inspector::new(store).limit(settings.connect_timeout);
+
+    let (before, id) = block_on(async {
+        let found = inspector.identity().await?;
+        found.check(None).map_err(|failure| Exit::from(&failure))?;
+        if found.state == IdentityState::Absent {
+            return Err(Exit::new(
+                UNAVAILABLE,
+                format!("there is no store at {}; check the URL", found.place),
+            ));
+        }
+
+        confirm.ask(&format!(
+            "give the store at {} a new ID? Nodes that have pinned the old one will refuse it.",
+            found.place
+        ))?;
+        Ok((identity::json(Some(&found)), inspector.replace_identity(to).await?))
+    })?;
+
+    if let Some(before) = &before {
+        log::info(format!(
+            "the store ID was {before}; set store_id to the new one on the hosts that use this store"
+        ));
+    }
+    if format == Format::Json {
+        output::json(&serde_json::json!({ "v": 1, "store_id": id.to_string(), "before": before }));
+    } else {
+        output::line(id.to_string());
+    }
+    Ok(())
 }
 
 /// Gives the store its identity, which clients may lack the right to do. A store without tables need not be

@@ -204,6 +204,7 @@ fn the_tables<S: Server>(server: &S, number: u32) {
     assert!(doctor["tokens"]["survives"].is_string(), "the promise is graded: {doctor}");
     console.expect(&["config", "show"], 0, ":***@");
     console.expect(&["config", "show", "-o", "json"], 0, ":***@");
+    crate::store_id::a_copy_gets_an_id_of_its_own(|args| console.run(args));
 }
 
 /// Whoever waits while the server stands still is told of the server, and not of who had the lease before.

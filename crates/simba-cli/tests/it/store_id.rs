@@ -153,3 +153,25 @@ fn a_node_reports_a_redis_that_comes_back_as_another_store() {
     server.start_again();
     leader.until_it_says(&format!("store_id is {id}"));
 }
+
+pub(crate) fn a_copy_gets_an_id_of_its_own(mut run: impl FnMut(&[&str]) -> crate::stage::Ran) {
+    let print_token = ["run", "copied", "-c", "echo $SIMBA_TOKEN"];
+    let token: u64 = run(&print_token).out.trim().parse().expect("a token");
+    assert_eq!(run(&["schema", "new-id"]).code, Some(64), "it asks first");
+
+    let changed = run(&["schema", "new-id", "--yes", "--json"]).json();
+    let old = changed["before"].as_str().expect("the old ID");
+    let new = changed["store_id"].as_str().expect("the new ID");
+    assert_eq!(run(&["status", "--store-id", old]).code, Some(69));
+    assert_eq!(run(&["status", "--store-id", new]).code, Some(0));
+
+    assert_eq!(run(&["schema", "new-id", "--yes", "--store-id", old]).code, Some(69));
+    assert_eq!(run(&["schema", "new-id", "--yes", "--store-id", old, "--to", old]).out.trim(), old);
+    assert!(run(&print_token).out.trim().parse::<u64>().expect("a token") > token);
+}
+
+#[test]
+fn a_copied_file_gets_an_id_of_its_own() {
+    let stage = Stage::new();
+    a_copy_gets_an_id_of_its_own(|args| stage.run(args));
+}

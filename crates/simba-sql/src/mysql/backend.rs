@@ -351,6 +351,10 @@ impl Backend for MysqlBackend {
         crate::additions::apply(&new, additions::ALL, deadline).await
     }
 
+    async fn replace_identity(&self, new: StoreId, limit: Duration) -> Result<(), Failure> {
+        identity::replace(&self.0.pool, new, limit).await
+    }
+
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
         identity::identify(&self.0.pool, new, limit).await
     }

@@ -16,7 +16,7 @@ use super::{
     schema,
     tables::VERSION,
 };
-use crate::server::Parsed;
+use crate::server::{Parsed, needs_owner};
 
 /// Selects the identity, and whether there is no lease.
 const FIND: &str = "\
@@ -56,6 +56,11 @@ pub(crate) async fn identify(
         }
     }
     Ok(Identity::new(place, state))
+}
+
+pub(crate) async fn replace(pool: &ConnectionPool, new: StoreId, limit: Duration) -> Result<(), Failure> {
+    let sql = format!("replace into simba_meta (name, value) values ('store', '{new}')");
+    run(pool, sql, Access::Write, limit).await.map(drop).map_err(needs_owner)
 }
 
 fn found(results: &ResultSets, new: Option<StoreId>) -> Parsed<IdentityState> {

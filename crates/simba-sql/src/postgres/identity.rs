@@ -17,7 +17,7 @@ use super::{
     replies::column,
     tables::find_schema,
 };
-use crate::server::Parsed;
+use crate::server::{Parsed, needs_owner};
 
 /// Selects the identity, whether there is no lease, the schema of the tables, and the other schemas that have
 /// some.
@@ -71,6 +71,15 @@ pub(crate) async fn identify(
         }
     }
     Ok(Identity::new(format!("postgres://{}, {place}", config.place()), state))
+}
+
+pub(crate) async fn replace(pool: &ConnectionPool, new: StoreId, limit: Duration) -> Result<(), Failure> {
+    let sql = format!(
+        "insert into simba_meta (key, value) values ('store', '{new}') on conflict (key) do update set value = excluded.value"
+    );
+    call(pool, false, limit, |client| async move { client.batch_execute(&sql).await })
+        .await
+        .map_err(needs_owner)
 }
 
 fn found(rows: &[Row], new: Option<StoreId>) -> Parsed<(IdentityState, String)> {

@@ -362,6 +362,10 @@ impl Backend for SqliteBackend {
         self.0.leases.call(limit, |db, limit| db.write(Create::Yes, Synced, limit, |_| Ok(()))).await
     }
 
+    async fn replace_identity(&self, new: StoreId, limit: Duration) -> Result<(), Failure> {
+        self.0.sessions.call(limit, move |db, limit| identity::replace(db, new, limit)).await
+    }
+
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
         let config = Arc::clone(&self.0.config);
         let identify = move |db: &mut LazyConnection, limit| identity::identify(&config, db, new, limit);

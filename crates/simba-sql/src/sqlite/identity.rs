@@ -26,6 +26,11 @@ pub(crate) fn identify(
     Ok(Identity::new(format!("sqlite:{}", config.leads_to().display()), state))
 }
 
+pub(crate) fn replace(connection: &mut LazyConnection, new: StoreId, limit: Limit) -> Result<(), Failure> {
+    let sql = "replace into simba_meta (key, value) values ('store', ?1)";
+    connection.write(Create::No, Durability::Synced, limit, |tx| tx.execute(sql, [new.to_string()]).map(drop))
+}
+
 fn find(conn: &Connection, new: Option<StoreId>) -> rusqlite::Result<IdentityState> {
     let sql =
         "select (select value from simba_meta where key = 'store'), not exists (select 1 from simba_lease)";

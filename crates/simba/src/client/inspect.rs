@@ -178,6 +178,27 @@ impl Inspector {
         self.identify(new_store_id()).await
     }
 
+    /// Gives the store another identity, and returns it: `id`, or else a random one. Use it on a copy, such
+    /// as a staging database, which has the identity of its original. Leases and tokens stay.
+    ///
+    /// Nodes whose `store_id` names the former identity refuse the store from their next session on.
+    ///
+    /// # Errors
+    /// As for [`identity`](Self::identity).
+    ///
+    /// # Cancel safety
+    /// You may drop the future at any time. The store then has either identity.
+    pub async fn replace_identity(&self, id: Option<StoreId>) -> Result<StoreId, Error> {
+        self.check_store().await?;
+
+        let Some(new) = id.or_else(new_store_id) else {
+            let text = "the system has no random bytes for a store ID; name one";
+            return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text).into());
+        };
+        self.call(async move |store, limit| store.replace_identity(new, limit).await).await?;
+        Ok(new)
+    }
+
     async fn identify(&self, new: Option<StoreId>) -> Result<Identity, Error> {
         self.call(async move |store, limit| store.identify(new, limit).await).await
     }
@@ -356,7 +377,7 @@ impl Inspector {
     /// use std::time::Duration;
     ///
     /// # let url = "memory:";
-    /// // let url = "redis://cache.example?tokens=clock";
+    /// // let url = "redis://leases.example?tokens=clock";
     /// let store = Inspector::from_url(url)?;
     /// match wait(store.forget_tokens("order.", Duration::from_secs(30 * 24 * 3600)))? {
     ///     Ok(forgotten) => println!("{} names are gone", forgotten.names),

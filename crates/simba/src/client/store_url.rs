@@ -56,7 +56,7 @@ pub(super) const KINDS: [StoreKind; 9] = [
         ],
         feature: "redis",
         present: cfg!(feature = "redis"),
-        example: "redis://cache.example",
+        example: "redis://leases.example",
     },
     StoreKind {
         schemes: &["etcd", "etcds"],
@@ -114,7 +114,7 @@ pub(super) const FREE: [&str; 12] = [
 /// ```
 /// assert_eq!(simba::plain_url("postgres://app:secret@db/app?sslmode=require"), "postgres://db/app");
 /// # #[cfg(feature = "redis")]
-/// assert_eq!(simba::plain_url("valkeys://app:secret@cache:6379?db=2"), "redis://cache/2");
+/// assert_eq!(simba::plain_url("valkeys://app:secret@leases:6379?db=2"), "redis://leases/2");
 /// ```
 #[must_use]
 pub fn plain_url(url: &str) -> String {
