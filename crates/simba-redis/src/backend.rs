@@ -1,6 +1,13 @@
 //! The contract, call by call.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use redis::{Cmd, FromRedisValue, RedisWrite};
 use simba_backend::{
@@ -15,7 +22,7 @@ use simba_store::{
 };
 
 use crate::{
-    admin,
+    admin, cache,
     config::{RedisConfig, Tokens, Topology},
     connection::{self, ConnectionPool, RedisConnector},
     doctor, forget, identity,
@@ -37,6 +44,7 @@ struct Inner {
     /// another.
     pool: ConnectionPool,
     channel: Arc<NotifyChannel>,
+    has_checked_eviction: AtomicBool,
 }
 
 impl fmt::Debug for RedisBackend {
@@ -68,7 +76,15 @@ impl RedisBackend {
         let connector = Arc::new(RedisConnector { config: Arc::clone(&config), link: Arc::clone(&link) });
         let pool = Pool::new(&connector, Stays::Long);
         let (prefix, scripts) = (config.prefix(), Scripts::new());
-        Ok(Self(Arc::new(Inner { config, prefix, scripts, link, pool, channel })))
+        Ok(Self(Arc::new(Inner {
+            config,
+            prefix,
+            scripts,
+            link,
+            pool,
+            channel,
+            has_checked_eviction: AtomicBool::new(false),
+        })))
     }
 
     /// The configuration.
@@ -98,6 +114,14 @@ impl RedisBackend {
         limit: Duration,
     ) -> Result<T, Failure> {
         again_if_cut(limit, |limit| self.run(script, call, limit)).await
+    }
+
+    /// Warns once, at the first session.
+    async fn check_eviction(&self, limit: Duration) {
+        if !self.0.has_checked_eviction.load(Ordering::Relaxed) {
+            let was_reached = cache::warn_of_eviction(&self.0.config, &self.0.pool, limit).await;
+            self.0.has_checked_eviction.fetch_or(was_reached, Ordering::Relaxed);
+        }
     }
 
     /// If a session is over, another server than the one that opened it may have answered.
@@ -133,7 +157,10 @@ impl Backend for RedisBackend {
         let mut call = self.call(script);
         call.arg(session.to_string()).arg(micros);
         call.arg(owner.node.as_str()).arg(owner.host.as_str()).arg(owner.pid).arg(&owner.version);
-        let _done: i64 = self.run(script, &call, limit).await?;
+
+        let (opened, ()) = tokio::join!(self.run::<i64>(script, &call, limit), self.check_eviction(limit));
+        opened?;
+
         let granted = Duration::from_micros(micros);
         Ok(Opened { session, granted, remaining: granted })
     }
@@ -398,6 +425,7 @@ impl Backend for RedisBackend {
     }
 
     async fn examine(&self, limit: Duration) -> Examination {
+        self.0.has_checked_eviction.store(true, Ordering::Relaxed);
         doctor::examine(&self.0.config, &self.0.pool, limit).await
     }
 
@@ -416,6 +444,13 @@ impl Backend for RedisBackend {
             prefix = self.0.config.prefix
         );
         Some(Schema { version: 1, sql: "# Redis needs no tables.\n".to_owned(), grants: Some(grants) })
+    }
+
+    async fn replace_identity(&self, new: StoreId, limit: Duration) -> Result<(), Failure> {
+        let mut write = redis::cmd("HSET");
+        write.arg(format!("{}terms", self.0.prefix)).arg("=store").arg(new.to_string());
+        connection::call(&self.0.pool, limit, |mut open| async move { write.exec_async(&mut open).await })
+            .await
     }
 
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {

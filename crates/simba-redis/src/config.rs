@@ -27,7 +27,7 @@ pub(crate) enum Topology {
 /// ```
 /// use simba_redis::{RedisConfig, Tokens};
 ///
-/// let config = RedisConfig::from_url("redis://app:secret@cache.example:6380/2")?.tokens(Tokens::Clock);
+/// let config = RedisConfig::from_url("redis://app:secret@leases.example:6380/2")?.tokens(Tokens::Clock);
 /// assert!(!format!("{config:?}").contains("secret"));
 /// # Ok::<(), simba_redis::UrlError>(())
 /// ```

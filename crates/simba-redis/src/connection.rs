@@ -11,7 +11,7 @@ use crate::{
     commands::Commands,
     config::{RedisConfig, Topology},
     dial::Dialed,
-    failure::{as_of_7, before, during, keeps_connection},
+    failure::{as_of_7, before, during, is_unavailable, keeps_connection},
     locate::{self, Login, Master},
 };
 
@@ -70,14 +70,18 @@ impl RedisConnector {
         let mut connection = locate::connect(config, &master.at, Login::UserInDatabase).await?;
         let alone = config.topology == Topology::Alone;
         let first = redis::cmd(if alone { "PING" } else { "ROLE" });
-        let answer =
-            first.query_async(&mut connection.commands).await.map_err(|error| before(config, &error))?;
+        let may_be_master = match first.query_async(&mut connection.commands).await {
+            Ok(answer) => alone || is_master(&answer),
+            // Managed Clusters lack ROLE. A replica redirects each script anyway.
+            Err(error) if config.topology == Topology::Cluster && is_unavailable(&error) => true,
+            Err(error) => return Err(before(config, &error)),
+        };
         let busy = |what: &str| {
             let text = format!("{}: {} {what}; retrying", config.shown(), master.at);
             Err(Failure::new(FailureKind::Busy, Effect::None, text))
         };
         // The Sentinel or node that named it may be behind.
-        if !alone && !is_master(&answer) {
+        if !may_be_master {
             return busy("is not the master yet");
         }
         // A frozen server answers when it resumes, and may have been replaced meanwhile.

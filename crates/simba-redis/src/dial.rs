@@ -1,6 +1,6 @@
 //! Opens the transport to one server. The driver could do that, but it accepts no TLS verifier.
 
-use std::{io, pin::Pin, sync::Arc};
+use std::{io, net::IpAddr, pin::Pin, sync::Arc};
 
 use redis::{
     AsyncConnectionConfig, RedisConnectionInfo,
@@ -11,7 +11,11 @@ use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::{Address, Endpoint, SIGNS_OF_LIFE, Tls, platform::connect_unix};
 use tokio::{net::TcpStream, task::JoinSet};
 
-use crate::{commands::Commands, config::RedisConfig, failure::before};
+use crate::{
+    commands::Commands,
+    config::{RedisConfig, Topology},
+    failure::before,
+};
 
 /// A connection to one server. Dropping its last clone closes the socket, even while a request is unanswered.
 #[derive(Clone)]
@@ -47,9 +51,30 @@ pub(crate) async fn dial(
         (Endpoint::Socket(path), _) => Box::pin(connect_unix(path).await.map_err(failed)?),
         (Endpoint::Tcp(at), None) => Box::pin(tcp(at).await.map_err(failed)?),
         (Endpoint::Tcp(at), Some(tls)) => {
-            Box::pin(tls.handshake(&at.host, tcp(at).await.map_err(failed)?).await.map_err(failed)?)
+            let mut secured = tls.handshake(&at.host, tcp(at).await.map_err(failed)?).await;
+            for name in other_names(config, at) {
+                if secured.is_err() {
+                    secured = tls.handshake(name, tcp(at).await.map_err(failed)?).await;
+                }
+            }
+            Box::pin(secured.map_err(failed)?)
         }
     })
+}
+
+/// The names that a certificate may have instead of this address. A managed Cluster announces its nodes by IP
+/// address, and gives all of them the certificate for the name in the URL.
+fn other_names<'a>(config: &'a RedisConfig, at: &Address) -> Vec<&'a str> {
+    let is_ip = |host: &str| host.parse::<IpAddr>().is_ok();
+    if config.topology != Topology::Cluster || !is_ip(&at.host) {
+        return Vec::new();
+    }
+
+    let name = |server: &'a Endpoint| match server {
+        Endpoint::Tcp(listed) if !is_ip(&listed.host) => Some(listed.host.as_str()),
+        Endpoint::Tcp(_) | Endpoint::Socket(_) => None,
+    };
+    config.servers.iter().filter_map(name).collect()
 }
 
 async fn tcp(at: &Address) -> io::Result<TcpStream> {

@@ -7,6 +7,7 @@ use simba_backend::{Examination, Finding, Level, Survives, TokenPromise};
 use simba_store::{Deadline, Need, clock_findings, round_trip};
 
 use crate::{
+    cache,
     commands::Commands,
     config::{RedisConfig, Tokens, Topology},
     connection::{ConnectionPool, call},
@@ -49,6 +50,7 @@ pub(crate) async fn examine(
     if let Ok::<(i64, i64), _>((seconds, micros)) = call(pool, deadline.left(), time).await {
         findings.extend(clock_findings(seconds.saturating_mul(1_000_000).saturating_add(micros)));
     }
+    findings.push(cache::examine_keys(config, pool, deadline.left()).await);
     findings.extend(split(config, &pool.connector().link, Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(config, &facts)) }
 }
@@ -139,12 +141,7 @@ fn judge(config: &RedisConfig, facts: &Facts) -> Vec<Finding> {
     findings.push(match facts.get("maxmemory-policy") {
         "noeviction" => Finding::ok("the server never evicts keys (maxmemory-policy noeviction)"),
         "" => unseen("whether the server evicts keys when its memory is full", "maxmemory-policy noeviction"),
-        policy => {
-            let text = format!(
-                "the server evicts keys when its memory is full (maxmemory-policy {policy}), and may then grant a lease twice"
-            );
-            Finding::new(Level::Warn, text, "set maxmemory-policy noeviction, or use another server for leases")
-        }
+        policy => cache::evicts(policy),
     });
     findings.push(judge_log(config, facts));
     if facts.number("connected_slaves") > 0 && facts.number("min-replicas-to-write") == 0 {

@@ -48,7 +48,9 @@ pub(crate) fn during(config: &RedisConfig, error: &RedisError) -> Failure {
             (kind, proof(error, kind), advice)
         }
         ErrorKind::Extension => {
-            let (kind, advice) = of_server(ServerErrorKind::ResponseError, error.code());
+            let server =
+                if lacks_right(error) { ServerErrorKind::NoPerm } else { ServerErrorKind::ResponseError };
+            let (kind, advice) = of_server(server, error.code());
             (kind, proof(error, kind), advice)
         }
         ErrorKind::MasterNameNotFoundBySentinel => {
@@ -139,6 +141,11 @@ fn proof(error: &RedisError, kind: FailureKind) -> Effect {
     }
 }
 
+/// Whether the server does not offer a command, or not to this user.
+pub(crate) fn is_unavailable(error: &RedisError) -> bool {
+    matches!(error.code(), Some("ERR" | "NOPERM")) && of_words(&error.to_string()).is_none()
+}
+
 /// Redis 7.0 has no code for a right that is missing inside a script.
 fn lacks_right(error: &RedisError) -> bool {
     error.detail().is_some_and(|text| text.contains("The user executing the script can't"))
@@ -181,6 +188,10 @@ const fn of_code(code: Option<&str>) -> (FailureKind, &'static str) {
             "the server is out of memory: raise maxmemory, and keep the policy noeviction",
         ),
         b"MISCONF" | b"NOREPLICAS" | b"BUSY" | b"UNKILLABLE" => (FailureKind::Busy, "retrying"),
+        b"NOTIME" => (
+            FailureKind::Unsuitable,
+            "the server forbids TIME in scripts, and leases expire by that clock: allow the command, or use a server that does",
+        ),
         b"WRONGTYPE" => (
             FailureKind::Unsuitable,
             "another program uses a key of this name: choose another prefix in the URL",

@@ -9,7 +9,7 @@
 //! use simba_backend::FencingToken;
 //! use simba_redis::{fence::{self, Written}, redis};
 //!
-//! let client = redis::Client::open("redis://cache.example")?;
+//! let client = redis::Client::open("redis://leases.example")?;
 //! let mut connection = client.get_multiplexed_async_connection().await?;
 //! let (seven, eight) = (FencingToken::new(7).unwrap(), FencingToken::new(8).unwrap());
 //! let written = fence::write(&mut connection, "ledger:eu", eight, &[("batch", "42")]).await?;

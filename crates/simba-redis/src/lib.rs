@@ -3,7 +3,7 @@
 //! ```no_run
 //! use simba_redis::{RedisBackend, RedisConfig};
 //!
-//! let store = RedisBackend::new(RedisConfig::from_url("redis://cache.example")?)?;
+//! let store = RedisBackend::new(RedisConfig::from_url("redis://leases.example")?)?;
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
@@ -33,6 +33,7 @@
 
 mod admin;
 mod backend;
+mod cache;
 mod commands;
 mod config;
 mod connection;

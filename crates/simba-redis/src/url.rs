@@ -251,8 +251,8 @@ impl RedisConfig {
     /// use simba_redis::RedisConfig;
     ///
     /// let plain = |url: &str| RedisConfig::from_url(url).map(|config| config.plain_url());
-    /// assert_eq!(plain("valkeys://app:secret@cache:6379/0?ca=/ca.pem")?, "redis://cache");
-    /// assert_eq!(plain("redis://cache?db=2")?, plain("redis://cache/2")?);
+    /// assert_eq!(plain("valkeys://app:secret@leases:6379/0?ca=/ca.pem")?, "redis://leases");
+    /// assert_eq!(plain("redis://leases?db=2")?, plain("redis://leases/2")?);
     /// # Ok::<(), simba_redis::UrlError>(())
     /// ```
     #[must_use]

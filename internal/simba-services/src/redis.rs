@@ -67,11 +67,20 @@ impl Redis {
     /// As [`start`](Self::start).
     #[must_use]
     pub fn start_with_tls(certificates: &Certificates) -> Self {
+        Self::start_with_tls_and(certificates, &[])
+    }
+
+    /// As [`start_with_tls`](Self::start_with_tls), with further settings.
+    ///
+    /// # Panics
+    /// As [`start`](Self::start).
+    #[must_use]
+    pub fn start_with_tls_and(certificates: &Certificates, settings: &[&str]) -> Self {
         let [ca, cert, key] = [certificates.ca(), certificates.cert(), certificates.key()]
             .map(|path| path.display().to_string());
         let tls = ["--tls-cert-file", &cert, "--tls-key-file", &key, "--tls-ca-cert-file", &ca];
         let more = ["--tls-auth-clients", "no", "--save", "", "--appendonly", "no"];
-        Self::launch(program("redis-server"), &[&tls[..], &more].concat(), Some(ca.clone()))
+        Self::launch(program("redis-server"), &[&tls[..], &more, settings].concat(), Some(ca.clone()))
     }
 
     fn launch(program: String, settings: &[&str], tls: Option<String>) -> Self {

@@ -1,4 +1,5 @@
 -- ARGV: session. Returns whether it was alive.
+allow_when_full()
 local key, _, life = live(ARGV[1])
 local has_leases = key and redis.call('HLEN', key) > 7
 if key then

@@ -1,6 +1,7 @@
 -- ARGV: session, known version (none if it is unknown)
 -- Returns nothing if the session is over. Otherwise the lease time, and if the caller's version is not the present one, the version
 -- and the name and token of each lease.
+allow_when_full()
 local mine, version, life, lease = live(ARGV[1])
 if not mine then
   return false

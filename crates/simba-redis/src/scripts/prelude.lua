@@ -32,7 +32,10 @@
 local P = KEYS[1]
 -- Lua finds a local name faster than a global one.
 local redis, string, sub, ARGV = redis, string, string.sub, ARGV
-local time = redis.call('TIME')
+local time = redis.pcall('TIME')
+if time.err then
+  return redis.error_reply('NOTIME ' .. time.err)
+end
 -- Lua holds microseconds exactly until the year 2255.
 local now = time[1] * 1000000 + time[2]
 -- How long a free lease is kept for the session that was called, in microseconds.
@@ -61,6 +64,12 @@ local function write(key, fields)
   for from = 1, #fields, PART do
     redis.call('HSET', key, unpack(fields, from, math.min(from + PART - 1, #fields)))
   end
+end
+
+-- For scripts that need no more memory. A full server refuses HSET only as the first write of a script, and never refuses HDEL. No
+-- hash has this field.
+local function allow_when_full()
+  redis.call('HDEL', P .. 'terms', '=')
 end
 
 -- Whether a name begins with `~`; see keyed.lua.

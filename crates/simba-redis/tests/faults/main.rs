@@ -4,6 +4,7 @@ mod clusters;
 
 mod forgotten;
 mod layouts;
+mod managed;
 mod privileges;
 mod queues;
 mod replies;

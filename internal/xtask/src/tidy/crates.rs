@@ -78,7 +78,7 @@ const TABLE: &[Allowed] = &[
     Allowed {
         name: "simba-redis",
         ours: &["simba-backend", "simba-store"],
-        outside: &["redis", "futures-core", "tokio"],
+        outside: &["redis", "futures-core", "tokio", "tracing"],
     },
     Allowed {
         name: "simba-etcd",

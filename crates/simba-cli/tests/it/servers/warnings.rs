@@ -102,3 +102,14 @@ fn on_postgres_a_missing_ca_file_is_a_warning() {
     let log = console.run(&["run", "job", "--log-format=json", "--", "true"]).err;
     assert_eq!(levels(&log, "/no/ca.pem does not exist"), ["warning"], "{log}");
 }
+
+#[test]
+fn on_redis_a_node_warns_of_eviction_at_its_start() {
+    let server = Redis::start();
+    let mut console = Console::at(server.url());
+    for (policy, expected) in [("noeviction", &[][..]), ("volatile-lru", &["warning"])] {
+        assert_eq!(server.cli(&["config", "set", "maxmemory-policy", policy]), "OK");
+        let log = console.run(&["run", "job", "--log-format=json", "--", "true"]).err;
+        assert_eq!(levels(&log, "evicts keys"), expected, "{log}");
+    }
+}
