@@ -233,6 +233,14 @@ impl Member {
         }
     }
 
+    /// Whether a run before `time` is in line for the same lock, or about to be.
+    pub(super) fn has_earlier_rival(&self, time: PlannedInstant) -> bool {
+        lock(&self.queue.0).entries.values().any(|entry| {
+            let is_in_line = matches!(entry.stage, Stage::Idle | Stage::Queued { .. });
+            is_in_line && entry.time < time && entry.job.options.lock == self.job.options.lock
+        })
+    }
+
     /// Whether a schedule that this node does not lead, or not yet, may have missed a run that belongs before
     /// this one's at `time`.
     pub(super) fn may_overtake_standby(&self, time: PlannedInstant, now: PlannedInstant) -> bool {

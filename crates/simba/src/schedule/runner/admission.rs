@@ -146,6 +146,8 @@ impl Lead<'_> {
             };
 
             match acquired {
+                // That run has joined the line while this one waited at the store, such as after a reload.
+                Ok(lock) if member.has_earlier_rival(time) => drop(lock),
                 // If the lock is lost before there is a place, the wait starts again.
                 Ok(lock) => tokio::select! {
                     biased;

@@ -260,3 +260,21 @@ async fn a_lock_that_can_never_be_acquired_is_refused() {
     lab.run_for(secs(150)).await;
     assert_eq!(reports.seen(), [(100, "failed", 1); 2]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_replaced_job_keeps_its_position_in_the_line() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let reports = Reports::default();
+    let held = hold(&lab).await;
+    let dump = || reports.of(locked(&a, "dump", "every 100s at 10s"));
+    let election = dump().run_fn(|_| async {}).unwrap();
+    drop(reports.of(locked(&a, "copy", "every 100s at 20s")).run_fn(|_| async {}).unwrap());
+    lab.run_for(secs(30)).await;
+
+    dump().replace(&election, (), |_, ()| async {}).unwrap();
+    lab.run_for(secs(10)).await;
+    drop(held);
+    lab.run_for(secs(20)).await;
+    assert_eq!(reports.seen(), [(10, "succeeded", 1), (20, "succeeded", 1)]);
+}
