@@ -16,7 +16,7 @@ use super::{
     connection::{Access, ConnectionPool, MysqlConnector, literal, run},
     doctor, identity, locks,
     login::ResultSets,
-    records, replies, schema,
+    no_wait, records, replies, schema,
     turnstile::NamedLocks,
     watch::Watches,
 };
@@ -90,6 +90,18 @@ impl MysqlBackend {
     /// For calls that do nothing the second time.
     async fn repeatable(&self, limit: Duration, text: String) -> Result<ResultSets, Failure> {
         again_if_cut(limit, |limit| self.call(limit, text.clone())).await
+    }
+
+    /// For calls that write a schedule's row in the ledger.
+    async fn write_ledger(
+        &self,
+        limit: Duration,
+        name: &LeaseName,
+        call: &str,
+    ) -> Result<ResultSets, Failure> {
+        let probe = no_wait::probe_ledger(&self.key(name));
+
+        no_wait::run(&self.0.pool, &format!("{probe}; {call}"), Access::Write, limit).await
     }
 
     fn parsed<T>(&self, parsed: Parsed<T>) -> Result<T, Failure> {
@@ -265,17 +277,22 @@ impl Backend for MysqlBackend {
         repeat: Repeat,
         limit: Duration,
     ) -> Result<Claimed, Failure> {
-        let (key, token, again) = (self.key(&grant.name), grant.token, repeat == Repeat::Unfinished);
+        let key = self.key(&grant.name);
+        let token = grant.token;
+        let again = repeat == Repeat::Unfinished;
         let planned = planned.as_millis();
+
         let text = format!("call simba_claim(x'{session}', '{key}', {token}, {planned}, {again})");
-        let results = self.call(limit, text).await?;
+        let results = self.write_ledger(limit, &grant.name, &text).await?;
         self.parsed(replies::claimed(&results))
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
-        let (key, planned) = (self.key(&grant.name), planned.as_millis());
+        let key = self.key(&grant.name);
+        let planned = planned.as_millis();
+
         let text = format!("call simba_finish('{key}', {}, {planned})", grant.token);
-        let results = self.repeatable(limit, text).await?;
+        let results = again_if_cut(limit, |limit| self.write_ledger(limit, &grant.name, &text)).await?;
         self.parsed(replies::truth(&results))
     }
 
@@ -283,7 +300,7 @@ impl Backend for MysqlBackend {
         let key = self.key(name);
         let text = format!("select planned_ms, token, finished from simba_fire where name = '{key}'");
         let results =
-            again_if_cut(limit, |limit| run(&self.0.pool, text.clone(), Access::Read, limit)).await?;
+            again_if_cut(limit, |limit| no_wait::run(&self.0.pool, &text, Access::Read, limit)).await?;
         self.parsed(replies::last_claim(&results))
     }
 
@@ -295,7 +312,7 @@ impl Backend for MysqlBackend {
         let read = |limit| async move {
             let Some(text) = records::read_text(query, &self.0.names) else { return Ok(RecordPage::new()) };
             let results =
-                again_if_cut(limit, |limit| run(&self.0.pool, text.clone(), Access::Read, limit)).await?;
+                again_if_cut(limit, |limit| no_wait::run(&self.0.pool, &text, Access::Read, limit)).await?;
             self.parsed(records::page(&results, &self.0.names))
         };
         self.0.records.with_records(&self.0.pool, false, limit, read).await
@@ -307,7 +324,10 @@ impl Backend for MysqlBackend {
         limit: Duration,
     ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
         let call = |limit| async move {
-            let results = self.call(limit, records::write_text(write, &self.0.names)).await?;
+            let probe = no_wait::probe_record(write.kind.as_str(), &self.key(&write.name));
+            let text = format!("{probe}; {}", records::write_text(write, &self.0.names));
+
+            let results = no_wait::run(&self.0.pool, &text, Access::Write, limit).await?;
             Ok(self.parsed(records::had_version(&results))?.then_some(RecordVersion(write.replaces.0 + 1)))
         };
         self.0.records.with_records(&self.0.pool, self.config().create, limit, call).await
@@ -320,7 +340,9 @@ impl Backend for MysqlBackend {
         limit: Duration,
     ) -> Result<IfRecords<Option<Claimed>>, Failure> {
         let call = |limit| async move {
-            let results = self.call(limit, records::claim_text(session, claim, &self.0.names)).await?;
+            let text = records::claim_text(session, claim, &self.0.names);
+            let results = self.write_ledger(limit, &claim.grant.name, &text).await?;
+
             let had_version = self.parsed(records::had_version(&results))?;
             self.parsed(had_version.then(|| replies::claimed(&results)).transpose())
         };

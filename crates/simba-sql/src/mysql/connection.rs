@@ -18,7 +18,7 @@ use tokio::{runtime::Handle, time::timeout_at};
 
 use super::{
     config::MysqlConfig,
-    failure::{during, is_ordinary},
+    failure::{during, is_blocked, is_ordinary},
     login::{self, HAS_BECOME_READ_ONLY, ResultSets, Server, log_in, read_only},
     tables,
 };
@@ -106,12 +106,17 @@ pub(crate) struct OpenConnection {
 }
 
 impl OpenConnection {
-    /// Runs statements. They wait for a lock no longer than `limit`, in whole seconds.
-    async fn run(&mut self, mut text: String, limit: Duration) -> Result<ResultSets, Error> {
-        let seconds = limit.as_secs().clamp(1, 3_600);
-        if self.lock_wait.replace(seconds) != Some(seconds) {
-            text = format!("set innodb_lock_wait_timeout = {seconds}, lock_wait_timeout = {seconds}; {text}");
+    /// Runs statements. They wait for a lock no longer than `lock_wait`, rounded down to whole seconds.
+    async fn run(&mut self, mut text: String, lock_wait: Duration) -> Result<ResultSets, Error> {
+        let seconds = lock_wait.as_secs().min(3_600);
+
+        if self.lock_wait != Some(seconds) {
+            // Only MariaDB accepts zero, and runs this comment.
+            let value = if seconds == 0 { "1 /*M! - 1 */".to_owned() } else { seconds.to_string() };
+            text = format!("set innodb_lock_wait_timeout = {value}, lock_wait_timeout = {value}; {text}");
+            self.lock_wait = Some(seconds);
         }
+
         login::run(&mut self.conn, text).await
     }
 
@@ -204,6 +209,36 @@ pub(crate) async fn run_beside(
     access: Access,
     limit: Duration,
 ) -> Result<ResultSets, Failure> {
+    match attempt(pool, killer, text, access, LockWait::WithinLimit, limit).await? {
+        Attempt::Done(results) => Ok(results),
+        Attempt::Blocked(failure) => Err(failure),
+    }
+}
+
+/// How long the server lets statements wait for a lock.
+#[derive(Clone, Copy)]
+pub(crate) enum LockWait {
+    /// It fails them shortly before the client gives up, because an error keeps the connection.
+    WithinLimit,
+    /// Not at all on MariaDB, and for a second on MySQL.
+    Shortest,
+}
+
+pub(crate) enum Attempt {
+    Done(ResultSets),
+    /// Another transaction holds a lock. Nothing has changed.
+    Blocked(Failure),
+}
+
+/// As [`run_beside`], for a caller that may try again.
+pub(crate) async fn attempt(
+    pool: &ConnectionPool,
+    killer: &ConnectionPool,
+    text: String,
+    access: Access,
+    lock_wait: LockWait,
+    limit: Duration,
+) -> Result<Attempt, Failure> {
     let connector = pool.connector();
     let deadline = Deadline::after(limit);
 
@@ -227,10 +262,15 @@ pub(crate) async fn run_beside(
         open.has_tables = true;
     }
 
+    let lock_wait = match lock_wait {
+        LockWait::WithinLimit => (deadline.left() / 10 * 9).max(Duration::from_secs(1)),
+        LockWait::Shortest => Duration::ZERO,
+    };
+
     let call = async {
         let text = if writes { format!("{text}; {HAS_BECOME_READ_ONLY}") } else { text };
         let running = RunningCall::new(killer, open);
-        let results = open.run(text, limit).await;
+        let results = open.run(text, lock_wait).await;
         running.finish();
 
         let mut results = match results {
@@ -238,6 +278,9 @@ pub(crate) async fn run_beside(
             Err(error) => {
                 let failure = during(&connector.config, &error);
                 let is_reusable = Box::pin(open.recover(&error, &failure)).await;
+                if is_reusable && is_blocked(&error) {
+                    return Ok(Attempt::Blocked(failure));
+                }
                 return Err((failure, is_reusable));
             }
         };
@@ -246,7 +289,7 @@ pub(crate) async fn run_beside(
             return Err((read_only(&open.host, Effect::Unknown), false));
         }
         open.has_written |= writes;
-        Ok(results)
+        Ok(Attempt::Done(results))
     };
     let outcome = timeout_at(deadline.0, call).await;
     checkout.finish(outcome)

@@ -43,6 +43,11 @@ pub(crate) fn is_ordinary(error: &Error) -> bool {
     }
 }
 
+/// Whether the call has found a lock of another transaction, and has changed nothing.
+pub(crate) fn is_blocked(error: &Error) -> bool {
+    matches!(error, Error::Server(ServerError { code: 1205 | 3572, .. }))
+}
+
 /// What to do about an error of the connection.
 fn advice(config: &MysqlConfig, error: &Error) -> &'static str {
     match (error, &config.server) {

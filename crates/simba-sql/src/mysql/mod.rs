@@ -49,6 +49,7 @@ pub mod fence;
 mod identity;
 mod locks;
 mod login;
+mod no_wait;
 mod open;
 mod records;
 mod replies;

@@ -99,7 +99,13 @@ impl PostgresBackend {
 
     /// Runs one statement.
     async fn query(&self, limit: Duration, sql: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Failure> {
-        let call = |client: Arc<MarkedClient>| async move { client.query_typed(sql, params).await };
+        let call = |client: Arc<MarkedClient>| async move {
+            // The statement may have taken effect even if the setting has failed.
+            let (_limited, rows) =
+                tokio::join!(client.limit_lock_waits(limit / 4), client.query_typed(sql, params));
+            rows
+        };
+
         connection::call(&self.0.pool, false, limit, call).await
     }
 

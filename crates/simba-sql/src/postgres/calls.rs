@@ -12,7 +12,13 @@
 //!
 //! The protocol has a request for this, but `PgBouncer` 1.18 crashes on it.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use simba_backend::{Failure, SessionId};
 use simba_store::new_session_id;
@@ -24,7 +30,7 @@ use super::{
     replies::Param,
 };
 
-/// How long the attempt to cancel a call may take.
+/// How long the attempt to cancel a call may take: as long as a call with the default timing.
 pub(crate) const CANCELLING: Duration = Duration::from_secs(5);
 
 /// A client whose statements begin with a comment.
@@ -33,6 +39,8 @@ pub(crate) struct MarkedClient {
     pub(crate) exchange: Arc<Exchange>,
     pub(crate) id: SessionId,
     limit: Duration,
+    /// The connection's `lock_timeout` in seconds, or 0 while it has the default.
+    lock_timeout: Arc<AtomicU64>,
     /// Whether the tables have queues that the user may use.
     pub(crate) has_queues: bool,
 }
@@ -47,12 +55,12 @@ impl MarkedClient {
         let first_number = i64::try_from(id.get() >> 66).unwrap_or_default();
         let exchange = Arc::new(Exchange::new(client, first_number));
 
-        Ok(Self { exchange, id, limit: CANCELLING, has_queues: false })
+        Ok(Self { exchange, id, limit: CANCELLING, lock_timeout: Arc::default(), has_queues: false })
     }
 
     /// The same client for a call.
     pub(crate) fn within(&self, limit: Duration) -> Self {
-        Self { exchange: Arc::clone(&self.exchange), limit, ..*self }
+        Self { limit, ..self.clone() }
     }
 
     fn marked(&self, sql: &str) -> String {
@@ -100,7 +108,29 @@ impl MarkedClient {
     }
 
     pub(crate) async fn batch_execute(&self, sql: &str) -> Result<(), Error> {
-        self.run_short(&self.marked(sql)).await
+        // A change of the schema must wait for another client that makes the same one.
+        let is_limited = self.lock_timeout.load(Ordering::Relaxed) > 0;
+        let reset = if is_limited { "set local lock_timeout to default; " } else { "" };
+
+        self.run_short(&self.marked(&format!("{reset}{sql}"))).await
+    }
+
+    /// Makes the next statements fail at a locked table, because a timeout would close the connection that
+    /// renews. A statement locks the tables that it names before it can change a setting, so this needs one
+    /// of the session. Behind a pooler that would reach other clients.
+    pub(crate) async fn limit_lock_waits(&self, wait: Duration) -> Result<(), Error> {
+        if !self.is_direct() {
+            return Ok(());
+        }
+
+        // In whole seconds, so that it rarely changes.
+        let seconds = wait.as_secs().clamp(1, 3_600);
+        let before = self.lock_timeout.swap(seconds, Ordering::Relaxed);
+        if before == seconds {
+            return Ok(());
+        }
+
+        self.run_short(&format!("set lock_timeout = '{seconds}s'")).await
     }
 
     /// Cancels the running call of another connection. Returns whether there was one.

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Effect, FailureKind, InspectQuery};
+use simba_backend::{Claimed, Effect, FailureKind, InspectQuery, PlannedInstant, Repeat};
 use simba_proxy::Proxy;
 use simba_services::{Brand, Mysqld, beside, wait_until};
 use simba_sql::mysql::{mysql_async::prelude::Queryable, schema};
@@ -317,4 +317,37 @@ pub(crate) fn a_server_whose_sysdate_is_now_is_refused<B: Brand>() {
     assert!(failure.message.contains("--sysdate-is-now"), "{failure}");
     let examined = wait(store(&url).examine(PLENTY));
     assert!(format!("{examined:?}").contains("--sysdate-is-now"), "{examined:?}");
+}
+
+// Guarantee: MySQL: a schedule whose row in the ledger is locked delays no lock and no renewal.
+pub(crate) fn a_locked_ledger_holds_up_only_its_schedule<B: Brand>() {
+    let database = Database::<B>::alone(&[]);
+    let proxy =
+        Proxy::start(SocketAddr::from((Ipv4Addr::LOCALHOST, database.server.port()))).expect("a proxy");
+    let node = node(&format!("mysql://simba:simba@{}/{}", proxy.addr(), database.name));
+    let claim = |millis, limit| {
+        let planned = PlannedInstant::from_millis(millis).expect("a time");
+        wait(node.store.claim(node.session, &grant("job", 1), planned, Repeat::Never, limit))
+    };
+    assert_eq!(node.take("job", PLENTY), Ok(1));
+    assert_eq!(claim(1, PLENTY), Ok(Claimed::Granted));
+
+    let mut operator = connect(&database.url());
+    wait(operator.query_drop("begin; select * from simba_fire lock in share mode")).expect("a lock");
+    let before = proxy.counts();
+
+    thread::scope(|scope| {
+        let blocked = scope.spawn(|| claim(2, PLENTY * 3));
+        wait_until("the claim is repeated", || proxy.counts().since(&before).calls > 4);
+
+        assert_eq!(node.take("unrelated", PLENTY), Ok(1));
+        node.keep_alive(PLENTY).expect("a renewal");
+        assert!(!blocked.is_finished());
+
+        let failure = claim(2, Duration::from_secs(3)).expect_err("the row is locked");
+        assert_eq!((failure.kind, failure.effect), (FailureKind::Busy, Effect::None), "{failure}");
+
+        wait(operator.query_drop("commit")).expect("a commit");
+        assert_eq!(blocked.join().expect("no panic"), Ok(Claimed::Granted));
+    });
 }

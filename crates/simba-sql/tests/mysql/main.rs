@@ -138,6 +138,7 @@ on! { on_mariadb, MariaDb,
         a_frozen_server_outlives_no_limit_and_loses_nothing
         a_server_that_lost_everything_ends_the_sessions_and_serves_new_ones
         b08_rows_that_somebody_has_locked_hold_nobody_up
+        a_locked_ledger_holds_up_only_its_schedule
         b16_dropped_calls_leave_no_lock_and_no_transaction
         a_call_that_was_given_up_ends_on_the_server
         a_call_that_was_given_up_kills_nobody_after_a_restart
@@ -211,6 +212,7 @@ mod thorough {
         faults:
             a_restart_that_keeps_everything_ends_no_term
             b08_rows_that_somebody_has_locked_hold_nobody_up
+            a_locked_ledger_holds_up_only_its_schedule
             b19_connections_that_the_server_ends_are_replaced
             a_call_that_was_given_up_ends_on_the_server
             calls_that_were_given_up_do_not_wait_for_a_backup

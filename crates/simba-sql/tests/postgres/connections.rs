@@ -32,6 +32,21 @@ fn a_renewal_waits_for_no_other_call() {
     assert_eq!(slow.join().expect("no panic"), Ok(None));
 }
 
+#[test]
+fn a_read_of_a_locked_table_fails_and_keeps_the_connection() {
+    let database = Database::new();
+    let node = node(&database.url());
+    let before = processes(&database);
+    let person = connect(&database.url());
+    wait(person.batch_execute("begin; lock table simba_fire in access exclusive mode")).expect("a lock");
+
+    let failure = wait(node.store.last_claim(&name("a"), Duration::from_secs(7))).unwrap_err();
+    assert_eq!(failure.kind, FailureKind::Busy, "{failure}");
+
+    assert_eq!(node.take("a", PLENTY), Ok(1));
+    assert_eq!(processes(&database), before);
+}
+
 /// Some thirty processes stand by on a default server, and the application needs connections too.
 #[test]
 fn a_client_at_rest_keeps_one_connection() {
