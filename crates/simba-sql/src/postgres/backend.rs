@@ -48,7 +48,7 @@ struct Inner {
     names: StoredNames,
     pool: ConnectionPool,
     /// When the plans of that connection were discarded.
-    planned: Mutex<Option<LastUse>>,
+    plans_discarded: Mutex<Option<LastUse>>,
     searches: Searches,
     records: Optional,
     keyed: Arc<KeyedLocks<PostgresConnector>>,
@@ -71,23 +71,24 @@ impl PostgresBackend {
     pub fn new(config: PostgresConfig) -> Result<Self, Failure> {
         let names = StoredNames(config.namespace.clone());
         config.warn_of_missing_ca();
+
         let connector = Arc::new(PostgresConnector::new(config)?);
         let pool = ConnectionPool::with_spare(&connector);
-        let (planned, channel) = (Mutex::default(), NotifyChannel::default());
-        let searches = Searches::default();
+
         let PostgresConfig { create, broadcast, .. } = *connector.config();
         let sweep =
             format!("select simba_keyed_sweep('{}{}', {broadcast})::text", names.prefix(), LeaseName::KEYED);
         let keyed = KeyedLocks::new(&additions::KEYED, &pool, create, sweep);
+
         Ok(Self(Arc::new(Inner {
             connector,
             names,
             pool,
-            planned,
-            searches,
+            plans_discarded: Mutex::default(),
+            searches: Searches::default(),
             records: Optional::new(&additions::RECORDS),
             keyed,
-            channel,
+            channel: NotifyChannel::default(),
             awaited: Awaited::default(),
         })))
     }
@@ -120,7 +121,8 @@ impl PostgresBackend {
         connection::call(&self.0.pool, false, limit, call).await
     }
 
-    async fn end(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
+    /// Returns whether the session was alive.
+    async fn end_session(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
         let params: &[Param<'_>] = &[
             (&session.to_string(), Type::TEXT),
             (&self.config().broadcast, Type::BOOL),
@@ -130,6 +132,7 @@ impl PostgresBackend {
             "select simba_close($1::text::uuid, $2, $3)",
             "select simba_queue_close($1::text::uuid, $3)",
         );
+
         let rows = self.query_either(limit, CLOSE, params).await?;
         self.parsed(replies::truth(&rows))
     }
@@ -173,6 +176,7 @@ impl Backend for PostgresBackend {
         let micros = lease_micros(lease)?;
         let granted = Duration::from_micros(micros);
         let session = new_session_id()?;
+
         const OPEN: Either = Either(
             "select simba_open($1::text::uuid, $2, $3, $4, $5, $6, $7)",
             "select simba_reap($7), simba_open($1::text::uuid, $2, $3, $4, $5, $6, $7)",
@@ -187,8 +191,10 @@ impl Backend for PostgresBackend {
             (&owner.version.replace('\0', ""), Type::TEXT),
             (&lock_wait(limit), Type::INT4),
         ];
+
         let call = |client: Arc<MarkedClient>| async move { client.query_either(OPEN, params).await };
         connection::call(&self.0.pool, self.config().create, limit, call).await?;
+
         Ok(Opened { session, granted, remaining: granted })
     }
 
@@ -218,14 +224,18 @@ impl Backend for PostgresBackend {
                 " from simba_queue_keep_alive($1::text::uuid, $2, $4)"
             ),
         );
+
         let call = |client: Arc<MarkedClient>| async move { client.query_either(RENEW, params).await };
         let renew = |pool, limit| async move { connection::call(&pool, false, limit, call).await };
         let holders = |limit| locks::holders(&self.0.pool, limit);
         let rows = explained(limit, self.0.pool.hedged(limit, renew), holders).await?;
-        if rows.first().is_some_and(|row| row.try_get(4).unwrap_or(false)) {
+
+        let fenced_write_may_wait = rows.first().is_some_and(|row| row.try_get(4).unwrap_or(false));
+        if fenced_write_may_wait {
             tokio::spawn(locks::unblock_rows(self.0.pool.clone(), self.0.searches.log.clone(), limit));
         }
         self.0.keyed.sweep_later(limit);
+
         self.parsed(replies::keep_alive(&rows, &self.0.names))
     }
 
@@ -253,8 +263,8 @@ impl Backend for PostgresBackend {
         let listener = self.0.channel.get().copied().filter(|_| waits);
         // A session that joins no queue need not say which names it tries once.
         let once_keys = if listener.is_some() { self.keys(once.iter()) } else { Vec::new() };
-        let queueing = QueueRequest { listener, once: once_keys };
-        let queueing = &queueing;
+        let queueing = &QueueRequest { listener, once: once_keys };
+
         let call = move |limit| {
             self.0.keyed.acquire(names, limit, move |names, limit| async move {
                 parts::acquire(&names, limit, |part, limit| self.acquire_part(session, part, queueing, limit))
@@ -262,6 +272,7 @@ impl Backend for PostgresBackend {
             })
         };
         let acquired = self.0.searches.acquire(&self.0.pool, (&self.0.names, names), limit, call).await?;
+
         self.0.awaited.judged(names, &acquired, |name| listener.is_some() && !once.contains(name));
         Ok(acquired)
     }
@@ -278,6 +289,7 @@ impl Backend for PostgresBackend {
             (&self.keys(names.iter()), Type::TEXT_ARRAY),
             (&lock_wait(limit), Type::INT4),
         ];
+
         let call = |client: Arc<MarkedClient>| async move {
             if client.has_queues {
                 client.query_typed("select simba_leave_queues($1::text::uuid, $2, $3)", params).await?;
@@ -311,22 +323,24 @@ impl Backend for PostgresBackend {
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
-        let call = |limit| self.end(session, limit);
+        let call = |limit| self.end_session(session, limit);
         let deadline = Deadline::after(limit);
         again_if_cut(limit, call).await?;
+
         self.0.keyed.sweep(deadline).await;
         Ok(())
     }
 
     async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
         let names = &self.0.names;
-        let space = i32::try_from(names.prefix().len()).unwrap_or(i32::MAX);
+        let prefix_length = i32::try_from(names.prefix().len()).unwrap_or(i32::MAX);
         let params: &[Param<'_>] = &[
-            (&space, Type::INT4),
+            (&prefix_length, Type::INT4),
             (&names.first_after(query), Type::TEXT),
             (&names.end(query), Type::TEXT),
             (&(i64::from(query.limit.max(1)) + 1), Type::INT8),
         ];
+
         let rows = self.query(limit, admin::INSPECT, params).await?;
         self.parsed(admin::inspection(&rows, query, &self.0.names))
     }
@@ -347,12 +361,15 @@ impl Backend for PostgresBackend {
             "select * from simba_force_release($1, $2, $3, $4)",
             "select * from simba_queue_force_release($1, $2, $4)",
         );
+
         let call = |limit| self.query_either(limit, FREE, params);
         let deadline = Deadline::after(limit);
         let rows = blockers::force_release(&self.0.pool, self.0.names.key(name), limit, call).await?;
+
         if name.is_keyed() {
             self.0.keyed.sweep(deadline).await;
         }
+
         self.parsed(admin::forced(&rows))
     }
 
@@ -362,9 +379,10 @@ impl Backend for PostgresBackend {
 
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
         let deadline = Deadline::after(limit);
-        let lived = self.end(session, limit).await?;
+        let was_alive = self.end_session(session, limit).await?;
+
         self.0.keyed.sweep(deadline).await;
-        Ok(lived)
+        Ok(was_alive)
     }
 
     fn raises_tokens(&self) -> bool {
@@ -383,6 +401,7 @@ impl Backend for PostgresBackend {
             (&above.as_i64(), Type::INT8),
             (&lock_wait(limit), Type::INT4),
         ];
+
         let call = |client: Arc<MarkedClient>| async move { client.query_with(admin::RAISE, params).await };
         let rows = connection::call(&self.0.pool, false, limit, call).await?;
         self.parsed(replies::present_token(&rows))
@@ -405,6 +424,7 @@ impl Backend for PostgresBackend {
             (&self.config().broadcast, Type::BOOL),
             (&lock_wait(limit), Type::INT4),
         ];
+
         let sql = "select * from simba_claim($1::text::uuid, $2, $3, $4, $5, $6, $7)";
         let rows = self.query(limit, sql, params).await?;
         self.parsed(replies::claimed(&rows))
@@ -417,6 +437,7 @@ impl Backend for PostgresBackend {
             (&planned.as_i64(), Type::INT8),
             (&lock_wait(limit), Type::INT4),
         ];
+
         let sql = "select simba_finish($1, $2, $3, $4)";
         let call = |limit| self.query(limit, sql, params);
         let rows = again_if_cut(limit, call).await?;
@@ -425,6 +446,7 @@ impl Backend for PostgresBackend {
 
     async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
         let params: &[Param<'_>] = &[(&self.0.names.key(name), Type::TEXT)];
+
         let sql = "select planned_ms, token, finished from simba_fire where name = $1";
         let call = |limit| self.query(limit, sql, params);
         let rows = again_if_cut(limit, call).await?;
@@ -436,7 +458,8 @@ impl Backend for PostgresBackend {
         query: &RecordQuery,
         limit: Duration,
     ) -> Result<IfRecords<RecordPage>, Failure> {
-        let (names, wanted) = (&self.0.names, &query.names);
+        let names = &self.0.names;
+        let wanted = &query.names;
         let params: &[Param<'_>] = &[
             (&query.kind.as_str(), Type::TEXT),
             (&names.first_after(wanted), Type::TEXT),
@@ -444,6 +467,7 @@ impl Backend for PostgresBackend {
             (&i32::try_from(names.prefix().len()).unwrap_or(i32::MAX), Type::INT4),
             (&i64::from(wanted.limit.max(1)), Type::INT8),
         ];
+
         let read = |limit| async move {
             let rows = again_if_cut(limit, |limit| self.query(limit, records::READ, params)).await?;
             self.parsed(records::page(&rows, names))
@@ -463,6 +487,7 @@ impl Backend for PostgresBackend {
             (&lock_wait(limit), Type::INT4),
             (&write.packed().into_bytes(), Type::BYTEA),
         ];
+
         let call = |limit| async move {
             let rows = self.query(limit, records::WRITE, params).await?;
             Ok(rows.first().map(|_| RecordVersion(write.replaces.0 + 1)))
@@ -487,6 +512,7 @@ impl Backend for PostgresBackend {
             (&claim.kind.as_str(), Type::TEXT),
             (&claim.version.0.cast_signed(), Type::INT8),
         ];
+
         let call = |limit| async move {
             self.parsed(records::claimed(&self.query(limit, records::CLAIM_UNLESS, params).await?))
         };
@@ -511,6 +537,7 @@ impl Backend for PostgresBackend {
 
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
         let deadline = Deadline::after(limit);
+
         // An error would leave the transaction open, so no other call may use this connection.
         let own = ConnectionPool::new(&self.0.connector, Stays::Briefly);
         connection::call(&own, true, limit, |client| async move { apply(&client).await.map(|_version| ()) })
@@ -527,6 +554,6 @@ impl Backend for PostgresBackend {
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {
-        watch::watch(&self.0.pool, (&self.0.channel, &self.0.awaited), &self.0.names, &sink).await
+        watch::watch(&self.0.pool, &self.0.channel, &self.0.awaited, &self.0.names, &sink).await
     }
 }

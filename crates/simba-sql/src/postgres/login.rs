@@ -69,7 +69,7 @@ struct Negotiated {
 }
 
 type Wire = tokio_postgres::Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
-type Found = (Client, Wire, Negotiated);
+type Connected = (Client, Wire, Negotiated);
 
 impl Logins {
     pub(crate) fn new(config: PostgresConfig) -> Result<Self, Failure> {
@@ -83,7 +83,8 @@ impl Logins {
     /// For a new connection. The search reads the state of all server processes, so a client must not repeat
     /// it at each login.
     pub(crate) async fn cancel_overdue(&self, client: &MarkedClient) {
-        if self.may_be_overdue.swap(false, Ordering::Relaxed) {
+        let may_be_overdue = self.may_be_overdue.swap(false, Ordering::Relaxed);
+        if may_be_overdue {
             client.cancel_overdue().await;
         }
     }
@@ -130,16 +131,21 @@ impl Handshake {
         password: Option<String>,
     ) -> Result<OpenConnection, Failure> {
         let config = &self.config;
-        let mut server = only(config, host, address);
+        let mut server = driver_config(config, host, address);
         if let Some(password) = password.or_else(|| config.filed_password(host)) {
             server.password(password);
         }
+
         let last = || self.negotiated[host].lock();
-        let way =
-            Way { negotiated: *last(), if_refused: config.encrypts_if_refused, tls: config.tls_connector()? };
+        let negotiation = Negotiation {
+            negotiated: *last(),
+            encrypts_if_refused: config.encrypts_if_refused,
+            tls: config.tls_connector()?,
+        };
         let (client, wire, negotiated) =
-            way.connect(server).await.map_err(|error| self.not_connected(error))?;
+            negotiation.connect(server).await.map_err(|error| self.not_connected(error))?;
         *last() = negotiated;
+
         let mut open = OpenConnection::new(MarkedClient::new(client)?, wire);
         open.server = role::of_primary(config, &open.client).await?;
         open.pipelines = config.broadcast && open.client.is_direct();
@@ -197,16 +203,17 @@ pub(crate) type Listening = (MarkedClient, UnboundedReceiver<String>);
 
 impl OpenConnection {
     fn new(client: MarkedClient, mut wire: Wire) -> Self {
-        let hears: Arc<Listeners> = Arc::default();
-        let listeners: Weak<Listeners> = Arc::downgrade(&hears);
+        let senders: Arc<Listeners> = Arc::default();
+        let listeners: Weak<Listeners> = Arc::downgrade(&senders);
+
         let driver = async move {
             // The running call gets the error that ends the connection.
             while let Some(Ok(message)) = poll_fn(|context| wire.poll_message(context)).await {
                 match message {
                     AsyncMessage::Notification(notification) => {
                         // Sending fails only after the watch was dropped.
-                        let mut hears = hears.lock();
-                        hears.retain(|sender| sender.send(notification.payload().to_owned()).is_ok());
+                        let mut senders = senders.lock();
+                        senders.retain(|sender| sender.send(notification.payload().to_owned()).is_ok());
                     }
                     AsyncMessage::Notice(notice) if lacks_the_standby(&notice) => break,
                     _ => {}
@@ -230,9 +237,11 @@ impl OpenConnection {
     pub(crate) fn listen(&self, limit: Duration) -> Option<Listening> {
         let (sender, heard) = mpsc::unbounded_channel::<String>();
         let listeners: Arc<Listeners> = self.listeners.upgrade()?;
+
         let mut listeners = listeners.lock();
         listeners.retain(|earlier| !earlier.is_closed());
         listeners.push(sender);
+
         Some((self.client.within(limit), heard))
     }
 }
@@ -244,33 +253,35 @@ fn lacks_the_standby(notice: &DbError) -> bool {
 }
 
 /// How to connect to an address.
-struct Way {
+struct Negotiation {
     /// What it accepted last.
     negotiated: Negotiated,
     /// Whether to encrypt after a refusal.
-    if_refused: bool,
+    encrypts_if_refused: bool,
     tls: MakeRustlsConnect,
 }
 
-impl Way {
-    async fn connect(&self, mut server: Config) -> Result<Found, Error> {
+impl Negotiation {
+    async fn connect(&self, mut server: Config) -> Result<Connected, Error> {
         if self.negotiated.encrypted {
             server.ssl_mode(SslMode::Require);
         }
+
         let refused = match self.connect_as_is(&server, self.negotiated).await {
-            Err(error) if self.if_refused && may_refuse_plain(&error) => error,
+            Err(error) if self.encrypts_if_refused && may_refuse_plain(&error) => error,
             connected => return connected,
         };
         if self.negotiated.encrypted || !matches!(server.get_hosts(), [] | [Host::Tcp(_), ..]) {
             return Err(refused);
         }
+
         let encrypted = Negotiated { encrypted: true, ..self.negotiated };
         // If the server has no TLS, its first answer says more.
         let better = |error: Error| if error.as_db_error().is_some() { error } else { refused };
         self.connect_as_is(server.ssl_mode(SslMode::Require), encrypted).await.map_err(better)
     }
 
-    async fn connect_as_is(&self, server: &Config, negotiated: Negotiated) -> Result<Found, Error> {
+    async fn connect_as_is(&self, server: &Config, negotiated: Negotiated) -> Result<Connected, Error> {
         if !negotiated.pooled {
             let own = server.get_options().map(|own| format!("{own} ")).unwrap_or_default();
             match server.clone().options(format!("{own}{OPTIONS}")).connect(self.tls.clone()).await {
@@ -278,6 +289,7 @@ impl Way {
                 connected => return connected.map(|(client, wire)| (client, wire, negotiated)),
             }
         }
+
         let (client, wire) = server.connect(self.tls.clone()).await?;
         Ok((client, wire, Negotiated { pooled: true, ..negotiated }))
     }
@@ -297,16 +309,20 @@ fn may_refuse_plain(error: &Error) -> bool {
 }
 
 /// The driver's settings for one of the hosts.
-fn only(config: &PostgresConfig, index: usize, address: Option<IpAddr>) -> Config {
-    let (at, mut one) = (&config.hosts[index], config.server.clone());
+fn driver_config(config: &PostgresConfig, index: usize, address: Option<IpAddr>) -> Config {
+    let at = &config.hosts[index];
+    let mut one = config.server.clone();
+
     one.host(&at.host).port(at.port);
     if let Some(address) = address {
         one.hostaddr(address);
     }
+
     // The driver applies it to the TCP connect alone.
     if one.get_connect_timeout().is_none() {
         one.connect_timeout(TCP_CONNECT);
     }
+
     // A socket leads to this host, and knows no TLS.
     if is_socket(at) {
         one.ssl_mode(SslMode::Disable);
@@ -322,7 +338,7 @@ mod tests {
     #[test]
     fn a_quiet_connection_to_one_of_several_hosts_sends_signs_of_life() {
         let config = PostgresConfig::from_url("postgres://app@one,two/leases").unwrap();
-        let alone = only(&config, 1, None);
+        let alone = driver_config(&config, 1, None);
         assert_eq!((alone.get_hosts().len(), alone.get_keepalives_idle()), (1, SIGNS_OF_LIFE));
     }
 }

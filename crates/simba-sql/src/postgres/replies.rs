@@ -29,6 +29,7 @@ pub(crate) fn keep_alive(rows: &[Row], keys: &StoredNames) -> Parsed<KeepAlive> 
     let Some(names) = column::<Option<Vec<String>>>(row, 2)? else {
         return Ok(KeepAlive::Alive { remaining, owned: Owned::Unchanged });
     };
+
     let mut leases = Vec::with_capacity(names.len());
     for (key, value) in names.iter().zip(column::<Vec<i64>>(row, 3)?) {
         // All leases of a session are in its client's namespace, unless a person has changed the row.
@@ -36,22 +37,26 @@ pub(crate) fn keep_alive(rows: &[Row], keys: &StoredNames) -> Parsed<KeepAlive> 
             leases.push(Grant { name, token: token(value)? });
         }
     }
+
     let version = version(column(row, 1)?)?;
     Ok(KeepAlive::Alive { remaining, owned: Owned::Listed { version, leases } })
 }
 
-/// The reply for these keys. Those that the store keeps for other sessions have no results.
+/// The reply for these keys. Those that the store reserves for other sessions have no results.
 pub(crate) fn acquired(rows: &[Row], keys: &[String]) -> Parsed<Acquired> {
     let Some(row) = rows.first() else { return Ok(Acquired::Expired) };
     let step = step(column(row, 0)?, column(row, 1)?)?;
-    let kept: Vec<&str> = column(row, 9)?;
-    let names = keys.iter().filter(|key| !kept.contains(&key.as_str())).count();
+    let reserved: Vec<&str> = column(row, 9)?;
+
+    let expected = keys.iter().filter(|key| !reserved.contains(&key.as_str())).count();
     let tokens = column::<Option<Vec<i64>>>(row, 2)?.unwrap_or_default();
-    let numbers = column::<Option<Vec<Option<i64>>>>(row, 3)?.unwrap_or_default();
+    let holder_numbers = column::<Option<Vec<Option<i64>>>>(row, 3)?.unwrap_or_default();
     let holders = holders(row)?;
-    if tokens.len() != names || numbers.len() != names {
-        return Err(format!("{} results for {names} names", tokens.len()));
+    if tokens.len() != expected || holder_numbers.len() != expected {
+        return Err(format!("{} results for {expected} names", tokens.len()));
     }
+
+    // Holder 0 is the caller, and the others count from 1. A lease without one is locked by a transaction.
     let judge = |(value, number): (i64, Option<i64>)| {
         let token = token(value)?;
         let Some(number) = number else {
@@ -60,6 +65,7 @@ pub(crate) fn acquired(rows: &[Row], keys: &[String]) -> Parsed<Acquired> {
         if number == 0 {
             return Ok(Outcome::Won { token });
         }
+
         let found = usize::try_from(number - 1).ok().and_then(|index| holders.get(index));
         let (holder, remaining) = found.ok_or_else(|| format!("holder {number} is missing"))?;
         Ok(Outcome::Held(Held {
@@ -68,39 +74,47 @@ pub(crate) fn acquired(rows: &[Row], keys: &[String]) -> Parsed<Acquired> {
             remaining: Some(*remaining),
         }))
     };
-    let mut judged = tokens.into_iter().zip(numbers).map(judge);
-    let kept_or_judged = |key: &String| {
-        let is_kept = kept.contains(&key.as_str());
-        let outcome = if is_kept { Some(Ok(Outcome::Held(Held::default()))) } else { judged.next() };
+
+    let mut judged = tokens.into_iter().zip(holder_numbers).map(judge);
+    let outcome_of = |key: &String| {
+        let is_reserved = reserved.contains(&key.as_str());
+        let outcome = if is_reserved { Some(Ok(Outcome::Held(Held::default()))) } else { judged.next() };
         outcome.unwrap_or_else(|| Err(format!("{key} has no result")))
     };
-    let outcomes = keys.iter().map(kept_or_judged).collect::<Parsed<_>>()?;
+    let outcomes = keys.iter().map(outcome_of).collect::<Parsed<_>>()?;
+
     Ok(Acquired::Judged { step, outcomes })
 }
 
 fn holders(row: &Row) -> Parsed<Vec<(Arc<Owner>, Duration)>> {
     let Some(nodes) = column::<Option<Vec<String>>>(row, 4)? else { return Ok(Vec::new()) };
-    let (hosts, pids): (Vec<String>, Vec<i64>) = (column(row, 5)?, column(row, 6)?);
-    let (clients, left): (Vec<String>, Vec<i64>) = (column(row, 7)?, column(row, 8)?);
+    let hosts: Vec<String> = column(row, 5)?;
+    let pids: Vec<i64> = column(row, 6)?;
+    let clients: Vec<String> = column(row, 7)?;
+    let micros_left: Vec<i64> = column(row, 8)?;
+
     let columns = nodes.iter().zip(hosts).zip(pids).zip(clients);
     let owners = columns.map(|(((node, host), pid), client)| owner(node, &host, pid, client));
-    Ok(owners.zip(left.into_iter().map(remaining)).collect())
+    Ok(owners.zip(micros_left.into_iter().map(remaining)).collect())
 }
 
 /// The reply for one lease: the versions, the token, the holder's number, and the holder.
 pub(crate) fn acquired_one(rows: &[Row]) -> Parsed<Acquired> {
     let row = rows.first().ok_or("the reply is empty")?;
     let Some(words) = column::<Option<Vec<Option<&str>>>>(row, 0)? else { return Ok(Acquired::Expired) };
+
     let text = |index: usize| words.get(index).copied().flatten();
     let number = |index| {
         let word = text(index).ok_or_else(|| format!("value {index} is missing"))?;
         word.parse::<i64>().map_err(|_| format!("{word:?} is not a number"))
     };
+
     let step = step(number(0)?, number(1)?)?;
     if text(2).is_none() {
-        // The store keeps the lease for another session.
+        // The store reserves the lease for another session.
         return Ok(Acquired::Judged { step, outcomes: vec![Outcome::Held(Held::default())] });
     }
+
     let token = token(number(2)?)?;
     let outcome = match (text(3), text(4), text(5), text(7)) {
         (Some("0"), ..) => Outcome::Won { token },
@@ -111,6 +125,7 @@ pub(crate) fn acquired_one(rows: &[Row]) -> Parsed<Acquired> {
         }),
         _ => Outcome::Held(Held { token: Some(token), ..Held::default() }),
     };
+
     Ok(Acquired::Judged { step, outcomes: vec![outcome] })
 }
 
@@ -125,6 +140,7 @@ pub(crate) fn acquired_keys(rows: &[Row]) -> Parsed<Acquired> {
             (_, first) => all = first,
         }
     }
+
     Ok(all)
 }
 

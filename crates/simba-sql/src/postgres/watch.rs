@@ -22,10 +22,13 @@ use super::{
 };
 use crate::names::StoredNames;
 
-/// The quiet time before a ping.
-const QUIET: Duration = Duration::from_secs(20);
-/// A server that ends the connection sooner has another reason than a quiet time.
-const SOON: Duration = Duration::from_secs(1);
+/// The quiet time before a ping. Renewals notice a lost connection sooner, so pings can be rare.
+const PING_AFTER: Duration = Duration::from_secs(20);
+
+/// A connection that closes sooner was not closed for being idle. Listening again at once could be a busy
+/// loop.
+const SHORTEST_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Subscribes a connection to the releases of all leases.
 pub(crate) const LISTEN: &str = "listen simba_freed";
 
@@ -34,17 +37,19 @@ pub(crate) type NotifyChannel = CallAddress<i64>;
 
 pub(crate) async fn watch(
     pool: &ConnectionPool,
-    (channel, awaited): (&NotifyChannel, &Awaited),
+    channel: &NotifyChannel,
+    awaited: &Awaited,
     names: &StoredNames,
     sink: &HintSink,
 ) -> Failure {
     loop {
-        let soon = Deadline::after(SOON);
-        if let Err(failure) = listen(pool, (channel, awaited), names, sink).await {
+        let earliest_idle_close = Deadline::after(SHORTEST_IDLE_TIMEOUT);
+        if let Err(failure) = listen(pool, channel, awaited, names, sink).await {
             return failure;
         }
+
         // Servers and poolers end quiet connections.
-        if !soon.left().is_zero() {
+        if !earliest_idle_close.left().is_zero() {
             let text = format!(
                 "{}: the listening connection closed; reconnecting",
                 pool.connector().config().shown()
@@ -57,7 +62,8 @@ pub(crate) async fn watch(
 /// Returns when the connection has ended.
 async fn listen(
     pool: &ConnectionPool,
-    (channel, awaited): (&NotifyChannel, &Awaited),
+    channel: &NotifyChannel,
+    awaited: &Awaited,
     names: &StoredNames,
     sink: &HintSink,
 ) -> Result<(), Failure> {
@@ -70,26 +76,31 @@ async fn listen(
     step(config, client.run_short(LISTEN)).await?;
     if !client.is_direct() {
         let sender = ConnectionPool::new(pool.connector(), Stays::Briefly);
-        if !notification_arrives(&sender, &client, &mut heard, STEP).await? {
+        let is_notified = notification_arrives(&sender, &client, &mut heard, STEP).await?;
+        if !is_notified {
             return Err(behind_a_pooler(config));
         }
     }
+
     let _listener =
         if client.has_queues { Some(listen_on_own_channel(config, &client, channel).await?) } else { None };
     // Releases before this moment were not heard.
     sink.send(Hint::Missed);
+
     let mut position = awaited.position(channel.get().copied().unwrap_or_default());
     loop {
-        match tokio::time::timeout(QUIET, heard.recv()).await {
-            Ok(Some(word)) if word == LONG_QUEUE => {
-                if client.has_queues && position.approach(config, &client, names).await? {
+        match tokio::time::timeout(PING_AFTER, heard.recv()).await {
+            Ok(Some(payload)) if payload == LONG_QUEUE && !client.has_queues => {}
+            Ok(Some(payload)) if payload == LONG_QUEUE => {
+                let has_paused = position.approach(config, &client, names).await?;
+                if has_paused {
                     sink.send(Hint::Missed);
                 }
             }
-            Ok(Some(word)) => pass_on(&word, names, sink),
+            Ok(Some(payload)) => pass_on(&payload, names, sink),
             Ok(None) => return Ok(()),
             Err(_) => match ping(config, &client).await {
-                Ok(()) => pool.with_idle(QUIET, |_| ()).unwrap_or_default(),
+                Ok(()) => pool.with_idle(PING_AFTER, |_| ()).unwrap_or_default(),
                 Err(_) if client.is_closed() => return Ok(()),
                 Err(failure) => return Err(failure),
             },
@@ -99,13 +110,16 @@ async fn listen(
 
 /// Returns the connection to listen on; `None` if that has ended at once.
 async fn connection(pool: &ConnectionPool) -> Result<Option<Listening>, Failure> {
-    let (pool, deadline) = (pool.urgent(), Deadline::after(STEP));
+    let pool = pool.urgent();
+    let deadline = Deadline::after(STEP);
+
     let mut open = pool.checkout(deadline).await?;
     if !open.client.has_queues {
         // They may have been added meanwhile.
         open.checked = None;
     }
     open.finish(Ok(Ok(())))?;
+
     let open = checkout(&pool, false, deadline).await?;
     let listening = open.listen(STEP);
     open.finish(Ok(Ok(listening)))
@@ -118,22 +132,24 @@ async fn listen_on_own_channel<'a>(
     channel: &'a NotifyChannel,
 ) -> Result<Listener<'a>, Failure> {
     // Half of a random id.
-    let new = i64::try_from(new_session_id()?.get() >> 65).unwrap_or_default();
-    let number = channel.get_or(new);
+    let random = i64::try_from(new_session_id()?.get() >> 65).unwrap_or_default();
+    let number = channel.get_or(random);
+
     let sql = format!(
         "listen simba_turn_{number}; \
          select pg_advisory_lock_shared({number}), set_config('simba.listener', '{number}', false)"
     );
     step(config, client.run_short(&sql)).await?;
+
     Ok(channel.listen())
 }
 
-fn pass_on(word: &str, names: &StoredNames, sink: &HintSink) {
-    if word.is_empty() {
+fn pass_on(payload: &str, names: &StoredNames, sink: &HintSink) {
+    if payload.is_empty() {
         sink.send(Hint::Missed);
-    } else if let Some(turn) = read_turn(word, |key| names.name(key)) {
+    } else if let Some(turn) = read_turn(payload, |key| names.name(key)) {
         sink.call(turn);
-    } else if let Some(name) = names.name(word) {
+    } else if let Some(name) = names.name(payload) {
         sink.send(Hint::Freed(name));
     }
 }
@@ -149,6 +165,6 @@ fn behind_a_pooler(config: &PostgresConfig) -> Failure {
 
 /// Calls use the same connection meanwhile, and do not wait for this.
 async fn ping(config: &PostgresConfig, client: &MarkedClient) -> Result<(), Failure> {
-    let sign = tokio::time::timeout(STEP, client.run_short("")).await;
-    sign.map_err(|_| no_answer(config.shown(), Effect::None))?.map_err(|error| during(config, &error))
+    let reply = tokio::time::timeout(STEP, client.run_short("")).await;
+    reply.map_err(|_| no_answer(config.shown(), Effect::None))?.map_err(|error| during(config, &error))
 }

@@ -14,9 +14,12 @@ use crate::postgres::{
     replies::{self, Param},
 };
 
-/// How long a connection keeps its plans, for calls with a few names.
-const PLAN_LASTS: Duration = Duration::from_secs(1);
-const FEW: usize = 64;
+/// How long a connection keeps its plans, for calls with a few names. The table cannot grow much in this
+/// time, and planning once a second costs little.
+const PLAN_LIFETIME: Duration = Duration::from_secs(1);
+
+/// A call with more names always gets new plans.
+const FEW_NAMES: usize = 64;
 
 /// The statements of a release, with further columns after its counts.
 macro_rules! release {
@@ -62,6 +65,7 @@ impl PostgresBackend {
         if let [name] = names {
             return self.acquire_one(session, name, queueing, limit).await;
         }
+
         let keys = self.keys(names.iter());
         let params: &[Param<'_>] = &[
             (&session.to_string(), Type::TEXT),
@@ -75,16 +79,20 @@ impl PostgresBackend {
             "select *, array[]::text[] from simba_acquire($1::text::uuid, $2, $3, $4)",
             "select * from simba_queue_acquire($1::text::uuid, $2, $5, $6, $4)",
         );
-        let has_plan = names.len() <= FEW && self.has_plan();
+
+        let discards_plans = if names.len() > FEW_NAMES { true } else { self.expire_plans() };
         let call = |client: Arc<MarkedClient>| async move {
-            if has_plan {
+            if !discards_plans {
                 return client.query_either(ACQUIRE, params).await;
             }
+
+            // On a direct connection the two share a round trip.
             let ((), rows) =
                 tokio::try_join!(client.run_short("discard plans"), client.query_either(ACQUIRE, params))?;
             Ok(rows)
         };
         let rows = connection::call(&self.0.pool, false, limit, call).await?;
+
         self.parsed(replies::acquired(&rows, &keys))
     }
 
@@ -107,20 +115,22 @@ impl PostgresBackend {
             "select simba_keyed_acquire($1::text::uuid, $2, $3, $4, false, $5, $6)",
             "select simba_keyed_acquire($1::text::uuid, $2, $3, $4, true, $5, $6)",
         );
+
         let rows = self.query_either(limit, ACQUIRE, params).await?;
         self.parsed(replies::acquired_keys(&rows))
     }
 
-    /// Whether the connection has young plans. The functions of older databases need a plan for the table as
-    /// it is now. A connection keeps its plans, and one for an empty table takes minutes for thousands of
-    /// names. But short locks make thousands of calls a second.
-    fn has_plan(&self) -> bool {
-        let mut planned = self.0.planned.lock();
-        let has_plan = planned.is_some_and(|planned| planned.elapsed() < PLAN_LASTS);
-        if !has_plan {
-            *planned = Some(self.0.connector.logins.link.line.used());
+    /// Returns whether the caller must discard the connection's plans. The functions of older databases need
+    /// a plan for the table as it is now. A connection keeps its plans, and one for an empty table takes
+    /// minutes for thousands of names. But short locks make thousands of calls a second.
+    fn expire_plans(&self) -> bool {
+        let mut discarded = self.0.plans_discarded.lock();
+
+        let are_old = discarded.is_none_or(|discarded| discarded.elapsed() >= PLAN_LIFETIME);
+        if are_old {
+            *discarded = Some(self.0.connector.logins.link.line.used());
         }
-        has_plan
+        are_old
     }
 
     async fn acquire_one(
@@ -143,6 +153,7 @@ impl PostgresBackend {
             "select simba_acquire_one($1::text::uuid, $2, $3, $4)",
             "select simba_queue_acquire_one($1::text::uuid, $2, $5, $4)",
         );
+
         let call = |client: Arc<MarkedClient>| async move { client.query_one_row(ACQUIRE, params).await };
         let rows = connection::call(&self.0.pool, false, limit, call).await?;
         self.parsed(replies::acquired_one(&rows))
@@ -158,6 +169,7 @@ impl PostgresBackend {
         if let ([grant], false) = (grants, has_keys) {
             return self.release_one(session, grant, limit).await;
         }
+
         let tokens: Vec<i64> = grants.iter().map(|grant| grant.token.as_i64()).collect();
         let params: &[Param<'_>] = &[
             (&session.to_string(), Type::TEXT),
