@@ -24,6 +24,7 @@ pub(crate) enum Value {
     Boolean(bool),
     Table(Vec<TomlEntry>),
     Strings(Vec<String>),
+    Integers(Vec<String>),
     /// Any other array or a date, which no setting accepts.
     Other,
 }
@@ -55,7 +56,9 @@ impl TomlEntry {
     pub fn text(&self) -> Option<&str> {
         match &self.value {
             Value::String(text) | Value::Integer(text) | Value::Float(text) => Some(text),
-            Value::Boolean(_) | Value::Table(_) | Value::Strings(_) | Value::Other => None,
+            Value::Boolean(_) | Value::Table(_) | Value::Strings(_) | Value::Integers(_) | Value::Other => {
+                None
+            }
         }
     }
 
@@ -70,6 +73,15 @@ impl TomlEntry {
     pub fn strings(&self) -> Option<&[String]> {
         if let Value::Strings(strings) = &self.value { Some(strings) } else { None }
     }
+
+    /// Returns an array of integers as text, or `None` for any other value.
+    #[must_use]
+    pub fn integers(&self) -> Option<&[String]> {
+        match &self.value {
+            Value::Integers(integers) => Some(integers),
+            _ => self.strings().filter(|strings| strings.is_empty()),
+        }
+    }
 }
 
 fn entries(table: &DeTable<'_>, origin: &impl Fn(usize) -> String) -> Vec<TomlEntry> {
@@ -82,7 +94,11 @@ fn entries(table: &DeTable<'_>, origin: &impl Fn(usize) -> String) -> Vec<TomlEn
             DeValue::Table(inner) => Value::Table(entries(inner, origin)),
             DeValue::Array(items) => {
                 let strings = items.iter().map(|item| item.get_ref().as_str().map(str::to_owned));
-                strings.collect::<Option<_>>().map_or(Value::Other, Value::Strings)
+                let integers = items.iter().map(|item| item.get_ref().as_integer().map(ToString::to_string));
+                match strings.collect() {
+                    Some(strings) => Value::Strings(strings),
+                    None => integers.collect::<Option<_>>().map_or(Value::Other, Value::Integers),
+                }
             }
             DeValue::Datetime(_) => Value::Other,
         };
