@@ -434,6 +434,8 @@ pub struct Job {
     pub last_success_ms: Option<u64>,
     /// The pause, while it lasts.
     pub pause: Option<Pause>,
+    /// What does not work on some nodes, such as a hook.
+    pub warnings: Vec<schedule::Warning>,
 }
 
 /// The last run of a schedule.
@@ -483,6 +485,7 @@ impl Job {
             name: job.name.to_string(),
             pattern: job.pattern.as_deref().map(pattern),
             last,
+            warnings: job.warnings.clone(),
             next: next.map(instant),
             next_ms: next.map(PlannedInstant::as_millis),
             leader: job.leader.as_ref().map(Owner::from),

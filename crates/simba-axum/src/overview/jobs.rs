@@ -1,6 +1,9 @@
 //! The status of a schedule, in words.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use simba::{
     HeldRecord, LeaseName, PlannedInstant,
@@ -107,7 +110,18 @@ fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String 
         let nodes: Vec<_> = job.other_definitions.iter().map(|held| held.owner.node.as_str()).collect();
         parts.push(format!("defined differently on {}", nodes.join(" and ")));
     }
+    parts.extend(warnings(job));
     parts.join(", ")
+}
+
+/// Each different warning about a job, after the nodes that have it.
+pub(super) fn warnings(job: &ScheduleRecord) -> impl Iterator<Item = String> {
+    let mut nodes: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for warning in &job.warnings {
+        nodes.entry(&warning.text).or_default().insert(warning.node.as_str());
+    }
+
+    nodes.into_iter().map(|(text, nodes)| format!("on {}: {text}", Vec::from_iter(nodes).join(" and ")))
 }
 
 fn time(job: &ScheduleRecord, at: PlannedInstant) -> String {

@@ -69,7 +69,13 @@ pub(super) fn troubles(scan: &Scan, jobs: &[JobState], journal: &Journal) -> Vec
             )
         });
 
-        let texts = problem(scan, job).into_iter().chain(others).chain(definitions);
+        // The text of a problem may include the job's details, and so its warnings.
+        let problem = problem(scan, job);
+        let warnings = super::jobs::warnings(record)
+            .filter(|warning| !problem.iter().any(|text| text.contains(warning)));
+        let warnings: Vec<_> = warnings.map(|warning| format!("has a problem {warning}")).collect();
+
+        let texts = problem.into_iter().chain(others).chain(definitions).chain(warnings);
         all.extend(texts.map(|text| Trouble { name: job.name.to_string(), text, subject: Subject::Job }));
     }
     all

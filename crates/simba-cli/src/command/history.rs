@@ -65,7 +65,13 @@ impl<'a> RunJson<'a> {
 
 pub(crate) fn history(settings: &Settings, args: &ScheduleArgs, format: Format) -> Result<ExitCode, Exit> {
     let name = args.name.as_str();
-    let history = with_schedule(settings, &args.name, async |store| store.history(name).await)?;
+    let history = with_schedule(settings, &args.name, async |store| {
+        for warning in store.schedule(name).await?.into_iter().flat_map(|job| job.warnings) {
+            log::warn(format!("{name:?} on {}: {}", warning.node, warning.text));
+        }
+        store.history(name).await
+    })?;
+
     if format == Format::Json {
         let runs: Vec<_> = history.runs.iter().map(RunJson::new).collect();
         output::json(&serde_json::json!({ "v": 1, "name": name, "runs": runs }));

@@ -73,6 +73,7 @@ mod started;
 mod stored;
 mod tick;
 mod trigger;
+mod warnings;
 mod work;
 
 pub use crate::job_status::{State, Status};
@@ -88,3 +89,4 @@ pub use simba_core::schedule::{
 pub use simba_schedule::{ScheduleError, ScheduleOptions, When};
 pub use tick::{StopReason, Tick};
 pub use trigger::{NotStarted, Trigger, TriggerError, TriggeredRun};
+pub use warnings::Warning;

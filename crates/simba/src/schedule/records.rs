@@ -10,6 +10,7 @@ use super::{
     definition,
     patterns::{self, LedBy},
     stored::{self, HISTORY},
+    warnings::{self, WARNINGS, Warning},
 };
 use crate::{
     client::{Inspector, or_none},
@@ -45,6 +46,8 @@ pub struct ScheduleRecord {
     pub history: History,
     /// The current or last pause.
     pub pause: Option<Pause>,
+    /// What does not work on some nodes, such as a hook.
+    pub warnings: Vec<Warning>,
     /// The token of the leader.
     token: Option<FencingToken>,
 }
@@ -95,6 +98,7 @@ struct Found<'a> {
     other_definitions: Vec<HeldRecord>,
     history: Option<&'a Record>,
     pause: Option<&'a Record>,
+    warnings: Option<&'a Record>,
 }
 
 impl Inspector {
@@ -113,6 +117,7 @@ impl Inspector {
         // After the leases: the history of a term that was over then is complete.
         let histories = or_none(self.records(HISTORY, prefix).await)?;
         let pauses = or_none(self.records(RecordKind::PAUSE, prefix).await)?;
+        let warnings = or_none(self.records(WARNINGS, prefix).await)?;
         let mut announced: BTreeSet<&str> =
             leases.iter().filter_map(|record| Some(patterns::read(&record.name)?.0)).collect();
         announced.extend(histories.iter().chain(&pauses).map(|record| record.name.as_str()));
@@ -140,6 +145,9 @@ impl Inspector {
         for record in &pauses {
             found.entry(record.name.as_str()).or_default().pause = Some(record);
         }
+        for record in &warnings {
+            found.entry(record.name.as_str()).and_modify(|found| found.warnings = Some(record));
+        }
         let mut all = Vec::new();
         for (name, found) in found {
             all.extend(self.describe(LeaseName::new(name)?, &found).await?);
@@ -160,6 +168,7 @@ impl Inspector {
         let patterns = leases.iter().filter_map(|record| Some((record, patterns::read(&record.name)?.1)));
         let history = or_none(self.record(HISTORY, &name).await)?;
         let pause = or_none(self.record(RecordKind::PAUSE, &name).await)?;
+        let warnings = or_none(self.record(WARNINGS, &name).await)?;
 
         let mut marks = Vec::new();
         if stored::history(history.as_ref()).plan.is_some_and(|plan| plan.definition.is_some()) {
@@ -172,6 +181,7 @@ impl Inspector {
             patterns: patterns.collect(),
             history: history.as_ref(),
             pause: pause.as_ref(),
+            warnings: warnings.as_ref(),
         };
         self.describe(name, &found).await
     }
@@ -244,6 +254,7 @@ impl Inspector {
             other_definitions,
             history,
             pause: stored::pause(found.pause),
+            warnings: warnings::current(found.warnings, self.wall_clock()),
             token,
         }))
     }
