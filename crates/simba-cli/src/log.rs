@@ -9,7 +9,7 @@ use std::{
     fmt::Display,
     io::{self, Write},
     sync::{
-        OnceLock,
+        LazyLock, OnceLock,
         atomic::{AtomicU64, Ordering},
         mpsc::{Receiver, SyncSender, sync_channel},
     },
@@ -109,7 +109,7 @@ pub(crate) fn failed_run(text: &str, job: &str, exit_code: u8, lasted: Duration)
         duration_ms: millis(lasted),
         time: instant(PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or_default()),
     });
-    write(line.unwrap_or_default() + "\n");
+    write(format!("{}{}\n", journal_priority("warning"), line.unwrap_or_default()));
 }
 
 /// Prints a JSON document, where messages are JSON.
@@ -147,14 +147,32 @@ struct FailedRunJson<'a> {
 }
 
 fn render(level: &'static str, message: &str, exit: Option<u8>) -> String {
+    let priority = journal_priority(level);
     if style().json {
         let line = serde_json::to_string(&MessageJson { v: 1, level, message, exit });
-        return line.unwrap_or_default() + "\n";
+        return format!("{priority}{}\n", line.unwrap_or_default());
     }
+
     // A message quotes what servers answer and users have typed, and may not command the terminal.
     let harmless = |line: &str| line.replace(|c| c != '\t' && is_hidden(c), "\u{fffd}");
     let lines = message.lines().map(harmless).enumerate();
-    lines.map(|(n, line)| format!("{}{line}\n", if n == 0 { "simba: " } else { "  " })).collect()
+    lines.map(|(n, line)| format!("{priority}{}{line}\n", if n == 0 { "simba: " } else { "  " })).collect()
+}
+
+/// The prefix by which systemd's journal learns the level of a line. The journal removes it.
+fn journal_priority(level: &str) -> &'static str {
+    // A process inherits the variable even if its standard error is redirected, so it names the stream.
+    static IS_JOURNAL: LazyLock<bool> = LazyLock::new(|| {
+        let Ok(journal) = std::env::var("JOURNAL_STREAM") else { return false };
+        rustix::fs::fstat(io::stderr())
+            .is_ok_and(|stream| journal == format!("{}:{}", stream.st_dev, stream.st_ino))
+    });
+
+    match level {
+        "error" if *IS_JOURNAL => "<3>",
+        "warning" if *IS_JOURNAL => "<4>",
+        _ => "",
+    }
 }
 
 enum Entry {
