@@ -8,6 +8,7 @@
 //! | `settings` | the settings, from flags, environment variables and files |
 //! | `command` | the subcommands |
 //! | `job`, `crontab` | a scheduled command and its hooks, the jobs file, and the import of a crontab |
+//! | `mail`, `shell` | messages for `sendmail`, and the parts of a shell command line |
 //! | `keeper` | holds a lease while a command runs |
 //! | `guard` | the process that terminates the command before the deadline |
 //! | `platform` | what differs between Linux and macOS |
@@ -37,6 +38,7 @@ mod keeper;
 mod key;
 mod library_log;
 mod log;
+mod mail;
 mod output;
 mod panics;
 mod parse;
@@ -46,6 +48,7 @@ mod screen;
 mod sd_notify;
 mod secret;
 mod settings;
+mod shell;
 mod shorten;
 mod signals;
 mod store;
@@ -139,7 +142,10 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Lead(args) => command::lead::lead(settings()?, &args),
         Command::Every(args) => command::every::every(settings()?, &args, format),
         Command::Cron(args) if args.import => command::cron::import(&args),
-        Command::Cron(args) => command::cron::cron(settings()?, &args, format),
+        Command::Cron(args) if args.check => {
+            command::cron::check(&Settings::load_for_check(&global)?, &args, format)
+        }
+        Command::Cron(args) => command::cron::cron(settings()?, &args),
         Command::Jobs(args) => command::jobs::jobs(&settings()?, &args, format),
         Command::Trigger(args) => command::trigger::trigger(&settings()?, &args, format),
         Command::History(args) => command::history::history(&settings()?, &args, format),

@@ -44,6 +44,11 @@ pub(crate) fn trouble(what: Option<&str>) {
     update("", |status| status.trouble = what.map(str::to_owned));
 }
 
+/// What is wrong with the store at present, also without a service manager.
+pub(crate) fn current_trouble() -> Option<String> {
+    STATUS.lock().trouble.clone()
+}
+
 fn update(before: &str, change: impl FnOnce(&mut Status)) {
     let mut status = STATUS.lock();
     change(&mut status);

@@ -8,14 +8,18 @@ mod schedules;
 use std::{ffi::OsString, num::NonZeroUsize, path::PathBuf, time::Duration};
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use simba::{LeaseName, group::MOST_PARTITIONS, schedule::Missed};
+use simba::{
+    LeaseName,
+    group::MOST_PARTITIONS,
+    schedule::{Missed, ScheduleOptions},
+};
 
 pub(crate) use self::{
     global::Global,
     operations::*,
     schedules::{CancelArgs, CronArgs, PauseArgs, ScheduleArgs},
 };
-use crate::{address::Address, duration, exit::BUSY};
+use crate::{address::Address, duration, exit::BUSY, mail};
 
 /// Leader election, distributed locks and run-once cron on the database that you already have.
 ///
@@ -232,6 +236,9 @@ pub(crate) enum Command {
 pub(crate) struct CommandArgs {
     /// Grace period between the stop signal and KILL when the lease is lost. [default: a fifth of the lease
     /// duration, at most 10s]
+    ///
+    /// It also applies after --max-run. With that flag it may be longer than the lease allows; a lost lease
+    /// then has the default.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) kill_after: Option<Duration>,
     /// Signal to send to stop the command.
@@ -243,6 +250,9 @@ pub(crate) struct CommandArgs {
     /// Terminate the command and step down if it does not call `simba progress` at least this often.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) progress_timeout: Option<Duration>,
+    /// Let the run last until the command's background processes have exited, instead of terminating them.
+    #[arg(long)]
+    pub(crate) wait_for_children: bool,
     /// What to do with the command when the lease is lost.
     #[arg(long, value_enum, default_value_t, value_name = "ACTION")]
     pub(crate) on_loss: OnLoss,
@@ -481,6 +491,31 @@ pub(crate) struct EveryArgs {
     /// With --retries: wait this long before each retry. [default: 10s]
     #[arg(long, value_name = "DURATION", requires = "retries", value_parser = duration::parse)]
     pub(crate) retry_delay: Option<Duration>,
+    /// Wait for this lock before each run. It keeps jobs apart on all hosts, and excludes `simba run NAME`.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) lock: Option<LeaseName>,
+    /// With --lock: make it a semaphore that admits COUNT runs at a time.
+    #[arg(long, value_name = "COUNT", requires = "lock", value_parser = slots())]
+    pub(crate) slots: Option<u32>,
+    /// Exit codes that count as success, separated by commas. 0 always does.
+    #[arg(long, value_name = "CODES", value_delimiter = ',')]
+    pub(crate) success_codes: Vec<u8>,
+    /// Run STRING with /bin/sh -c when the job starts to fail, is overdue, hangs or recovers, and when an
+    /// outage of the store begins or ends.
+    ///
+    /// The hook gets SIMBA_ALERT and SIMBA_SUBJECT, and a complete message on standard input.
+    #[arg(long, value_name = "STRING")]
+    pub(crate) on_alert: Option<String>,
+    /// Mail each run's output, up to 1 MiB, and the alerts to these comma-separated addresses. Needs
+    /// sendmail.
+    #[arg(long, value_name = "ADDRESSES")]
+    pub(crate) mail_to: Option<mail::Recipients>,
+    /// With --mail-to: the sender's address.
+    #[arg(long, value_name = "ADDRESS", requires = "mail_to")]
+    pub(crate) mail_from: Option<mail::Address>,
+    /// Send a test alert to --on-alert and --mail-to, and exit without running the command.
+    #[arg(long, conflicts_with = "next")]
+    pub(crate) test_alert: bool,
     /// Run STRING with /bin/sh -c after a run has failed its last attempt, or was interrupted, abandoned or
     /// missed.
     ///
@@ -511,6 +546,23 @@ pub(crate) struct EveryArgs {
     pub(crate) page: ListenArgs,
     #[command(flatten)]
     pub(crate) command: CommandArgs,
+}
+
+impl EveryArgs {
+    pub(crate) fn schedule_options(&self) -> ScheduleOptions {
+        let mut options = ScheduleOptions::default();
+        options.missed = self.missed;
+        options.at_least_once = self.at_least_once;
+        options.max_restarts = self.max_restarts;
+        options.retries = Some(self.retries);
+        options.retry_delay = self.retry_delay;
+        options.jitter = self.spread;
+        options.initial_delay = self.initial_delay;
+        options.progress_timeout = self.command.progress_timeout;
+        options.lock = self.lock.clone();
+        options.slots = self.slots;
+        options
+    }
 }
 
 #[derive(Debug, Args)]

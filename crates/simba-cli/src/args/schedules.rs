@@ -21,6 +21,14 @@ pub(crate) struct CronArgs {
     /// With --import: the crontab has a user column, like /etc/crontab.
     #[arg(long, requires = "import")]
     pub(crate) system: bool,
+    /// Send a test alert to the on_alert hooks and mail_to recipients of all jobs, or of JOB, and exit. Does
+    /// not contact the store.
+    #[arg(long, value_name = "JOB", conflicts_with_all = ["check", "import"])]
+    pub(crate) test_alert: Option<Option<LeaseName>>,
+    /// Exit with 78 instead of creating the default store, which is private to this host. If it exists
+    /// already, only warn.
+    #[arg(long)]
+    pub(crate) require_store: bool,
     /// After TERM or INT, let running jobs finish for this long before passing the signal on. A second signal
     /// cuts the wait short.
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]

@@ -4,7 +4,7 @@ use std::{path::Path, process::ExitCode, rc::Rc, time::Duration};
 
 use rustix::process::{Signal, geteuid};
 use serde::Serialize;
-use simba::PlannedInstant;
+use simba::{LeaseName, PlannedInstant, Timing};
 use tokio::{
     signal::unix::{self, SignalKind},
     task::{LocalSet, spawn_blocking},
@@ -14,13 +14,14 @@ use crate::{
     args::CronArgs,
     crontab,
     duration::show,
-    exit::{DENIED, Exit, USAGE},
+    exit::{CONFIG, DENIED, Exit, USAGE},
     guard, http,
     job::{
         Roster,
-        file::{self, Jobs},
+        file::{self, JobsFile},
+        report::{self, Outages},
     },
-    keeper::{Node, Start, check_timing},
+    keeper::{Node, Start},
     log,
     output::{self, Format},
     runtime::block_on,
@@ -28,34 +29,74 @@ use crate::{
     settings::Settings,
     shorten::{list, shorten},
     signals::Signals,
+    store,
 };
 
-pub(crate) fn cron(settings: Settings, args: &CronArgs, format: Format) -> Result<ExitCode, Exit> {
-    check_timing(&settings.timing)?;
-    if args.check {
-        return check(&file::load(&args.file, &settings)?, &settings, format);
+/// How often the status for the service manager is updated. Only people read it.
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, Exit> {
+    if let Some(job) = &args.test_alert {
+        return test_alert(&settings, &args.file, job.as_ref());
     }
+    if args.require_store {
+        require_store(&settings)?;
+    }
+
     guard::raise_file_limit();
     block_on(LocalSet::new().run_until(async {
         // Also under `nohup`. A reload that comes before the store is reachable waits for it.
         let hangups = unix::signal(SignalKind::hangup())?;
-        let jobs = load(&args.file, &settings).await?;
+        let jobs = load(&args.file, &settings, None).await?;
+        settings.timing = jobs.timing;
+
         http::begin(&args.page, &settings)?;
         tokio::spawn(guard::reap_orphans());
         let mut signals = Signals::without_hangup()?;
+
+        let outages = Outages::watch(&settings, jobs.jobs.values());
         let start = Start { advertise: args.advertise.clone(), jitter: args.jitter };
         let node = Node::for_service(settings, &start, &mut signals).await?;
-        let mut roster = Roster::new(Rc::clone(&node));
+        outages.connected(&node.client);
+
+        let mut roster = Roster::new(Rc::clone(&node), outages);
         let (signal, exit) = tokio::select! {
             biased;
             signal = signals.ending() => (signal, Exit::by_signal(signal)),
             exit = node.locked_out() => (Signal::TERM, exit),
-            Err(exit) = stand_by(&mut roster, jobs, hangups, &args.file, &node.settings) => (Signal::TERM, exit),
+            Err(exit) = stand_by(&mut roster, jobs, hangups, &args.file, &node) => (Signal::TERM, exit),
         };
+
         let stopped = stop(roster, signal, args.grace, &mut signals).await;
         node.client.close().await;
         stopped.and(Err(exit))
     }))
+}
+
+/// On the default store, every host would run every job. A single host may rely on it, though.
+fn require_store(settings: &Settings) -> Result<(), Exit> {
+    if !settings.url_is_default {
+        return Ok(());
+    }
+
+    let problem = "no store is set, so each host would run every job; set url in /etc/simba.toml";
+    if store::file_at(&settings.url).is_some_and(|file| file.exists()) {
+        log::warn(format!("{problem} (for a single host, to {:?})", settings.url));
+        return Ok(());
+    }
+    Err(Exit::new(CONFIG, format!("{problem} (for a single host, to \"sqlite:/var/lib/simba.db\")")))
+}
+
+fn test_alert(settings: &Settings, path: &Path, only: Option<&LeaseName>) -> Result<ExitCode, Exit> {
+    let mut all = file::load(path, settings, None)?.jobs;
+    let jobs = match only {
+        Some(name) => {
+            let unknown = || Exit::new(USAGE, format!("{} has no job \"{name}\"", path.display()));
+            vec![all.remove(name).ok_or_else(unknown)?]
+        }
+        None => all.into_values().filter(|job| job.enabled).collect(),
+    };
+    report::send_test_alert(&jobs, settings)
 }
 
 pub(crate) fn import(args: &CronArgs) -> Result<ExitCode, Exit> {
@@ -66,17 +107,19 @@ pub(crate) fn import(args: &CronArgs) -> Result<ExitCode, Exit> {
 }
 
 /// Reads the file on another thread, because the running commands need this one.
-async fn load(path: &Path, settings: &Settings) -> Result<Jobs, Exit> {
-    let (path, settings) = (path.to_owned(), settings.clone());
+async fn load(path: &Path, settings: &Settings, running: Option<Timing>) -> Result<JobsFile, Exit> {
+    let path = path.to_owned();
+    let settings = settings.clone();
+
     let read = move || {
-        let jobs = file::load(&path, &settings)?;
+        let file = file::load(&path, &settings, running)?;
         // `--check` only warns of this, so that anybody can validate a file.
-        for job in jobs.values().map(|definition| &definition.job).filter(|job| job.schedule.enabled) {
-            if let Some(launch) = job.launch.as_ref().filter(|_| !geteuid().is_root()) {
+        for job in file.jobs.values().filter(|job| job.enabled) {
+            if let Some(launch) = job.plan.launch.as_ref().filter(|_| !geteuid().is_root()) {
                 launch.account().map_err(|why| Exit::new(DENIED, format!("job \"{}\": {why}", job.name)))?;
             }
         }
-        Ok(jobs)
+        Ok(file)
     };
     spawn_blocking(read).await.map_err(Exit::bug)?
 }
@@ -84,33 +127,44 @@ async fn load(path: &Path, settings: &Settings) -> Result<Jobs, Exit> {
 /// Runs the jobs and reloads them. Returns only with an error.
 async fn stand_by(
     roster: &mut Roster,
-    jobs: Jobs,
+    jobs: JobsFile,
     mut hangups: unix::Signal,
     path: &Path,
-    settings: &Settings,
+    node: &Node,
 ) -> Result<(), Exit> {
     let file = path.display();
     let status = |roster: &Roster| {
-        format!("standing by for {} from {file}", output::count(roster.enabled(), "job", "jobs"))
+        let jobs = output::count(roster.enabled(), "job", "jobs");
+        match roster.leading() {
+            0 => format!("standing by for {jobs} from {file}"),
+            leading => format!("leading {leading} of {jobs} from {file}"),
+        }
     };
+
     roster.replace(jobs)?;
-    log::info(status(roster));
+    log::info(format!("standing by for {} from {file}", output::count(roster.enabled(), "job", "jobs")));
     sd_notify::ready(&status(roster));
+
+    let mut reload_note = "";
     loop {
         tokio::select! {
             biased;
             advanced = roster.advance() => advanced?,
-            Some(()) = hangups.recv() => match load(path, settings).await {
+            Some(()) = hangups.recv() => match load(path, &node.settings, Some(node.settings.timing)).await {
                 Ok(jobs) => {
                     log::info(format!("reloaded {file}: {}", roster.replace(jobs)?));
-                    sd_notify::status(&status(roster));
+                    reload_note = "";
                 }
                 Err(Exit { message, .. }) => {
                     log::warn(format!("cannot reload {file}; keeping the current jobs:\n{}", shorten(&message)));
-                    sd_notify::status(&format!("{}; the last reload failed", status(roster)));
+                    reload_note = "; the last reload failed";
                 }
             },
+            () = tokio::time::sleep(STATUS_INTERVAL) => {}
         }
+
+        let drain_note = if simba::control::drained().is_some() { "drained; " } else { "" };
+        sd_notify::status(&format!("{drain_note}{}{reload_note}", status(roster)));
     }
 }
 
@@ -123,6 +177,7 @@ async fn stop(
     log::info(format!("stopping; running jobs have {} to finish", show(grace)));
     sd_notify::status("stopping");
     roster.stop();
+
     let mut expired = std::pin::pin!(tokio::time::sleep(grace));
     let mut is_patient = true;
     while !roster.is_done() {
@@ -160,28 +215,39 @@ struct JobJson<'a> {
     /// In the job's time zone.
     next: Option<String>,
     next_ms: Option<u64>,
+    /// Why its command, a hook or the mailer cannot work on this host.
+    warnings: Vec<String>,
 }
 
-fn check(definitions: &Jobs, settings: &Settings, format: Format) -> Result<ExitCode, Exit> {
+pub(crate) fn check(settings: &Settings, args: &CronArgs, format: Format) -> Result<ExitCode, Exit> {
+    let file = file::load(&args.file, settings, None)?;
+
     let mut jobs = Vec::new();
-    for (name, definition) in definitions {
-        let (schedule, next) = (&definition.job.schedule, definition.job.next_run());
-        if let Some(caution) = schedule.when.caution() {
+    for (name, job) in &file.jobs {
+        if let Some(caution) = job.when.caution() {
             log::warn(format!("\"{name}\": {caution}"));
         }
-        if schedule.enabled
-            && let Err(exit) = definition.plan(settings)?.program().check()
-        {
-            log::warn(format!("\"{name}\" cannot run here: {}", exit.message));
+
+        let mut warnings = Vec::new();
+        if job.enabled {
+            let program = job.plan.program().check();
+            warnings
+                .extend(program.err().map(|exit| format!("\"{name}\" cannot run here: {}", exit.message)));
+            warnings.extend(report::broken_hooks(job).iter().map(|why| format!("\"{name}\": {why}")));
         }
+        warnings.iter().for_each(log::warn);
+
+        let next = job.next_run();
         jobs.push(JobJson {
             name: name.as_str(),
-            schedule: format!("{:#}", schedule.when),
-            enabled: schedule.enabled,
-            next: next.map(|next| output::local(&schedule.when, next)),
+            schedule: format!("{:#}", job.when),
+            enabled: job.enabled,
+            next: next.map(|next| output::local(&job.when, next)),
             next_ms: next.map(PlannedInstant::as_millis),
+            warnings,
         });
     }
+
     if format == Format::Json {
         output::json(&CheckJson { v: 1, jobs });
     } else {

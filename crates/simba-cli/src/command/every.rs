@@ -1,23 +1,27 @@
 //! `simba every NAME --cron PATTERN -- COMMAND`: runs the command on a schedule, each time on one host.
 
-use std::{ops::ControlFlow, process::ExitCode, rc::Rc, time::Duration};
+use std::{process::ExitCode, rc::Rc, sync::Arc, time::Duration};
 
 use serde::Serialize;
 use simba::{
     PlannedInstant,
     clock::{BootClock, Clock},
-    jobs::Scheduled,
     schedule::{Calendar, When},
 };
-use tokio::task::LocalSet;
+use tokio::task::{JoinSet, LocalSet};
 
 use crate::{
     args::EveryArgs,
     exit::{Exit, USAGE},
-    job::{Job, Runner},
-    keeper::Keeper,
+    http,
+    job::{
+        Job, Runner,
+        report::{Outages, send_test_alert},
+    },
+    keeper::{Node, Plan, handle_signals},
     log,
     output::{self, Format},
+    runtime::block_on,
     sd_notify::ready,
     settings::Settings,
     signals::Signals,
@@ -28,19 +32,45 @@ pub(crate) fn every(settings: Settings, args: &EveryArgs, format: Format) -> Res
     if let Some(count) = args.next {
         return show_next(&when, count, format);
     }
-    Keeper::serve(settings, &args.command, &args.page, async |keeper, signals| {
-        log::info(format!("standing by for {:?}, {when}", args.name.as_str()));
-        let (runner, hooks) = Runner::start(keeper, job(args, when).into())?;
-        let tasks = LocalSet::new();
-        tasks.spawn_local(hooks.serve(Rc::clone(keeper), runner.election.clone()));
-        let code = tasks.run_until(stand_by(keeper, signals, runner)).await?;
-        tokio::select! {
-            biased;
-            () = tasks => {}
-            _ = signals.ending() => {}
-        }
-        Ok(code)
-    })
+
+    let job = Arc::new(job(&settings, args, when)?);
+    if args.test_alert {
+        return send_test_alert(&[job], &settings);
+    }
+
+    http::begin(&args.page, &settings)?;
+    block_on(LocalSet::new().run_until(async {
+        let mut signals = handle_signals(&job.plan)?;
+        let outages = Outages::watch(&settings, [&job]);
+        let node = Node::for_service(settings, &job.plan.start, &mut signals).await?;
+        outages.connected(&node.client);
+
+        let result = serve(&node, &outages, &job, &mut signals).await;
+        node.client.close().await;
+        result
+    }))
+}
+
+async fn serve(
+    node: &Rc<Node>,
+    outages: &Rc<Outages>,
+    job: &Arc<Job>,
+    signals: &mut Signals,
+) -> Result<ExitCode, Exit> {
+    log::info(format!("standing by for {:?}, {}", job.name.as_str(), job.when));
+    let mut reporter = JoinSet::new();
+    let runner = Runner::start(node, outages, job, &mut reporter)?;
+    ready("standing by");
+
+    let code = runner.serve(signals, async || node.locked_out().await).await?;
+
+    // Another signal cancels the remaining hooks.
+    tokio::select! {
+        biased;
+        _ = reporter.join_next() => {}
+        _ = signals.ending() => {}
+    }
+    code.ok_or_else(|| Exit::bug("the election stopped unexpectedly"))
 }
 
 fn when(args: &EveryArgs) -> Result<When, Exit> {
@@ -97,40 +127,27 @@ fn show_next(when: &When, count: u32, format: Format) -> Result<ExitCode, Exit> 
     Ok(ExitCode::SUCCESS)
 }
 
-fn job(args: &EveryArgs, when: When) -> Job {
+fn job(settings: &Settings, args: &EveryArgs, when: When) -> Result<Job, Exit> {
+    let options = args.schedule_options();
+    let checked = options.check().and_then(|()| options.check_lock([args.name.as_str()]));
+    checked.map_err(|error| Exit::new(USAGE, error.to_string()))?;
+
     let hook =
         |line: &Option<String>| line.as_ref().map(|line| vec!["/bin/sh".into(), "-c".into(), line.into()]);
-    Job {
+    Ok(Job {
         name: args.name.clone(),
-        schedule: Scheduled {
-            enabled: true,
-            when,
-            missed: args.missed,
-            at_least_once: args.at_least_once,
-            jitter: args.spread.unwrap_or_default(),
-            initial_delay: args.initial_delay,
-        },
-        max_restarts: args.max_restarts,
-        retries: args.retries,
-        retry_delay: args.retry_delay,
+        enabled: true,
+        when,
+        options,
+        plan: Plan::new(settings, &args.command)?.into(),
+        success_codes: args.success_codes.clone(),
         history_stderr: args.history_stderr,
-        command: args.command.clone(),
         on_failure: hook(&args.on_failure),
         on_success: hook(&args.on_success),
+        on_alert: hook(&args.on_alert),
         hook_timeout: args.hook_timeout,
-        launch: None,
-    }
-}
-
-async fn stand_by(keeper: &Keeper, signals: &mut Signals, mut runner: Runner) -> Result<ExitCode, Exit> {
-    ready("standing by");
-    loop {
-        let work = match keeper.next_work(signals, &runner.election, &mut runner.queue).await? {
-            ControlFlow::Continue(work) => work,
-            ControlFlow::Break(code) => return Ok(code),
-        };
-        if let Some(code) = runner.attempt(keeper, signals, work).await {
-            return Ok(code);
-        }
-    }
+        mail_to: args.mail_to.clone().unwrap_or_default(),
+        mail_from: args.mail_from.clone(),
+        definition: None,
+    })
 }

@@ -12,6 +12,7 @@ use super::leases::store_is_missing;
 use crate::{
     args::{CancelArgs, PauseArgs, ScheduleArgs},
     exit::{BUSY, Exit, NO, UNAVAILABLE, USAGE},
+    job::report::forget_alert,
     log,
     output::{self, Format},
     runtime::block_on,
@@ -176,7 +177,8 @@ pub(crate) fn retire(settings: &Settings, args: &ScheduleArgs, format: Format) -
     let name = args.name.as_str();
     with_schedule(settings, &args.name, async |store| match store.retire_schedule(name).await {
         Err(Error::NoSchedule(_)) if store.retire_group(name).await? => Ok(()),
-        retired => retired,
+        Ok(()) => forget_alert(store, &args.name).await,
+        failed => failed,
     })?;
     match format {
         Format::Json => output::json(&json!({ "v": 1, "name": name, "retired": true })),

@@ -66,9 +66,10 @@ pub(crate) struct Pipes {
 /// How long before the deadline a command is ended if nobody renews the lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct KillTiming {
-    /// From the stop signal to the deadline. It is also the time between signal and kill where a command ends
-    /// for another reason.
+    /// From the stop signal to the deadline.
     pub(crate) kill_after: Duration,
+    /// From the stop signal to the kill, while the lease is renewed.
+    pub(crate) grace: Duration,
     /// From the kill to the deadline.
     pub(crate) lead: Duration,
 }
@@ -127,18 +128,21 @@ impl GuardHandle {
     pub(crate) fn spawn(spec: &CommandSpec, pipes: Pipes) -> io::Result<Self> {
         // If the guard is killed, this process inherits its children.
         adopt_orphans()?;
+
         let (control, theirs) = UnixStream::pair()?;
         // macOS ignores DONTWAIT when it sends.
         control.set_write_timeout(Some(Duration::from_millis(1)))?;
         let main = Arc::default();
         // First, since the system may refuse a thread, and nothing runs yet.
         let reports = read_reports(control.try_clone()?, Arc::clone(&main))?;
+
         let mut command = own_program();
         command
             .arg("__guard")
             .args(log::format_flags())
             .args(["--deadline", &spec.deadline.to_string()])
             .args(["--kill-after-ms", &spec.timing.kill_after.as_millis().to_string()])
+            .args(["--grace-ms", &millis(spec.timing.grace).to_string()])
             .args(["--lead-ms", &spec.timing.lead.as_millis().to_string()])
             .args(["--stop-signal", &spec.stop_signal]);
         if let Some(limit) = spec.max_run {
@@ -158,6 +162,7 @@ impl GuardHandle {
             command.process_group(0);
         }
         command.arg("--").args(&spec.command).stdin(Stdio::from(OwnedFd::from(theirs)));
+
         if let Some(launch) = &spec.launch {
             launch.send(&mut command)?;
         }
@@ -173,9 +178,11 @@ impl GuardHandle {
         if let Some(pipe) = pipes.stderr {
             command.stderr(pipe);
         }
+
         let process = command.spawn()?;
         let listed = Some(Listed::new(process.id()));
         drop(command);
+
         let guard = Self { control, process, listed, reports, main };
         send_stdin(&guard.control, &spec.stdin)?;
         Ok(guard)
@@ -202,6 +209,11 @@ impl GuardHandle {
     /// Kills at `at` what is left of the command.
     pub(crate) fn end_by(&self, at: u64) {
         self.order(Order::EndBy(at));
+    }
+
+    /// Stops the command within its grace period.
+    pub(crate) fn cancel(&self) {
+        self.order(Order::Cancel);
     }
 
     /// Reports the loss of the lease: the guard kills the command now, or signals it with `notify`.

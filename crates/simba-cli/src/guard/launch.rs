@@ -83,6 +83,11 @@ impl Launch {
         Ok(())
     }
 
+    /// Whether this guard runs a job of a file.
+    pub(super) fn was_sent() -> bool {
+        env::var_os(VARIABLE).is_some()
+    }
+
     /// Applies what the keeper has sent to this process, which is about to become `command`.
     pub(super) fn apply(command: &mut Command, stdin: &OwnedFd) -> io::Result<()> {
         let Ok(sent) = env::var(VARIABLE) else { return Ok(()) };

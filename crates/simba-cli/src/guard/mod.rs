@@ -26,7 +26,7 @@
 //! | keeper killed | the control socket closes, and the guard kills the tree at once |
 //! | guard frozen | the keeper kills the guard and the tree before the deadline |
 //! | guard killed | the command dies by the parent-death signal; the keeper, a subreaper too, inherits and kills the rest |
-//! | command exits | the guard asks its other processes to end, then kills them; only then does the keeper release the lease |
+//! | command exits | the guard terminates its other processes, or waits for them with `--wait-for-children`; only then does the keeper release the lease |
 //!
 //! The guard finds the tree through `/proc` by parentage: a process that left its group or its session is
 //! still a descendant of its subreaper. It kills until it has no child any more, which alone proves that none
@@ -57,6 +57,7 @@ mod wire;
 pub(crate) use exec::{ExecArgs, exec};
 pub(crate) use handle::{CommandSpec, GuardHandle, KillTiming, Pipes, reap_orphans};
 pub(crate) use launch::{Launch, raise_file_limit};
+pub(crate) use notice::flags_as_keys;
 pub(crate) use process::{GuardArgs, guard};
 pub(crate) use stdin::Stdin;
 pub(crate) use wire::{Ended, Report, signal_from_name};

@@ -3,6 +3,7 @@
 
 use std::{env, ffi::OsStr, path::Path, time::Duration};
 
+use super::Launch;
 use crate::{duration::show, shorten::list};
 
 /// Why the guard kills what is left of a command.
@@ -15,6 +16,8 @@ pub(super) enum KillReason {
     /// Nobody is left who could renew the lease.
     KeeperGone,
     TooLong,
+    /// An operator has cancelled the run.
+    Cancelled,
     /// The keeper was asked to end, or to hand over.
     Asked,
     AskedTwice,
@@ -40,6 +43,7 @@ impl KillReason {
             }
             Self::Expiring => (", and the lease was about to expire", "--kill-after"),
             Self::TooLong => (" sent for --max-run", "--kill-after"),
+            Self::Cancelled => (" sent for `simba cancel`", "--kill-after"),
             Self::Asked => ("", "--lease"),
             Self::LeftRunning => (" sent when the command exited", "--kill-after"),
         };
@@ -48,6 +52,20 @@ impl KillReason {
             show(since)
         ))
     }
+}
+
+/// Replaces the flags in a piece of advice with the keys of a jobs file.
+pub(crate) fn flags_as_keys(advice: &str) -> String {
+    advice
+        .replace("--max-run", "max_run")
+        .replace("--progress-timeout", "progress_timeout")
+        .replace("--kill-after", "kill_after")
+        .replace("--wait-for-children", "wait_for_children")
+        .replace("--lease", "lease in the jobs file (or --lease)")
+}
+
+fn for_this_command(advice: String) -> String {
+    if Launch::was_sent() { flags_as_keys(&advice) } else { advice }
 }
 
 /// A command, as people know it.
@@ -64,15 +82,16 @@ impl CommandName {
     /// The message about processes that were killed, unless the keeper reports it.
     pub(super) fn killed(&self, why: KillReason, since: Duration, has_ended: bool) -> Option<String> {
         let what = if has_ended { "the remaining processes of " } else { "" };
-        Some(format!("killed {what}{}{}", self.0, why.text(since)?))
+        Some(format!("killed {what}{}{}", self.0, for_this_command(why.text(since)?)))
     }
 
     /// The message about processes that a command has left running, and that are asked to end.
     pub(super) fn left(&self, processes: &[String]) -> String {
         format!(
-            "{} has exited; terminating the processes it left running: {}; make the command wait for its children, and run daemons as separate services",
+            "{} has exited; terminating the processes it left running: {}; set {} to let them finish, and run daemons as separate services",
             self.0,
-            list(processes)
+            list(processes),
+            for_this_command("--wait-for-children".to_owned())
         )
     }
 

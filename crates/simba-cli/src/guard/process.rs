@@ -49,7 +49,7 @@ const FOR_THE_COMMAND: [Signal; 9] = [
 
 /// The longest sleep. A sleep does not count the time of a suspended machine, so the guard must look at the
 /// clock after it.
-const LOOK: Duration = Duration::from_millis(200);
+const LONGEST_SLEEP: Duration = Duration::from_millis(200);
 
 /// How long the processes that a command has left may take to end by themselves, in nanoseconds. The guard
 /// looks this often anyway.
@@ -64,6 +64,9 @@ pub(crate) struct GuardArgs {
     /// From the stop signal to the deadline.
     #[arg(long)]
     kill_after_ms: u64,
+    /// From the stop signal to the kill, while the lease is renewed. The default is `kill_after_ms`.
+    #[arg(long)]
+    grace_ms: Option<u64>,
     /// From the kill to the deadline.
     #[arg(long)]
     lead_ms: u64,
@@ -107,6 +110,16 @@ const fn millis(ms: u64) -> u64 {
     ms.saturating_mul(1_000_000)
 }
 
+/// Which processes have received the stop signal. None gets it twice: many programs exit at once at the
+/// second one, and a shell aborts its `EXIT` trap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Signalled {
+    Nobody,
+    /// The command's process group. The others follow later, because the command may stop them itself.
+    Group,
+    All,
+}
+
 struct GuardProcess {
     keeper: UnixStream,
     children: UnixStream,
@@ -123,19 +136,20 @@ struct GuardProcess {
     alone: bool,
     deadline: u64,
     kill_after: u64,
+    grace: u64,
     lead: u64,
     too_long_at: u64,
     stop_signal: Signal,
     notify: bool,
     linger: bool,
-    /// The stop signal for the deadline was sent.
-    asked: bool,
-    /// The processes that the command left running were asked to end.
-    rest_asked: bool,
-    /// A stop signal was sent for any reason. Many programs take a second one for an order to end at once.
-    stop_sent: bool,
-    /// When to kill the tree for another reason than the deadline, and why.
-    end_by: Option<(u64, KillReason)>,
+    /// The signal for the deadline was sent.
+    is_expiring: bool,
+    is_too_long: bool,
+    signalled: Signalled,
+    /// When the grace period after a stop signal is over, and why that signal was sent.
+    grace_end: Option<(u64, KillReason)>,
+    /// The latest time for the kill that the keeper allows.
+    ordered_end: Option<(u64, KillReason)>,
     /// Why the deadline ends the command.
     loss: KillReason,
     /// When the processes that run now were asked to end.
@@ -158,12 +172,14 @@ impl GuardProcess {
         adopt_orphans()?;
         let stop_signal = signal_from_name(&args.stop_signal).map_err(io::Error::other)?;
         let stdin = receive_stdin(&keeper)?;
+
         let (children, signalled) = UnixStream::pair()?;
         children.set_nonblocking(true)?;
         signal_hook::low_level::pipe::register(signal_hook::consts::SIGCHLD, signalled)?;
         for signal in FOR_THE_COMMAND.into_iter().filter(|signal| !stays_ignored(*signal)) {
             signal_hook::flag::register(signal.as_raw(), std::sync::Arc::default())?;
         }
+
         let (unstarted, theirs) = UnixStream::pair()?;
         let started = now();
         let mut command = own_program();
@@ -179,6 +195,7 @@ impl GuardProcess {
             command.process_group(0);
         }
         let child = command.spawn()?;
+
         let main = child.id();
         let program = args.command.first().map_or(OsStr::new(""), OsString::as_os_str);
         let mut guard = Self {
@@ -193,18 +210,21 @@ impl GuardProcess {
             alone: false,
             deadline: args.deadline,
             kill_after: millis(args.kill_after_ms),
+            grace: millis(args.grace_ms.unwrap_or(args.kill_after_ms)),
             lead: millis(args.lead_ms),
             too_long_at: args.max_run_ms.map_or(u64::MAX, |ms| started.saturating_add(millis(ms))),
             stop_signal,
             notify: args.notify,
             linger: args.linger,
-            asked: false,
-            rest_asked: false,
-            stop_sent: false,
-            end_by: None,
+            is_expiring: false,
+            is_too_long: false,
+            signalled: Signalled::Nobody,
+            grace_end: None,
+            ordered_end: None,
             loss: KillReason::Expiring,
             asked_at: None,
         };
+
         guard.report(Report::Started(main));
         // The command starts only now, so the keeper can find it if this process dies.
         send_descriptor(&guard.unstarted, &stdin).inspect_err(|_| guard.tree.kill(|_, _| {}))?;
@@ -230,49 +250,22 @@ impl GuardProcess {
             if self.alone {
                 return Some(self.verdict());
             }
-            // What writes the command's output, as behind `> >(tee log)`, ends by itself a moment later.
-            let ended_at = *self.ended_at.get_or_insert(now);
-            let settled = self.end_by.is_some() || !self.linger && now.saturating_sub(ended_at) >= SETTLING;
-            if settled && !self.rest_asked {
-                // An earlier stop signal went only to the command's group.
-                (self.rest_asked, self.stop_sent) = (true, true);
-                let left = self.tree.signal_all(self.stop_signal);
-                if self.end_by.is_none() {
-                    self.asked_at = Some(now);
-                    if !left.is_empty() {
-                        log::warn(self.name.left(&left));
-                    }
-                }
-                self.end_by(now.saturating_add(self.kill_after), KillReason::LeftRunning);
-            }
+            self.stop_orphans(now);
         }
+
         if now >= self.too_long_at {
             self.too_long_at = u64::MAX;
+            self.is_too_long = true;
             self.report(Report::Asked);
-            self.signal(self.stop_signal);
-            self.stop_sent = true;
-            self.asked_at.get_or_insert(now);
-            self.end_by = Some((now.saturating_add(self.kill_after), KillReason::TooLong));
+            self.stop_within_grace(KillReason::TooLong);
         }
-        if !self.asked && now >= self.deadline.saturating_sub(self.kill_after) {
-            self.asked = true;
-            self.asked_at.get_or_insert(now);
-            if self.notify {
-                self.signal(Signal::USR1);
-            } else {
-                // The keeper learns it first: `simba check` in the command's signal handler must return that
-                // the term is over.
-                self.report(Report::Asked);
-                // Unless an end was requested, an earlier signal may have meant something else.
-                if !(self.stop_sent && self.end_by.is_some()) {
-                    self.signal(self.stop_signal);
-                }
-                // Ctrl-Z has stopped the command with its keeper, and it could not end.
-                self.signal(Signal::CONT);
-            }
+
+        if !self.is_expiring && now >= self.deadline.saturating_sub(self.kill_after) {
+            self.announce_expiry();
         }
+
         if !self.notify && now >= self.deadline.saturating_sub(self.lead) {
-            let why = match self.end_by {
+            let why = match self.ordered_end {
                 // The lease was not renewed any more, since it is handed over.
                 Some((_, KillReason::Asked)) if self.loss == KillReason::Expiring => KillReason::Asked,
                 _ => self.loss,
@@ -280,32 +273,106 @@ impl GuardProcess {
             self.kill(why);
             return Some(Ended::Lost);
         }
-        match self.end_by {
-            Some((at, why)) if now >= at => {
-                self.kill(why);
-                Some(self.verdict())
+
+        // The command has not stopped its other process groups, and they still get their grace period.
+        let is_grace_over = self.grace_end.is_some_and(|(at, _)| now >= at);
+        let is_last_chance =
+            self.ordered_end.is_some_and(|(at, _)| now >= at.saturating_sub(self.kill_after));
+        if self.signalled == Signalled::Group && (is_grace_over || is_last_chance) {
+            self.stop_other_groups();
+        }
+
+        let (_, why) = self.next_kill().filter(|(at, _)| now >= *at)?;
+        self.kill(why);
+        Some(self.verdict())
+    }
+
+    fn next_kill(&self) -> Option<(u64, KillReason)> {
+        self.grace_end.into_iter().chain(self.ordered_end).min_by_key(|(at, _)| *at)
+    }
+
+    /// Whether a kill follows unless the command exits.
+    fn is_stopping(&self) -> bool {
+        self.next_kill().is_some() || self.is_expiring && !self.notify
+    }
+
+    /// Handles the processes that have outlived the command's first one.
+    fn stop_orphans(&mut self, now: u64) {
+        if self.is_stopping() {
+            match self.signalled {
+                // After another signal, such as Ctrl-C, which background processes ignore.
+                Signalled::Nobody => self.stop_within_grace(KillReason::LeftRunning),
+                Signalled::Group => self.stop_other_groups(),
+                Signalled::All => {}
             }
-            Some(_) | None => None,
+            return;
+        }
+
+        // What writes the command's output, as behind `> >(tee log)`, ends by itself a moment later.
+        let ended_at = *self.ended_at.get_or_insert(now);
+        if self.linger || now.saturating_sub(ended_at) < SETTLING {
+            return;
+        }
+
+        let left = self.tree.running();
+        self.stop_within_grace(KillReason::LeftRunning);
+        if !left.is_empty() {
+            self.report(Report::TerminatedChildren);
+            log::warn(self.name.left(&left));
         }
     }
 
-    /// Sets an instant for the kill, unless there is an earlier one.
-    fn end_by(&mut self, at: u64, why: KillReason) {
-        self.end_by = match self.end_by {
-            // It has run too long, whatever ends it sooner.
-            Some((before, KillReason::TooLong)) => Some((before.min(at), KillReason::TooLong)),
-            Some((before, why)) if before <= at => Some((before, why)),
-            Some(_) | None => Some((at, why)),
-        };
+    fn announce_expiry(&mut self) {
+        if self.notify {
+            self.signal(Signal::USR1);
+        } else {
+            // The keeper learns it first: `simba check` in the command's signal handler must return that the
+            // term is over.
+            self.report(Report::Asked);
+            self.stop_once(self.stop_signal);
+            // Ctrl-Z has stopped the command with its keeper, and it could not end.
+            self.signal(Signal::CONT);
+        }
+
+        self.is_expiring = true;
+        self.asked_at.get_or_insert_with(now);
+    }
+
+    /// Asks the command to stop, unless it was asked already. An earlier signal counts only if a kill is due,
+    /// because it may have meant something else. So call this before you set the time of the kill.
+    fn stop_once(&mut self, signal: Signal) {
+        if self.is_stopping() && self.signalled != Signalled::Nobody {
+            return;
+        }
+
+        self.signal(signal);
+        self.signalled = if self.status.is_none() { Signalled::Group } else { Signalled::All };
+    }
+
+    fn stop_within_grace(&mut self, why: KillReason) {
+        self.stop_once(self.stop_signal);
+        self.asked_at.get_or_insert_with(now);
+        self.grace_end.get_or_insert((now().saturating_add(self.grace), why));
+    }
+
+    /// Signals the processes that have left the command's group. The grace period starts again for them.
+    fn stop_other_groups(&mut self) {
+        self.signalled = Signalled::All;
+        let found_any = self.tree.signal_other_groups(self.stop_signal);
+
+        if found_any && let Some((at, _)) = &mut self.grace_end {
+            *at = now().saturating_add(self.grace);
+        }
     }
 
     fn verdict(&self) -> Ended {
-        if let Some((_, KillReason::TooLong)) = self.end_by {
+        if self.is_too_long {
             return Ended::TooLong;
         }
-        if self.asked && !self.notify {
+        if self.is_expiring && !self.notify {
             return Ended::Lost;
         }
+
         let Some(status) = self.status else { return Ended::NotStarted(NOT_EXECUTABLE) };
         if let Some(code) = status.exit_status() {
             let code = u8::try_from(code & 0xff).unwrap_or(u8::MAX);
@@ -317,12 +384,15 @@ impl GuardProcess {
     }
 
     fn kill(&mut self, why: KillReason) {
-        let (had_ended, asked_at) = (self.status.is_some(), self.asked_at.unwrap_or_else(now));
+        let had_ended = self.status.is_some();
+        let asked_at = self.asked_at.unwrap_or_else(now);
         let since = Duration::from_nanos(now().saturating_sub(asked_at));
+
         // Without a keeper the stop signal and the kill come together, and either may end the command. After
         // the command's exit, the kill is for its orphans, whose statuses only a subreaper gets.
         let mut killed = why == KillReason::KeeperGone || had_ended;
-        let (main, mut status) = (self.main, self.status);
+        let main = self.main;
+        let mut status = self.status;
         self.tree.kill(|pid, ended| {
             killed |= ended.terminating_signal() == Some(Signal::KILL.as_raw());
             if pid == main {
@@ -330,6 +400,7 @@ impl GuardProcess {
             }
         });
         self.status = status;
+
         if killed && let Some(text) = self.name.killed(why, since, had_ended) {
             log::warn(text);
         }
@@ -349,7 +420,8 @@ impl GuardProcess {
     }
 
     fn take_statuses(&mut self) {
-        let (main, mut status) = (self.main, self.status);
+        let main = self.main;
+        let mut status = self.status;
         self.alone = self.tree.reap(&mut |pid, ended| {
             if pid == main {
                 status = Some(ended);
@@ -365,12 +437,14 @@ impl GuardProcess {
 
     /// Waits for the next instant, the keeper, or a child.
     fn wait(&mut self) -> io::Result<()> {
-        let polite = if self.asked { u64::MAX } else { self.deadline.saturating_sub(self.kill_after) };
+        let polite = if self.is_expiring { u64::MAX } else { self.deadline.saturating_sub(self.kill_after) };
         let kill = if self.notify { u64::MAX } else { self.deadline.saturating_sub(self.lead) };
-        let other = self.end_by.map_or(u64::MAX, |(at, _)| at);
+        let other = self.next_kill().map_or(u64::MAX, |(at, _)| at);
         let next = polite.min(kill).min(other).min(self.too_long_at);
-        let nanos = next.saturating_sub(now()).min(u64::try_from(LOOK.as_nanos()).unwrap_or(u64::MAX));
+        let nanos =
+            next.saturating_sub(now()).min(u64::try_from(LONGEST_SLEEP.as_nanos()).unwrap_or(u64::MAX));
         let timeout = Timespec { tv_sec: 0, tv_nsec: i64::try_from(nanos).unwrap_or(0) };
+
         let mut fds = [
             PollFd::from_borrowed_fd(self.keeper.as_fd(), PollFlags::IN),
             PollFd::from_borrowed_fd(self.children.as_fd(), PollFlags::IN),
@@ -379,7 +453,9 @@ impl GuardProcess {
             Ok(_) | Err(Errno::INTR) => {}
             Err(error) => return Err(error.into()),
         }
-        let (keeper, child) = (!fds[0].revents().is_empty(), !fds[1].revents().is_empty());
+        let keeper = !fds[0].revents().is_empty();
+        let child = !fds[1].revents().is_empty();
+
         if child {
             let mut bytes = [0; 64];
             // Empties it, so that the next poll waits.
@@ -391,28 +467,44 @@ impl GuardProcess {
         Ok(())
     }
 
+    fn pass_on(&mut self, signal: Signal) {
+        if signal == self.stop_signal || signal == Signal::TERM {
+            return self.stop_once(signal);
+        }
+
+        if !self.is_stopping() {
+            // No order to stop has followed the earlier signal.
+            self.signalled = Signalled::Nobody;
+        }
+        self.signal(signal);
+    }
+
     fn obey(&mut self) {
         match Order::read(&mut self.keeper) {
-            Ok(Order::Deadline(at)) if !self.asked => self.deadline = self.deadline.max(at),
+            Ok(Order::Deadline(at)) if !self.is_expiring => self.deadline = self.deadline.max(at),
             // The announced loss did not come. The next one is announced again.
             Ok(Order::Deadline(at)) if self.notify => {
                 if at > self.deadline {
-                    (self.deadline, self.asked) = (at, false);
+                    self.deadline = at;
+                    self.is_expiring = false;
                 }
             }
             // The command was asked to end, and a later renewal does not take that back.
             Ok(Order::Deadline(_)) => {}
             Ok(Order::Signal(number)) => {
                 if let Some(signal) = signal_from_number(number) {
-                    self.stop_sent |= signal == self.stop_signal;
-                    self.signal(signal);
+                    self.pass_on(signal);
                 }
             }
             Ok(Order::EndBy(at)) => {
                 self.asked_at.get_or_insert_with(now);
                 let why = if at == 0 { KillReason::AskedTwice } else { KillReason::Asked };
-                self.end_by(at.saturating_sub(self.lead), why);
+                let at = at.saturating_sub(self.lead);
+                if self.ordered_end.is_none_or(|(earlier, _)| at < earlier) {
+                    self.ordered_end = Some((at, why));
+                }
             }
+            Ok(Order::Cancel) => self.stop_within_grace(KillReason::Cancelled),
             Ok(Order::Lost) => {
                 self.loss = KillReason::Lost;
                 self.deadline = 0;

@@ -9,6 +9,8 @@ use std::{
         fd::{AsFd, OwnedFd},
         unix::net::UnixStream,
     },
+    sync::Arc,
+    thread,
 };
 
 use rustix::net::{
@@ -22,8 +24,7 @@ pub(crate) enum Stdin {
     /// That of this process.
     Pass,
     Null,
-    /// This text, or as much of it as fits into a pipe.
-    Text(String),
+    Bytes(Arc<[u8]>),
 }
 
 /// Sends it to the guard.
@@ -31,10 +32,14 @@ pub(super) fn send_stdin(control: &UnixStream, stdin: &Stdin) -> io::Result<()> 
     let fd = match stdin {
         Stdin::Pass => io::stdin().as_fd().try_clone_to_owned()?,
         Stdin::Null => OwnedFd::from(File::open("/dev/null")?),
-        Stdin::Text(text) => {
+        Stdin::Bytes(bytes) => {
+            // A temporary file would fail on a full disk, just when there is something to report.
             let (reader, mut writer) = io::pipe()?;
-            rustix::io::ioctl_fionbio(&writer, true)?;
-            writer.write_all(text.as_bytes()).ok();
+            let bytes = Arc::clone(bytes);
+            // The command need not read its input.
+            thread::Builder::new()
+                .name("simba-input".to_owned())
+                .spawn(move || writer.write_all(&bytes).ok())?;
             reader.into()
         }
     };

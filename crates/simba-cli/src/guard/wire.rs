@@ -13,6 +13,8 @@ pub(crate) enum Order {
     Signal(i32),
     /// The keeper was asked to end: kill what is left of the command at this instant.
     EndBy(u64),
+    /// Send the stop signal, and kill after the grace period.
+    Cancel,
     /// The lease is lost: kill the command now, or signal it with `--notify`.
     Lost,
 }
@@ -24,6 +26,8 @@ pub(crate) enum Report {
     Started(u32),
     /// The guard asks the command to end, since nobody renewed the lease or it runs too long.
     Asked,
+    /// The command has exited by itself, and the guard terminates the processes that it left running.
+    TerminatedChildren,
     /// The command has ended, and no process of it is left.
     Ended(Ended),
 }
@@ -71,6 +75,7 @@ impl Order {
             Self::Deadline(at) => frame(b'D', at),
             Self::Signal(number) => frame(b'S', u64::from(number.unsigned_abs())),
             Self::EndBy(at) => frame(b'E', at),
+            Self::Cancel => frame(b'X', 0),
             Self::Lost => frame(b'K', 0),
         }
     }
@@ -80,6 +85,7 @@ impl Order {
             (b'D', at) => Ok(Self::Deadline(at)),
             (b'S', number) => Ok(Self::Signal(i32::from(small(number)?))),
             (b'E', at) => Ok(Self::EndBy(at)),
+            (b'X', _) => Ok(Self::Cancel),
             (b'K', _) => Ok(Self::Lost),
             (tag, _) => Err(unknown(tag)),
         }
@@ -91,6 +97,7 @@ impl Report {
         to.write_all(&match self {
             Self::Started(pid) => frame(b'P', u64::from(pid)),
             Self::Asked => frame(b'A', 0),
+            Self::TerminatedChildren => frame(b'O', 0),
             Self::Ended(Ended::Code(code)) => frame(b'C', u64::from(code)),
             Self::Ended(Ended::Signal(signal)) => frame(b'G', u64::from(signal)),
             Self::Ended(Ended::Lost) => frame(b'L', 0),
@@ -103,6 +110,7 @@ impl Report {
         match read_frame(from)? {
             (b'P', pid) => Ok(Self::Started(u32::try_from(pid).unwrap_or(0))),
             (b'A', _) => Ok(Self::Asked),
+            (b'O', _) => Ok(Self::TerminatedChildren),
             (b'C', code) => Ok(Self::Ended(Ended::Code(small(code)?))),
             (b'G', signal) => Ok(Self::Ended(Ended::Signal(small(signal)?))),
             (b'L', _) => Ok(Self::Ended(Ended::Lost)),

@@ -4,13 +4,15 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ffi::OsString,
     fmt::Display,
+    num::NonZeroU32,
     path::{self, Path},
     sync::Arc,
 };
 
 use clap::ValueEnum;
+use serde::Serialize;
 use simba::{
-    LeaseName, TomlEntry,
+    LeaseName, Timing, TomlEntry,
     jobs::{SCHEDULED, Scheduled, fault_of, is_said_anew, text::nearest},
 };
 
@@ -20,7 +22,7 @@ use crate::{
     duration,
     exit::{Exit, USAGE},
     guard::{Launch, signal_from_name},
-    keeper::Plan,
+    keeper::{Plan, check_timing},
     log,
     settings::{Settings, read_text},
 };
@@ -35,40 +37,37 @@ const KEYS: &[&str] = &[
     "max_run",
     "kill_after",
     "stop_signal",
-    "progress_timeout",
+    "wait_for_children",
+    "success_codes",
     "on_loss",
     "keep_url",
     "history_stderr",
     "on_failure",
     "on_success",
+    "on_alert",
     "hook_timeout",
+    "mail_to",
+    "mail_from",
 ];
+
+/// The keys above the first table, which apply to the whole process.
+const PROCESS_KEYS: [&str; 3] = ["lease", "renew", "max_running"];
 
 /// Flags of `simba every` whose keys have other names.
 const ALIASES: [(&str, &str); 3] = [("offset", "at"), ("after", "delay"), ("spread", "jitter")];
 
 /// The jobs of a file, by name.
-pub(crate) type Jobs = BTreeMap<LeaseName, Definition>;
+pub(crate) type Jobs = BTreeMap<LeaseName, Arc<Job>>;
 
-/// A job as its file defines it.
-#[derive(Clone)]
-pub(crate) struct Definition {
-    pub(crate) job: Arc<Job>,
-    /// The keys and values, with the defaults, and without their order and lines.
-    said: Vec<(&'static str, Value)>,
+pub(crate) struct JobsFile {
+    pub(crate) jobs: Jobs,
+    /// That of the settings, with the file's `lease` and `renew`.
+    pub(crate) timing: Timing,
+    pub(crate) max_running: Option<NonZeroU32>,
 }
 
-impl Definition {
-    pub(crate) fn is_same(&self, other: &Self) -> bool {
-        self.said == other.said && self.job.launch == other.job.launch
-    }
-
-    pub(crate) fn plan(&self, settings: &Settings) -> Result<Plan, Exit> {
-        Ok(Plan::new(settings, &self.job.command)?.among_others(self.job.launch.clone().unwrap_or_default()))
-    }
-}
-
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Serialize)]
+#[serde(untagged)]
 enum Value {
     Text(String),
     Arguments(Vec<String>),
@@ -94,7 +93,25 @@ impl Table<'_> {
         if !own.contains(&"max_restarts") && self.text("at_least_once").is_none() {
             self.values.remove("max_restarts");
         }
+
+        // The default number of slots belongs to the default lock. An empty lock cancels both.
+        if !own.contains(&"slots")
+            && defaults.text("lock").is_some_and(|lock| self.text("lock") != Some(lock))
+        {
+            self.values.remove("slots");
+        }
+        if self.text("lock") == Some("") {
+            self.values.remove("lock");
+        }
+
         self.env = defaults.env.clone().into_iter().chain(std::mem::take(&mut self.env)).collect();
+    }
+
+    /// Hosts compare this text, so its form must stay the same between versions.
+    fn definition(&self) -> String {
+        let mut values: BTreeMap<_, _> = self.values.iter().map(|(key, (value, _))| (*key, value)).collect();
+        values.remove("enabled");
+        serde_json::to_string(&(values, &self.env)).unwrap_or_default()
     }
 
     /// An empty command is none, so that a job can cancel a default hook.
@@ -111,23 +128,43 @@ impl Table<'_> {
     }
 }
 
-/// Reads and validates the whole file.
-pub(crate) fn load(path: &Path, settings: &Settings) -> Result<Jobs, Exit> {
+/// Reads and validates the whole file. A process that is `running` cannot change its timing.
+pub(crate) fn load(path: &Path, settings: &Settings, running: Option<Timing>) -> Result<JobsFile, Exit> {
     let shown = path.display().to_string();
     let unread = |error| Exit::new(USAGE, format!("cannot use {shown}: {error}"));
     // In a multi-line command, the shell would take a carriage return for part of a word.
     let text = trusted(path).and_then(|path| read_text(&path)).map_err(unread)?.replace("\r\n", "\n");
     let entries = TomlEntry::parse(&text, &shown)
         .map_err(|why| Exit::new(USAGE, format!("{why}; if this is a crontab, convert it with --import")))?;
+
     let path = path::absolute(path).map_err(unread)?;
-    let mut reader = Reader { settings, directory: path.parent().unwrap_or(&path), faults: BTreeSet::new() };
+    let directory = path.parent().unwrap_or(&path);
+    let mut reader = Reader { settings: settings.clone(), directory, faults: BTreeSet::new() };
+
+    // The jobs are checked against the timing, so it comes first.
+    let process = reader.process_keys(&entries);
+    let timing = reader.timing(&process, &shown);
+    check_timing(&timing)?;
+    if running.is_some_and(|running| running != timing) {
+        log::warn(format!("{shown} changes lease or renew; that takes effect when simba is restarted"));
+    }
+    reader.settings.timing = running.unwrap_or(timing);
+
+    let max_running = reader.parse(&process, "max_running", |text| {
+        text.parse().map_err(|_| format!("max_running must be 1 or more, not {text:?}"))
+    });
     let jobs = reader.file(&entries, &shown);
+
     let faults: Vec<_> = reader.faults.into_iter().map(|(_, text)| text).collect();
-    if faults.is_empty() { Ok(jobs) } else { Err(Exit::new(USAGE, faults.join("\n"))) }
+    if faults.is_empty() {
+        Ok(JobsFile { jobs, timing, max_running })
+    } else {
+        Err(Exit::new(USAGE, faults.join("\n")))
+    }
 }
 
 struct Reader<'a> {
-    settings: &'a Settings,
+    settings: Settings,
     directory: &'a Path,
     /// By the length of the origin first, which sorts them by line. An error in the defaults appears once.
     faults: BTreeSet<(usize, String)>,
@@ -138,14 +175,39 @@ impl Reader<'_> {
         self.faults.insert((origin.len(), format!("{origin}: {text}")));
     }
 
+    fn process_keys<'e>(&mut self, entries: &'e [TomlEntry]) -> Table<'e> {
+        let mut table = Table::default();
+        for entry in entries {
+            let Some(key) = PROCESS_KEYS.into_iter().find(|key| *key == entry.key) else { continue };
+            match scalar(entry) {
+                Ok(text) => drop(table.values.insert(key, (Value::Text(text), &entry.origin))),
+                Err(why) => self.fault(&entry.origin, why),
+            }
+        }
+        table
+    }
+
+    fn timing(&mut self, process: &Table<'_>, source: &str) -> Timing {
+        let lease = self.parse(process, "lease", duration::parse);
+        let renew = self.parse(process, "renew", duration::parse);
+
+        self.settings.timing_for_jobs(lease, renew).unwrap_or_else(|error| {
+            let line = process.values.get("renew").or(process.values.get("lease"));
+            self.fault(line.map_or(source, |(_, origin)| origin), error);
+            self.settings.timing
+        })
+    }
+
     fn file(&mut self, entries: &[TomlEntry], source: &str) -> Jobs {
-        let (mut defaults, mut jobs) = (Table::default(), None);
+        let mut defaults = Table::default();
+        let mut jobs = None;
         for entry in entries {
             match entry.key.as_str() {
                 "defaults" => defaults = self.table(entry),
                 "jobs" => jobs = Some(self.entries(entry)),
+                key if PROCESS_KEYS.contains(&key) => {}
                 key => {
-                    let advice = suggestion(key, ["defaults", "jobs"])
+                    let advice = suggestion(key, ["defaults", "jobs"].into_iter().chain(PROCESS_KEYS))
                         .unwrap_or_else(|| "; settings of the store belong in /etc/simba.toml".to_owned());
                     self.fault(
                         &entry.origin,
@@ -154,12 +216,15 @@ impl Reader<'_> {
                 }
             }
         }
+
         // An editor empties a file before it writes it, and a reload in between would remove every job.
         if jobs.is_none() {
             self.fault(source, "there are no jobs; add a table [jobs.NAME], or a bare [jobs] to run none");
         }
-        let jobs = jobs.into_iter().flatten().filter_map(|entry| self.job(entry, &defaults));
-        jobs.map(|definition| (definition.job.name.clone(), definition)).collect()
+
+        let all = jobs.unwrap_or_default();
+        let jobs = all.iter().filter_map(|entry| self.job(entry, &defaults, all));
+        jobs.map(|job| (job.name.clone(), Arc::new(job))).collect()
     }
 
     fn entries<'e>(&mut self, entry: &'e TomlEntry) -> &'e [TomlEntry] {
@@ -214,58 +279,77 @@ impl Reader<'_> {
         parse(table.text(key)?).map_err(|why| self.fault(table.values[key].1, why)).ok()
     }
 
-    fn job(&mut self, entry: &TomlEntry, defaults: &Table<'_>) -> Option<Definition> {
+    fn job(&mut self, entry: &TomlEntry, defaults: &Table<'_>, all: &[TomlEntry]) -> Option<Job> {
         let name = LeaseName::new(&entry.key).map_err(|why| self.fault(&entry.origin, why));
         let before = self.faults.len();
         let mut table = self.table(entry);
         // A key that was just refused is not reported as missing too.
         let is_complete = self.faults.len() == before;
+
         table.inherit(defaults);
         if let (Some(zone), Some((_, origin))) = (defaults.text("tz"), table.values.get("at")) {
             log::warn(format!(
                 "{origin}: an interval's offset counts in UTC; for a time in {zone}, use \"cron\""
             ));
         }
+
         let said: Vec<_> = SCHEDULED.iter().filter_map(|key| Some((*key, table.text(key)?))).collect();
-        let schedule = Scheduled::read(&said);
+        let schedule = Scheduled::read_with_options(&said);
         let command = self.command(&table);
         let history_stderr = self.parse(&table, "history_stderr", boolean).unwrap_or(false);
         let hook_timeout = self.parse(&table, "hook_timeout", duration::positive);
+        let success_codes = self.parse(&table, "success_codes", exit_codes).unwrap_or_default();
+        let mail_to = self.parse(&table, "mail_to", str::parse).unwrap_or_default();
+        let mail_from =
+            self.parse(&table, "mail_from", |text| (!text.is_empty()).then(|| text.parse()).transpose());
         if !is_complete {
             return None;
         }
+
         for fault in schedule.as_ref().err().into_iter().flatten() {
             match fault.at {
                 Some(at) => self.fault(table.values[said[at].0].1, &fault.text),
                 None => self.fault(&entry.origin, format!("job {:?}: {}", entry.key, fault.text)),
             }
         }
-        if command.command.is_empty() {
-            self.fault(&entry.origin, format!("job {:?} has no command; add command = \"...\"", entry.key));
-        } else if let Err(exit) = Plan::new(self.settings, &command) {
-            self.fault(&entry.origin, format!("job {:?}: {}", entry.key, exit.message));
+        let plan = self.plan(entry, &table, &command);
+
+        let (scheduled, options) = schedule.ok()?;
+        if let Err(why) = options.check_lock(all.iter().map(|job| job.key.as_str())) {
+            self.fault(table.values["lock"].1, why);
         }
-        let job = Job {
+
+        Some(Job {
             name: name.ok()?,
-            schedule: schedule.ok()?,
-            max_restarts: Scheduled::max_restarts(&said),
-            retries: Scheduled::retries(&said).unwrap_or(0),
-            retry_delay: Scheduled::retry_delay(&said),
+            enabled: scheduled.enabled,
+            when: scheduled.when,
+            options,
+            plan: plan?.into(),
+            success_codes,
             history_stderr,
-            command,
             on_failure: table.command("on_failure"),
             on_success: table.command("on_success"),
+            on_alert: table.command("on_alert"),
             hook_timeout,
-            launch: Some(Launch {
-                user: table.text("user").map(str::to_owned),
-                directory: table.text("directory").map(|path| self.directory.join(path)),
-                env: table.env,
-            }),
-        };
-        Some(Definition {
-            job: job.into(),
-            said: table.values.into_iter().map(|(key, (value, _))| (key, value)).collect(),
+            mail_to,
+            mail_from: mail_from.flatten(),
+            definition: Some(table.definition()),
         })
+    }
+
+    fn plan(&mut self, entry: &TomlEntry, table: &Table<'_>, command: &CommandArgs) -> Option<Plan> {
+        if command.command.is_empty() {
+            self.fault(&entry.origin, format!("job {:?} has no command; add command = \"...\"", entry.key));
+            return None;
+        }
+
+        let launch = Launch {
+            user: table.text("user").map(str::to_owned),
+            directory: table.text("directory").map(|path| self.directory.join(path)),
+            env: table.env.clone(),
+        };
+        let plan = Plan::new(&self.settings, command).map(|plan| plan.among_others(launch));
+        plan.map_err(|exit| self.fault(&entry.origin, format!("job {:?}: {}", entry.key, exit.message))).ok()
     }
 
     fn command(&mut self, table: &Table<'_>) -> CommandArgs {
@@ -287,6 +371,7 @@ impl Reader<'_> {
             progress_timeout: self.parse(table, "progress_timeout", duration::positive),
             on_loss: self.parse(table, "on_loss", on_loss).unwrap_or_default(),
             keep_url: self.parse(table, "keep_url", keep_url).unwrap_or(false),
+            wait_for_children: self.parse(table, "wait_for_children", boolean).unwrap_or(false),
             ..CommandArgs::default()
         }
     }
@@ -313,6 +398,9 @@ fn key_of(entry: &TomlEntry, parent: &TomlEntry) -> Result<&'static str, String>
             Some(inner) if inner.iter().any(|inner| inner.key == "command") => {
                 Some(format!("; quote a name that has a dot: [jobs.\"{}.{given}\"]", parent.key))
             }
+            _ if PROCESS_KEYS.contains(&given) => {
+                Some("; it applies to the whole process, so move it above the first table".to_owned())
+            }
             _ => suggestion(meant, known().map(|(name, _)| name)),
         };
         format!("{given:?} is not a job setting{}", advice.unwrap_or_default())
@@ -320,13 +408,21 @@ fn key_of(entry: &TomlEntry, parent: &TomlEntry) -> Result<&'static str, String>
 }
 
 fn value_of(key: &str, entry: &TomlEntry) -> Result<Value, String> {
-    if matches!(key, "command" | "on_failure" | "on_success") && entry.text().is_none() {
+    if matches!(key, "command" | "on_failure" | "on_success" | "on_alert") && entry.text().is_none() {
         let words = entry.strings().filter(|words| !words.concat().contains('\0'));
         return words
             .map(|words| Value::Arguments(words.to_vec()))
             .ok_or_else(|| format!("{key:?} must be a string or an array of strings"));
     }
-    let text = scalar(entry)?;
+
+    // These arrays become the comma-separated lists that their flags take.
+    let text = match (key, entry.strings(), entry.integers()) {
+        ("mail_to" | "success_codes", Some(items), _) | ("success_codes", _, Some(items)) => items.join(","),
+        _ => scalar(entry)?,
+    };
+    if key == "lock" && text.is_empty() {
+        return Ok(Value::Text(text));
+    }
     fault_of(key, &text).map_or(Ok(Value::Text(text)), Err)
 }
 
@@ -336,6 +432,12 @@ fn scalar(entry: &TomlEntry) -> Result<String, String> {
         Some(text) => Ok(text),
         None => Err(format!("{:?} must be a quoted string, a number or a boolean", entry.key)),
     }
+}
+
+fn exit_codes(text: &str) -> Result<Vec<u8>, String> {
+    let parse =
+        |code: &str| code.trim().parse().map_err(|_| format!("{code:?} is not an exit code; use 0 to 255"));
+    text.split_terminator(',').map(parse).collect()
 }
 
 fn boolean(text: &str) -> Result<bool, String> {

@@ -1,51 +1,72 @@
 //! A scheduled command. `simba every` runs one, from its flags, and `simba cron` runs all of a file.
 
 pub(crate) mod file;
-mod hooks;
 mod ownership;
+pub(crate) mod report;
 mod roster;
 mod runner;
 
 pub(crate) use roster::Roster;
 pub(crate) use runner::Runner;
 
-use std::{ffi::OsString, time::Duration};
+use std::{ffi::OsString, sync::Arc, time::Duration};
 
 use simba::{
     LeaseName, PlannedInstant,
     clock::{BootClock, Clock},
-    jobs::Scheduled,
-    schedule::Calendar,
+    schedule::{Calendar, ScheduleOptions, When},
 };
 
-use crate::{args::CommandArgs, guard::Launch, keeper::Variables, output};
+use crate::{
+    guard::Launch,
+    keeper::{Plan, Variables},
+    mail::{Address, Recipients},
+    output,
+};
 
 /// The definition of a job.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Job {
     pub(crate) name: LeaseName,
-    pub(crate) schedule: Scheduled,
-    pub(crate) max_restarts: Option<u32>,
-    pub(crate) retries: u32,
-    pub(crate) retry_delay: Option<Duration>,
+    pub(crate) enabled: bool,
+    pub(crate) when: When,
+    pub(crate) options: ScheduleOptions,
+    pub(crate) plan: Arc<Plan>,
+    /// The exit codes that count like 0.
+    pub(crate) success_codes: Vec<u8>,
     pub(crate) history_stderr: bool,
-    pub(crate) command: CommandArgs,
     pub(crate) on_failure: Option<Vec<OsString>>,
     pub(crate) on_success: Option<Vec<OsString>>,
+    pub(crate) on_alert: Option<Vec<OsString>>,
     pub(crate) hook_timeout: Option<Duration>,
-    /// Only the jobs of a file have one. Their output lines carry their names.
-    pub(crate) launch: Option<Launch>,
+    pub(crate) mail_to: Recipients,
+    pub(crate) mail_from: Option<Address>,
+    /// The keys and values of a job of a file, in a form that does not depend on their order or on the host.
+    pub(crate) definition: Option<String>,
 }
 
 impl Job {
     /// The next scheduled time. A disabled job has none, and neither has a job with a fixed delay.
     pub(crate) fn next_run(&self) -> Option<PlannedInstant> {
-        self.schedule.when.next_after(now()).filter(|_| self.schedule.enabled)
+        self.when.next_after(now()).filter(|_| self.enabled)
+    }
+
+    /// Only the jobs of a file have one. Their output lines carry their names.
+    fn launch(&self) -> Option<&Launch> {
+        self.plan.launch.as_ref()
+    }
+
+    fn has_alerts(&self) -> bool {
+        self.on_alert.is_some() || !self.mail_to.is_empty()
     }
 }
 
 fn now() -> PlannedInstant {
     PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or_default()
+}
+
+fn between(from: PlannedInstant, to: PlannedInstant) -> Duration {
+    Duration::from_millis(to.as_millis().saturating_sub(from.as_millis()))
 }
 
 /// The environment variables that identify a run, for its command and its hooks.

@@ -1,164 +1,293 @@
 //! Starts the schedule of a job, and runs its command when the schedule says so.
 
-use std::{process::ExitCode, sync::Arc, time::Duration};
+use std::{ops::ControlFlow, process::ExitCode, rc::Rc, sync::Arc, time::Duration};
 
-use simba::{Election, Interrupt, PlannedInstant, schedule::Tick};
-use tokio::sync::mpsc;
+use simba::{
+    Election, Interrupt, PlannedInstant, Simba,
+    schedule::{Schedule, StopReason, Tick},
+};
+use tokio::{sync::mpsc, task::JoinSet};
 
 use super::{
     Job,
-    hooks::{Hooks, LastOutput},
+    report::{self, Outages, Outbox, Reporter},
 };
 use crate::{
     clock::boot_nanos,
     exit::{Exit, LOST},
-    keeper::{self, Capture, Handoff, Keeper, Outcome, Streams},
+    guard::flags_as_keys,
+    keeper::{self, Capture, Handoff, Keeper, Node, Outcome, Stop, Streams},
     log, output,
     signals::Signals,
 };
 
+/// How long a stop waits for the schedule to record a run whose retries were cancelled. That takes two calls.
+const LAST_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// An attempt that is due, with the definition under which it was claimed.
+type Due = Handoff<(Tick, Arc<Job>)>;
+
+/// Changes a started job.
+#[derive(Clone)]
+pub(super) struct JobHandle {
+    pub(super) election: Election,
+    due: mpsc::UnboundedSender<Due>,
+    outbox: Arc<Outbox>,
+    reporter: Rc<Reporter>,
+}
+
+impl JobHandle {
+    /// Replaces the definition, and keeps the lease. An attempt in progress finishes first.
+    pub(super) fn replace(&self, job: &Arc<Job>) -> Result<(), Exit> {
+        let state = (self.due.clone(), Arc::clone(job));
+        schedule(self.election.client(), job, &self.outbox)?.replace(&self.election, state, hand_off)?;
+        self.reporter.set_job(job);
+        Ok(())
+    }
+}
+
 /// A started job.
 pub(crate) struct Runner {
-    job: Arc<Job>,
-    pub(crate) election: Election,
-    /// The runs that are due.
-    pub(crate) queue: mpsc::UnboundedReceiver<Handoff<Tick>>,
+    node: Rc<Node>,
+    pub(super) handle: JobHandle,
+    queue: mpsc::UnboundedReceiver<Due>,
     stops: SelfStops,
-    last_output: LastOutput,
+    /// A stop cancels the retries of the last attempt. With `at_least_once`, the next leader continues
+    /// instead.
+    stop_cancels_retries: bool,
 }
 
 impl Runner {
-    pub(crate) fn start(keeper: &Keeper, job: Arc<Job>) -> Result<(Self, Hooks), Exit> {
-        let program = keeper.program();
-        // Otherwise a typo would show only at the first scheduled time.
-        if let Err(exit) = program.check() {
-            log::warn(format!(
-                "\"{}\": {}; until that is fixed, this host leaves each run to the others",
-                job.name, exit.message
-            ));
+    /// Adds the job's reporter to `reporters`, where it may outlast the runner.
+    pub(crate) fn start(
+        node: &Rc<Node>,
+        outages: &Rc<Outages>,
+        job: &Arc<Job>,
+        reporters: &mut JoinSet<()>,
+    ) -> Result<Self, Exit> {
+        let (outbox, queues) = Outbox::new();
+        let (due, queue) = mpsc::unbounded_channel();
+        let election = schedule(&node.client, job, &outbox)?.run((due.clone(), Arc::clone(job)), hand_off)?;
+
+        let reporter = Reporter::new(node, outages, &outbox, &election, job);
+        reporters.spawn_local(report::serve(Rc::clone(&reporter), queues));
+
+        Ok(Self {
+            node: Rc::clone(node),
+            handle: JobHandle { election, due, outbox, reporter },
+            queue,
+            stops: SelfStops::default(),
+            stop_cancels_retries: false,
+        })
+    }
+
+    /// Runs the job, and stops its election before it returns. The exit code is that for a signal that asks
+    /// to end, and `None` if somebody else has stopped the election. `fatal` is awaited only between
+    /// attempts.
+    pub(crate) async fn serve(
+        mut self,
+        signals: &mut Signals,
+        fatal: impl AsyncFn() -> Exit,
+    ) -> Result<Option<ExitCode>, Exit> {
+        let result = loop {
+            let due = tokio::select! {
+                biased;
+                signal = signals.ending() => break Ok(Some(Exit::by_signal(signal).into())),
+                () = self.handle.election.ended() => break Ok(None),
+                Some(due) = self.queue.recv() => due,
+                exit = fatal() => break Err(exit),
+            };
+
+            // Boxed, so that an idle job takes little memory.
+            if let ControlFlow::Break(code) = Box::pin(self.attempt(signals, due)).await {
+                break Ok(Some(code));
+            }
+        };
+
+        self.stop().await;
+        result
+    }
+
+    async fn stop(&mut self) {
+        let election = &self.handle.election;
+        keeper::refuse_all(&mut self.queue);
+
+        // Otherwise the next leader would report the run as interrupted, and without its output.
+        if self.stop_cancels_retries {
+            self.node.client.local_schedule(election.name()).cancel_retries();
+            tokio::time::timeout(LAST_REPORT_TIMEOUT, election.stop_after_run()).await.ok();
         }
-        let last_output = LastOutput::default();
-        let (hooks, report) = Hooks::new(Arc::clone(&job), Arc::clone(&last_output));
-        let mut schedule = keeper
-            .client
-            .schedule(job.name.as_str(), job.schedule.when.clone())?
-            .missed(job.schedule.missed)
-            .jitter(job.schedule.jitter)
-            .retries(job.retries)
-            .on_outcome(report)
-            .check(move || program.check().map_err(|exit| exit.message))
-            // The run ends with the last process of the command, and the keeper ends that in time.
-            .interrupt(Interrupt::Cooperative);
-        if job.schedule.at_least_once {
-            schedule = schedule.at_least_once();
-        }
-        if let Some(restarts) = job.max_restarts {
-            schedule = schedule.max_restarts(restarts);
-        }
-        if let Some(timeout) = job.command.max_run {
-            schedule = schedule.record_timeout(timeout);
-        }
-        if let Some(delay) = job.schedule.initial_delay {
-            schedule = schedule.initial_delay(delay);
-        }
-        if let Some(timeout) = job.command.progress_timeout {
-            schedule = schedule.progress_timeout(timeout);
-        }
-        if let Some(delay) = job.retry_delay {
-            schedule = schedule.retry_delay(delay);
-        }
-        let (to, queue) = mpsc::unbounded_channel();
-        let election = schedule.run(to, hand_off)?;
-        Ok((Self { job, election, queue, stops: SelfStops::default(), last_output }, hooks))
+        election.stop().await;
     }
 
     /// Runs one attempt, and reports it to the schedule. After a signal that asks to end, it stops the
     /// election and returns the exit code.
-    pub(crate) async fn attempt(
-        &mut self,
-        keeper: &Keeper,
-        signals: &mut Signals,
-        (tick, done): Handoff<Tick>,
-    ) -> Option<ExitCode> {
-        let outcome = self.run(keeper, signals, &tick).await;
+    async fn attempt(&mut self, signals: &mut Signals, ((tick, job), done): Due) -> ControlFlow<ExitCode> {
+        let outcome = self.run(&job, &tick, signals).await;
         if outcome == Outcome::TooLong {
             tick.set_timed_out();
         }
         tick.set_exit_code(outcome.code());
-        let asked_to_end = signals.was_asked_to_end();
-        let cut_off = outcome.is_cut_off()
-            || matches!(outcome, Outcome::NotStarted(_))
-            || self.stops.may_repeat(tick.planned_instant(), outcome);
+        self.stop_cancels_retries = job.options.retries > Some(tick.retry()) && !job.options.at_least_once;
+
+        let is_cancelled = tick.stop_reason() == Some(StopReason::Cancelled);
+        let may_repeat = self.stops.may_repeat(tick.planned_instant(), outcome);
+        let is_cut_off =
+            outcome.is_cut_off() || matches!(outcome, Outcome::NotStarted(_)) || may_repeat && !is_cancelled;
+
         // The guard cuts a run off before the deadline, and a late renewal may keep the term valid. So the
         // term ends first, or the run would count as finished, and --at-least-once would not repeat it.
+        let election = &self.handle.election;
+        let asked_to_end = signals.was_asked_to_end();
         let given_up = if asked_to_end {
-            Some(self.election.stop())
+            Some(election.stop())
         } else {
-            cut_off.then(|| self.election.step_down(keeper.client.timing().renew()))
+            is_cut_off.then(|| election.step_down(self.node.client.timing().renew()))
         };
         if given_up.is_some() {
             tick.term().revoked().await;
         }
+
         // A command that exits with 0 after a stop signal may have done its work or not.
-        let unsure = Err("stopped when the lease was released or lost".to_owned());
-        let result =
-            if tick.term().is_valid() { self.result(outcome) } else { self.result(outcome).and(unsure) };
+        let result = match result(&job, outcome) {
+            _ if is_cancelled => Err("was cancelled".to_owned()),
+            Ok(()) if !tick.term().is_valid() => {
+                Err("stopped when the lease was released or lost".to_owned())
+            }
+            result => result,
+        };
+        self.handle.outbox.mail_interrupted();
         // The receiver may have ended with the term.
         drop(done.send(result));
+
         if let Some(given_up) = given_up {
             given_up.await;
         }
-        asked_to_end.then(|| outcome.code().into())
+        if asked_to_end { ControlFlow::Break(outcome.code().into()) } else { ControlFlow::Continue(()) }
     }
 
-    async fn run(&self, keeper: &Keeper, signals: &mut Signals, tick: &Tick) -> Outcome {
-        let (name, planned_at) = (tick.term().name().as_str(), output::instant(tick.planned_instant()));
+    async fn run(&self, job: &Arc<Job>, tick: &Tick, signals: &mut Signals) -> Outcome {
+        let name = job.name.as_str();
+        let cause = if tick.is_by_hand() { "triggered manually at" } else { "scheduled for" };
+        let run = format!("{name:?} {cause} {}", output::instant(tick.planned_instant()));
         let missed = match tick.missed() {
             0 => String::new(),
             missed => format!(", after {missed} missed runs"),
         };
-        let what = if tick.is_by_hand() { "triggered manually at" } else { "scheduled for" };
-        log::info(format!("running {name:?} {what} {planned_at}, with token {}{missed}", tick.token()));
-        let mut variables = super::variables(name, tick.planned_instant(), tick.missed(), tick.is_by_hand());
-        variables.push(("SIMBA_RETRY", Some(tick.retry().to_string())));
-        let (begun, mut capture) = (boot_nanos(), Capture::new(self.streams()));
-        let outcome = keeper.run_captured(tick.term(), variables, &mut capture, signals).await;
-        let tails = capture.finish().await;
-        if self.job.history_stderr {
-            tick.set_stderr(&tails.stderr.text());
+        log::info(format!("running {run}, with token {}{missed}", tick.token()));
+
+        let mut capture = capture(job);
+        let output = capture.output();
+        let begun = boot_nanos();
+        self.handle.outbox.attempt_started(&output);
+
+        let keeper = Keeper::new(&self.node, Arc::clone(&job.plan));
+        let finished =
+            keeper.run_captured(tick.term(), variables(tick), &mut capture, signals, stop(tick)).await;
+        capture.finish().await;
+
+        self.handle.outbox.attempt_finished(job, tick);
+        if job.history_stderr {
+            tick.set_stderr(&output.lock().stderr.text());
         }
-        *self.last_output.lock() = tails.both.text();
-        if let Err(why) = self.result(outcome) {
+        if finished.terminated_children {
+            tick.add_note(&advice(job, "terminated its background processes (see --wait-for-children)"));
+        }
+
+        let outcome = match finished.outcome {
+            Outcome::Exited(code) if job.success_codes.contains(&code) => Outcome::Exited(0),
+            outcome => outcome,
+        };
+        if tick.stop_reason() == Some(StopReason::Cancelled) {
+            log::notice(format!("the run of {run} was cancelled"));
+        } else if let Err(why) = result(job, outcome) {
             let lasted = Duration::from_nanos(boot_nanos().saturating_sub(begun));
-            let text = format!("the run of {name:?} {what} {planned_at} {why}");
-            log::failed_run(&text, name, outcome.code(), lasted);
+            log::failed_run(&format!("the run of {run} {why}"), name, outcome.code(), lasted);
         }
         outcome
     }
+}
 
-    /// For a job of a file, the advice names its keys instead of flags.
-    fn result(&self, outcome: Outcome) -> Result<(), String> {
-        outcome.result().map_err(|why| match self.job.launch {
-            Some(_) => why.replace("--max-run", "max_run").replace("--progress-timeout", "progress_timeout"),
-            None => why,
-        })
+fn schedule(client: &Simba, job: &Arc<Job>, outbox: &Arc<Outbox>) -> Result<Schedule, Exit> {
+    // Otherwise a typo would show only at the first scheduled time.
+    let name = job.name.as_str();
+    let program = job.plan.program();
+    if let Err(exit) = program.check() {
+        log::warn(format!(
+            "{name:?}: {}; until that is fixed, this host leaves each run to the others",
+            exit.message
+        ));
+    }
+    for why in report::broken_hooks(job) {
+        log::warn(format!("{name:?}: {why}"));
     }
 
-    fn streams(&self) -> Streams {
-        match &*self.job {
-            Job { launch: Some(_), name, .. } => Streams::Labelled { job: name.to_string(), hook: None },
-            Job { on_failure: Some(_), .. } | Job { on_success: Some(_), .. } => Streams::Both,
-            Job { history_stderr: true, .. } => Streams::Stderr,
-            _ => Streams::None,
-        }
+    let outbox = Arc::clone(outbox);
+    let reported_job = Arc::clone(job);
+    let mut schedule = client
+        .schedule(name, job.when.clone())?
+        .options(job.options.clone())
+        .on_outcome(move |run| outbox.report(&reported_job, run))
+        .check(move || program.check().map_err(|exit| exit.message))
+        // The run ends with the last process of the command, and the keeper ends that in time.
+        .interrupt(Interrupt::Cooperative);
+
+    if let Some(timeout) = job.plan.max_run {
+        schedule = schedule.record_timeout(timeout);
     }
+    if let Some(definition) = &job.definition {
+        schedule = schedule.definition(definition);
+    }
+    Ok(schedule)
+}
+
+fn variables(tick: &Tick) -> keeper::Variables {
+    let name = tick.term().name().as_str();
+    let mut variables = super::variables(name, tick.planned_instant(), tick.missed(), tick.is_by_hand());
+    variables.push(("SIMBA_RETRY", Some(tick.retry().to_string())));
+
+    if let Some(lock) = tick.lock() {
+        let slot = simba::semaphore::slot_of(lock.name()).map(|(_, slot)| slot.to_string());
+        variables.extend([("SIMBA_LOCK_TOKEN", Some(lock.token().to_string())), ("SIMBA_SLOT", slot)]);
+    }
+    variables
+}
+
+async fn stop(tick: &Tick) -> Stop {
+    if tick.stopped().await == StopReason::LockLost { Stop::LockLost } else { Stop::Cancelled }
+}
+
+fn result(job: &Job, outcome: Outcome) -> Result<(), String> {
+    outcome.result().map_err(|why| advice(job, &why))
+}
+
+/// For a job of a file, advice names its keys instead of flags.
+fn advice(job: &Job, text: &str) -> String {
+    if job.launch().is_some() { flags_as_keys(text) } else { text.to_owned() }
+}
+
+fn capture(job: &Job) -> Capture {
+    let capture = Capture::new(if job.launch().is_some() {
+        Streams::Labelled { job: job.name.to_string(), hook: None }
+    } else if job.on_failure.is_some() || job.on_success.is_some() || job.has_alerts() {
+        Streams::Both
+    } else if job.history_stderr {
+        Streams::Stderr
+    } else {
+        Streams::None
+    });
+
+    if job.mail_to.is_empty() { capture } else { capture.for_mail(job.history_stderr) }
 }
 
 /// Hands a run to the main task. A run that does not start must not count as run: the next term repeats or
 /// reports it. A failure in a valid term would count, so this waits for the end of the term.
-async fn hand_off(tick: Tick, to: mpsc::UnboundedSender<Handoff<Tick>>) -> Result<(), String> {
+async fn hand_off<J>(
+    tick: Tick,
+    (to, job): (mpsc::UnboundedSender<Handoff<(Tick, J)>>, J),
+) -> Result<(), String> {
     let term = tick.term().clone();
-    match keeper::try_hand_off(tick, to).await {
+    match keeper::try_hand_off((tick, job), to).await {
         Some(result) => result,
         None => {
             term.revoked().await;
@@ -198,7 +327,7 @@ impl SelfStops {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use simba::{Simba, schedule::When};
+    use simba::schedule::When;
 
     /// Nobody starts the first run, and its term ends a moment later.
     #[tokio::test]
@@ -210,8 +339,8 @@ mod tests {
             let when = When::every(Duration::from_millis(10)).expect("a period");
             let schedule = client.schedule("a", when).expect("a name").at_least_once();
             let election =
-                schedule.interrupt(Interrupt::Cooperative).run(to, hand_off).expect("the name is free");
-            let (tick, done) = queue.recv().await.expect("a run");
+                schedule.interrupt(Interrupt::Cooperative).run((to, ()), hand_off).expect("the name is free");
+            let ((tick, ()), done) = queue.recv().await.expect("a run");
             runs.push(tick.planned_instant());
             drop((done, queue));
             tokio::time::sleep(Duration::from_millis(100)).await;

@@ -1,4 +1,4 @@
-//! Passes a command's output on, and keeps its end for the history and the hooks.
+//! Passes a command's output on, and keeps parts of it for the history, the hooks and mail.
 //!
 //! Each stream has a thread. A command that writes faster than this process's output is read waits, as it
 //! would without simba, so a flood costs no memory.
@@ -17,12 +17,18 @@ use tokio::sync::oneshot;
 
 use crate::{guard::Pipes, log};
 
-/// More than the history keeps, so that it cuts at a line, and no more than a pipe holds on macOS. Longer
-/// lines are split if they get a label.
-const KEPT: usize = 16 * 1_024;
+/// How much of the end is kept. It is more than the history keeps, so that the history can cut at a line.
+const TAIL_BYTES: usize = 16 * 1_024;
+
+/// How much of the beginning is kept for a mail. Mail servers commonly refuse ten times as much.
+const HEAD_BYTES: usize = 1_024 * 1_024;
+
+/// Longer lines are split if they get a label.
+const LONGEST_LINE: u64 = 16 * 1_024;
+
 /// How long to wait for the rest after the command has exited. Only a blocked reader of this process's output
 /// takes longer.
-const DRAIN: Duration = Duration::from_millis(500);
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Which streams pass through this process. The command inherits the others.
 #[derive(Clone, Debug, Default)]
@@ -45,11 +51,43 @@ enum Stream {
     Stderr,
 }
 
-/// The end of a command's output.
+/// What is kept of a command's output.
 #[derive(Default)]
-pub(crate) struct Tails {
+pub(crate) struct Output {
     pub(crate) stderr: Tail,
     pub(crate) both: Tail,
+    /// The beginning of both streams, if they are mailed.
+    head: Option<Vec<u8>>,
+    length: usize,
+}
+
+impl Output {
+    fn push(&mut self, stream: Stream, bytes: &[u8]) {
+        self.length = self.length.saturating_add(bytes.len());
+        self.both.push(bytes);
+        if stream == Stream::Stderr {
+            self.stderr.push(bytes);
+        }
+
+        if let Some(head) = &mut self.head {
+            let room = HEAD_BYTES - head.len();
+            head.extend_from_slice(&bytes[..bytes.len().min(room)]);
+        }
+    }
+
+    /// The body of a mail: the whole output, or its beginning and its end. It is empty unless the capture was
+    /// [for mail](Capture::for_mail).
+    pub(crate) fn mail_body(&self) -> Vec<u8> {
+        let Some(head) = &self.head else { return Vec::new() };
+        let after_head = self.length - head.len();
+        let tail = &self.both.0[self.both.0.len() - after_head.min(TAIL_BYTES)..];
+
+        let gap = match after_head - tail.len() {
+            0 => String::new(),
+            omitted => format!("\n[simba omitted {omitted} bytes here; its log has the whole output]\n"),
+        };
+        [head, gap.as_bytes(), tail].concat()
+    }
 }
 
 #[derive(Default)]
@@ -58,14 +96,14 @@ pub(crate) struct Tail(Vec<u8>);
 impl Tail {
     fn push(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);
-        if self.0.len() > 2 * KEPT {
-            self.0.drain(..self.0.len() - KEPT);
+        if self.0.len() > 2 * TAIL_BYTES {
+            self.0.drain(..self.0.len() - TAIL_BYTES);
         }
     }
 
     pub(crate) fn text(&self) -> String {
         let text = String::from_utf8_lossy(&self.0);
-        text[text.ceil_char_boundary(text.len().saturating_sub(KEPT))..].to_owned()
+        text[text.ceil_char_boundary(text.len().saturating_sub(TAIL_BYTES))..].to_owned()
     }
 }
 
@@ -73,7 +111,9 @@ impl Tail {
 #[derive(Default)]
 pub(crate) struct Capture {
     streams: Streams,
-    tails: Arc<Mutex<Tails>>,
+    /// Both streams share one pipe.
+    is_merged: bool,
+    output: Arc<Mutex<Output>>,
     closed: Vec<oneshot::Receiver<()>>,
 }
 
@@ -82,9 +122,20 @@ impl Capture {
         Self { streams, ..Self::default() }
     }
 
+    /// Also keeps the beginning of the output. As in cron, both streams share a pipe so that their lines stay
+    /// in order, unless standard error is needed separately.
+    pub(crate) fn for_mail(self, needs_stderr: bool) -> Self {
+        self.output.lock().head = Some(Vec::new());
+        Self { is_merged: !needs_stderr, ..self }
+    }
+
     /// Returns the pipes to give to the command.
     pub(crate) fn open(&mut self) -> io::Result<Pipes> {
         Ok(match self.streams {
+            _ if self.is_merged => {
+                let pipe = self.follow(Stream::Stdout)?;
+                Pipes { stdout: Some(pipe.try_clone()?), stderr: Some(pipe) }
+            }
             Streams::None => Pipes::default(),
             Streams::Stderr => Pipes { stdout: None, stderr: Some(self.follow(Stream::Stderr)?) },
             Streams::Both | Streams::Labelled { .. } => Pipes {
@@ -95,12 +146,15 @@ impl Capture {
     }
 
     fn follow(&mut self, stream: Stream) -> io::Result<PipeWriter> {
-        let ((reader, writer), (open, closed)) = (io::pipe()?, oneshot::channel());
-        let (mut tap, streams) =
-            (Tap { reader, stream, tails: Arc::clone(&self.tails) }, self.streams.clone());
+        let (reader, writer) = io::pipe()?;
+        let (open, closed) = oneshot::channel();
+        let mut tap = Tap { reader, stream, output: Arc::clone(&self.output) };
+        let streams = self.streams.clone();
+
         thread::Builder::new().name("simba-output".to_owned()).spawn(move || {
             // As for the log: a write from a background job must not stop this process.
             SigSet::from_iter([Signal::SIGTTOU]).thread_block().ok();
+
             let copied = match streams {
                 Streams::Labelled { job, hook } => copy_lines(tap, &job, hook),
                 _ => io::copy(&mut tap, &mut { stream }).map(drop),
@@ -110,16 +164,21 @@ impl Capture {
             }
             drop(open);
         })?;
+
         self.closed.push(closed);
         Ok(writer)
     }
 
-    /// Returns the end of the output, after the command has exited.
-    pub(crate) async fn finish(self) -> Tails {
+    /// What is kept of the output so far.
+    pub(crate) fn output(&self) -> Arc<Mutex<Output>> {
+        Arc::clone(&self.output)
+    }
+
+    /// Waits for the rest of the output, after the command has exited.
+    pub(crate) async fn finish(self) {
         for closed in self.closed {
-            drop(tokio::time::timeout(DRAIN, closed).await);
+            drop(tokio::time::timeout(DRAIN_TIMEOUT, closed).await);
         }
-        std::mem::take(&mut self.tails.lock())
     }
 }
 
@@ -127,17 +186,13 @@ impl Capture {
 struct Tap {
     reader: PipeReader,
     stream: Stream,
-    tails: Arc<Mutex<Tails>>,
+    output: Arc<Mutex<Output>>,
 }
 
 impl Read for Tap {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.reader.read(buffer)?;
-        let mut tails = self.tails.lock();
-        tails.both.push(&buffer[..length]);
-        if self.stream == Stream::Stderr {
-            tails.stderr.push(&buffer[..length]);
-        }
+        self.output.lock().push(self.stream, &buffer[..length]);
         Ok(length)
     }
 }
@@ -147,6 +202,7 @@ impl Write for Stream {
         /// Fair, unlike the locks of the streams: a job that floods its output takes turns with the others.
         static TURNS: [tokio::sync::Mutex<()>; 2] = [const { tokio::sync::Mutex::const_new(()) }; 2];
         let _turn = TURNS[*self as usize].blocking_lock();
+
         // The command continues if nobody reads any more.
         drop(match self {
             Self::Stdout => io::stdout().write_all(bytes).and_then(|()| io::stdout().flush()),
@@ -172,8 +228,11 @@ struct LineJson<'a> {
 
 fn copy_lines(tap: Tap, job: &str, hook: Option<&str>) -> io::Result<()> {
     let label = hook.map_or_else(|| format!("[{job}] "), |hook| format!("[{job} {hook}] "));
-    let (mut stream, mut reader, mut read) = (tap.stream, BufReader::new(tap), Vec::new());
-    while reader.by_ref().take(KEPT as u64).read_until(b'\n', &mut read)? > 0 {
+    let mut stream = tap.stream;
+    let mut reader = BufReader::new(tap);
+    let mut read = Vec::new();
+
+    while reader.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut read)? > 0 {
         let line = read.strip_suffix(b"\n").unwrap_or(&read);
         let mut labelled = if log::style().json {
             serde_json::to_vec(&LineJson { v: 1, job, hook, stream, line: &String::from_utf8_lossy(line) })?
@@ -181,6 +240,7 @@ fn copy_lines(tap: Tap, job: &str, hook: Option<&str>) -> io::Result<()> {
             [label.as_bytes(), line].concat()
         };
         labelled.push(b'\n');
+
         stream.write_all(&labelled)?;
         read.clear();
     }

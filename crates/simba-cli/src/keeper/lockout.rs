@@ -11,14 +11,13 @@ pub(super) struct Lockout(watch::Receiver<Option<Exit>>);
 
 impl Lockout {
     /// Follows the events of a client.
-    pub(super) fn of(mut events: Events, settings: &Settings) -> Self {
+    pub(super) fn follow(mut events: Events, settings: &Settings) -> Self {
         let (exit, lockout) = watch::channel(None);
+
         let reload = settings.url_file.as_ref().map(|file| format!("rereads {file:?} before each retry"));
-        let reload = reload.or(settings
-            .client
-            .password_command
-            .as_ref()
-            .map(|_| "keeps running the password command".to_owned()));
+        let has_password_command = settings.client.password_command.is_some();
+        let reload = reload.or(has_password_command.then(|| "keeps running the password command".to_owned()));
+
         tokio::spawn(async move {
             while let Some(event) = events.next().await {
                 match (event, &reload) {
@@ -39,10 +38,11 @@ impl Lockout {
                 }
             }
         });
+
         Self(lockout)
     }
 
-    /// Waits until this process had better end.
+    /// Waits until this process should exit.
     pub(super) async fn begins(&self) -> Exit {
         let mut lockout = self.0.clone();
         if let Ok(exit) = lockout.wait_for(Option::is_some).await
@@ -50,6 +50,7 @@ impl Lockout {
         {
             return exit.clone();
         }
+
         // The client has ended.
         std::future::pending().await
     }

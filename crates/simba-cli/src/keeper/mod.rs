@@ -9,19 +9,20 @@ mod plan;
 mod program;
 mod supervise;
 
-pub(crate) use capture::{Capture, Streams};
+pub(crate) use capture::{Capture, Output, Streams};
 pub(crate) use failure_streak::FailureStreak;
 use handoff::next_work;
 pub(crate) use handoff::{Handoff, NOT_STARTED, hand_off, refuse_all, try_hand_off};
 pub(crate) use node::{Node, Start};
 pub(crate) use plan::{Plan, Variables, check_timing};
 pub(crate) use program::Program;
-pub(crate) use supervise::{Outcome, loss, supervise_without_lease};
+pub(crate) use supervise::{Finished, Outcome, Stop, loss, supervise_without_lease};
 
 use std::{
     ops::{ControlFlow, Deref},
     process::ExitCode,
     rc::Rc,
+    sync::Arc,
 };
 
 use simba::{Election, Term};
@@ -31,7 +32,7 @@ use crate::{
     args::{CommandArgs, ListenArgs},
     client::Patience,
     exit::Exit,
-    guard::{self, CommandSpec, KillTiming},
+    guard::{self, KillTiming},
     http,
     runtime::block_on,
     settings::Settings,
@@ -41,7 +42,7 @@ use crate::{
 /// Runs one command under the leases of a node.
 pub(crate) struct Keeper {
     node: Rc<Node>,
-    plan: Plan,
+    plan: Arc<Plan>,
 }
 
 impl Deref for Keeper {
@@ -53,7 +54,7 @@ impl Deref for Keeper {
 }
 
 impl Keeper {
-    pub(crate) fn new(node: &Rc<Node>, plan: Plan) -> Self {
+    pub(crate) fn new(node: &Rc<Node>, plan: Arc<Plan>) -> Self {
         Self { node: Rc::clone(node), plan }
     }
 
@@ -66,10 +67,12 @@ impl Keeper {
     ) -> Result<ExitCode, Exit> {
         let plan = Plan::new(&settings, command)?;
         http::begin(page, &settings)?;
+
         block_on(async {
             let mut signals = handle_signals(&plan)?;
             let node = Node::for_service(settings, &plan.start, &mut signals).await?;
-            let result = service(&Rc::new(Self::new(&node, plan)), &mut signals).await;
+
+            let result = service(&Rc::new(Self::new(&node, plan.into())), &mut signals).await;
             node.client.close().await;
             result
         })
@@ -82,7 +85,7 @@ impl Keeper {
         patience: Patience,
         signals: &mut Signals,
     ) -> Result<Self, Exit> {
-        Ok(Self { node: Node::connect(settings, &plan.start, patience, signals).await?, plan })
+        Ok(Self { node: Node::connect(settings, &plan.start, patience, signals).await?, plan: plan.into() })
     }
 
     /// Waits for the next work. After a signal that asks to end, it stops the election and returns the exit
@@ -102,23 +105,22 @@ impl Keeper {
 
     /// Runs the command under a term until no process of it is left.
     pub(crate) async fn run(&self, term: &Term, variables: Variables, signals: &mut Signals) -> Outcome {
-        self.run_captured(term, variables, &mut Capture::default(), signals).await
+        self.run_captured(term, variables, &mut Capture::default(), signals, std::future::pending())
+            .await
+            .outcome
     }
 
-    /// Like [`run`](Self::run), with the command's output passing through `capture`.
+    /// Like [`run`](Self::run), with the command's output passing through `capture`. It also stops the
+    /// command when `stop` returns.
     pub(crate) async fn run_captured(
         &self,
         term: &Term,
         variables: Variables,
         capture: &mut Capture,
         signals: &mut Signals,
-    ) -> Outcome {
-        supervise::supervise(self, term, variables, || capture.open(), signals).await
-    }
-
-    /// The command with its user and environment, but with no term and no deadline.
-    pub(crate) fn spec_without_lease(&self, variables: Variables) -> CommandSpec {
-        self.plan.spec_without_lease(&self.settings, &self.client, variables)
+        stop: impl Future<Output = Stop>,
+    ) -> Finished {
+        supervise::supervise(&self.node, &self.plan, term, variables, || capture.open(), signals, stop).await
     }
 
     /// The program of the command.
@@ -129,7 +131,7 @@ impl Keeper {
     /// Waits for the end of a term whose command was ended for the lease. The term ends a moment later,
     /// unless it is renewed after all.
     pub(crate) async fn outlast(&self, term: &Term) {
-        let KillTiming { kill_after, lead } = self.plan.kill_timing(&self.client);
+        let KillTiming { kill_after, lead, .. } = self.plan.kill_timing(&self.client);
         while term.is_valid() && term.remaining() <= kill_after + lead {
             tokio::time::sleep(lead / 5).await;
         }

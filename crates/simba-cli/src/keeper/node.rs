@@ -45,6 +45,7 @@ impl Node {
         if start.jitter.is_some() {
             sd_notify::ready("waiting");
         }
+
         let node = Self::connect(settings, start, Patience::Endless, signals).await?;
         tokio::spawn(simba::presence::hold(node.client.clone()));
         Ok(node)
@@ -57,34 +58,37 @@ impl Node {
         patience: Patience,
         signals: &mut Signals,
     ) -> Result<Rc<Self>, Exit> {
-        let client = async {
-            if let Some(most) = start.jitter {
-                tokio::time::sleep(random_part(most)?).await;
+        let connecting = async {
+            if let Some(longest) = start.jitter {
+                tokio::time::sleep(random_delay(longest)?).await;
             }
+
             let begun = boot_nanos();
             let client =
                 client::connect(&settings, patience, Drainable::Yes, start.advertise.as_deref()).await?;
             Ok::<_, Exit>((client, Duration::from_nanos(boot_nanos().saturating_sub(begun))))
         };
+
         let (client, connected_in) = tokio::select! {
             biased;
             signal = signals.ending() => return Err(Exit::by_signal(signal)),
-            client = client => client?,
+            connected = connecting => connected?,
         };
-        let lockout = Lockout::of(client.events(), &settings);
+
+        let lockout = Lockout::follow(client.events(), &settings);
         Ok(Rc::new(Self { client, connected_in, settings, lockout }))
     }
 
-    /// Waits until this process had better end, because the store refuses its login. To be heeded only while
+    /// Waits until this process should exit, because the store refuses its login. To be heeded only while
     /// no command runs.
     pub(crate) async fn locked_out(&self) -> Exit {
         self.lockout.begins().await
     }
 }
 
-fn random_part(most: Duration) -> Result<Duration, Exit> {
+fn random_delay(longest: Duration) -> Result<Duration, Exit> {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes)
         .map_err(|error| Exit::new(INTERNAL, format!("cannot get random bytes: {error}")))?;
-    Ok(most.mul_f64(u64::from_le_bytes(bytes) as f64 / u64::MAX as f64))
+    Ok(longest.mul_f64(u64::from_le_bytes(bytes) as f64 / u64::MAX as f64))
 }

@@ -19,7 +19,18 @@ use crate::{
     watchdog,
 };
 
+/// The shortest `--progress-timeout`. A command needs about this long to start and call `simba progress`.
 const SHORTEST_PROGRESS: Duration = Duration::from_millis(100);
+
+/// The least time from the kill to the deadline: a busy machine needs it to schedule the guard.
+const SHORTEST_LEAD: Duration = Duration::from_millis(50);
+
+/// The most time from the kill to the deadline. More would only shorten the command's grace period.
+const LONGEST_LEAD: Duration = Duration::from_millis(250);
+
+/// The longest default `--kill-after`. It comes off the outage that a command survives, so it does not keep
+/// growing with the lease.
+const LONGEST_DEFAULT_KILL_AFTER: Duration = Duration::from_secs(10);
 
 /// Variables of the command's environment, to set or to remove.
 pub(crate) type Variables = Vec<(&'static str, Option<String>)>;
@@ -27,23 +38,24 @@ pub(crate) type Variables = Vec<(&'static str, Option<String>)>;
 /// The plan for all runs of a command by this process.
 pub(crate) struct Plan {
     command: Vec<OsString>,
-    /// For the requested lease time.
+    /// For the requested lease duration.
     timing: KillTiming,
-    /// `--kill-after`.
+    /// `--kill-after`, if it applies to a lost lease.
     requested_kill_after: Option<Duration>,
-    shortened: Once,
-    pub(super) max_run: Option<Duration>,
+    warned_of_short_lease: Once,
+    pub(crate) max_run: Option<Duration>,
     pub(super) has_progress_timeout: bool,
     stop_signal_name: String,
     pub(super) stop_signal: Signal,
     /// Signal a loss to the command instead of ending it.
     pub(super) notify: bool,
     keep_url: bool,
+    wait_for_children: bool,
     stdin: Stdin,
     pub(super) foreground: bool,
     /// Only for the jobs of a file.
-    launch: Option<Launch>,
-    pub(super) start: Start,
+    pub(crate) launch: Option<Launch>,
+    pub(crate) start: Start,
 }
 
 impl Plan {
@@ -56,6 +68,7 @@ impl Plan {
                 return Err(Exit::new(USAGE, text));
             }
         };
+
         if args.max_run == Some(Duration::ZERO) {
             let text = "--max-run 0s would terminate every command immediately; use a positive duration, or omit the flag";
             return Err(Exit::new(USAGE, text));
@@ -68,26 +81,24 @@ impl Plan {
             );
             return Err(Exit::new(USAGE, text));
         }
+
         let stop_signal = signal_from_name(&args.stop_signal).map_err(|text| Exit::new(USAGE, text))?;
-        let timing = &settings.timing;
-        let kill_after = match args.kill_after {
-            Some(given) => check_kill_after(timing, given).map(|()| given)?,
-            None => check_timing(timing).map(|()| kill_after(timing.lease()))?,
-        };
-        let terminal = std::io::stdin().is_terminal();
-        let pass = (terminal || args.pass_stdin) && !args.no_stdin;
+        let timing = requested_timing(&settings.timing, args)?;
+        let passes_stdin = (std::io::stdin().is_terminal() || args.pass_stdin) && !args.no_stdin;
+
         Ok(Self {
             command,
-            timing: KillTiming { kill_after, lead: lead(timing.lease()) },
-            requested_kill_after: args.kill_after,
-            shortened: Once::new(),
+            timing,
+            requested_kill_after: args.kill_after.filter(|given| *given == timing.kill_after),
+            warned_of_short_lease: Once::new(),
             max_run: args.max_run,
             has_progress_timeout: args.progress_timeout.is_some(),
             stop_signal_name: args.stop_signal.clone(),
             stop_signal,
             notify: args.on_loss == OnLoss::Notify,
             keep_url: args.keep_url,
-            stdin: if pass { Stdin::Pass } else { Stdin::Null },
+            wait_for_children: args.wait_for_children,
+            stdin: if passes_stdin { Stdin::Pass } else { Stdin::Null },
             foreground: is_job_of_a_shell(),
             launch: None,
             start: Start { advertise: args.advertise.clone(), jitter: args.jitter },
@@ -100,30 +111,32 @@ impl Plan {
     }
 
     pub(crate) fn program(&self) -> Program {
-        Program {
-            name: self.command.first().cloned().unwrap_or_default(),
-            launch: self.launch.clone().unwrap_or_default(),
-        }
+        Program::new(self.command.first().cloned().unwrap_or_default(), self.launch.clone())
     }
 
     /// The timing for a command that starts now. The store may have granted a shorter lease than requested.
     /// The stop signal would then come before the first renewal, and end every command at its start. The
     /// grant of a session does not change.
     pub(super) fn kill_timing(&self, client: &Simba) -> KillTiming {
-        let (timing, session) = (client.timing(), client.session());
-        let (Some(granted), Some(period)) = (session.granted, session.period) else { return self.timing };
+        let timing = client.timing();
+        let session = client.session();
+        let Some(granted) = session.granted else { return self.timing };
+        let Some(period) = session.period else { return self.timing };
         if granted >= timing.lease() {
             return self.timing;
         }
-        let (most, lead) = (latest(granted, period, timing), lead(granted));
+
+        let limit = kill_after_limit(granted, period, timing);
+        let lead = lead(granted);
         let kill_after = match self.requested_kill_after {
-            Some(requested) if requested < most => requested,
-            _ => kill_after(granted).min(most / 2).max(lead),
+            Some(requested) if requested < limit => requested,
+            _ => default_kill_after(granted).min(limit / 2).max(lead),
         };
+
         if let Some(requested) = self.requested_kill_after
             && requested != kill_after
         {
-            self.shortened.call_once(|| {
+            self.warned_of_short_lease.call_once(|| {
                 log::warn(format!(
                     "the store grants leases of at most {}, too short for --kill-after {}; using a grace period of {} instead",
                     show(granted),
@@ -132,7 +145,8 @@ impl Plan {
                 ));
             });
         }
-        KillTiming { kill_after, lead }
+
+        KillTiming { kill_after, lead, ..self.timing }
     }
 
     pub(super) fn spec(
@@ -141,7 +155,7 @@ impl Plan {
         client: &Simba,
         term: &Term,
         mut env: Variables,
-        (deadline, timing): (u64, KillTiming),
+        deadline: u64,
     ) -> CommandSpec {
         let session = client.session().id.map_or_else(String::new, |id| id.to_string());
         env.extend([
@@ -152,15 +166,12 @@ impl Plan {
         env.extend(
             simba::semaphore::slot_of(term.name()).map(|(_, slot)| ("SIMBA_SLOT", Some(slot.to_string()))),
         );
-        CommandSpec { deadline, timing, ..self.spec_without_lease(settings, client, env) }
+
+        CommandSpec { deadline, timing: self.kill_timing(client), ..self.spec_without_lease(settings, env) }
     }
 
-    pub(super) fn spec_without_lease(
-        &self,
-        settings: &Settings,
-        client: &Simba,
-        mut env: Variables,
-    ) -> CommandSpec {
+    /// The command with its user and environment, but with no term and no deadline.
+    pub(crate) fn spec_without_lease(&self, settings: &Settings, mut env: Variables) -> CommandSpec {
         // Without the URL a `simba` in the command would use the store of this host. It refuses an empty one.
         let url = if self.keep_url {
             Some(settings.url_now())
@@ -168,8 +179,9 @@ impl Plan {
             settings.url_is_of_this_process().then(String::new)
         };
         let namespace = settings.client.namespace.as_ref().map_or_else(String::new, ToString::to_string);
+
         env.extend([
-            ("SIMBA_NODE", Some(client.node().to_string())),
+            ("SIMBA_NODE", Some(settings.node.to_string())),
             ("SIMBA_NAMESPACE", Some(namespace)),
             ("SIMBA_URL", url),
             (PASSWORD_COMMAND, settings.client.password_command.clone().filter(|_| self.keep_url)),
@@ -177,6 +189,7 @@ impl Plan {
             (PAGE_PASSWORD, None),
         ]);
         env.extend(watchdog::VARIABLES.map(|name| (name, None)));
+
         CommandSpec {
             command: self.command.clone(),
             env,
@@ -188,7 +201,7 @@ impl Plan {
             foreground: self.foreground,
             stdin: self.stdin.clone(),
             launch: self.launch.clone(),
-            linger: false,
+            linger: self.wait_for_children,
         }
     }
 }
@@ -198,19 +211,36 @@ impl Plan {
 fn is_job_of_a_shell() -> bool {
     let Ok(terminal) = File::open("/dev/tty") else { return false };
     let group = getpgrp();
+
     // A job in the background may come to the front. A group that `timeout` has made never does, and gets
     // each signal besides this process.
     group == getpid() || tcgetpgrp(&terminal).is_ok_and(|front| front == group)
 }
 
+/// The timing under a lease of the requested duration.
+fn requested_timing(timing: &Timing, args: &CommandArgs) -> Result<KillTiming, Exit> {
+    // The lease is renewed after `--max-run`, so that grace period may be longer than the one for a lost
+    // lease.
+    let limit = kill_after_limit(timing.lease(), timing.renew(), timing);
+    let for_lost_lease = args.kill_after.filter(|given| *given < limit || args.max_run.is_none());
+
+    match for_lost_lease {
+        Some(given) => check_kill_after(timing, given)?,
+        None => check_timing(timing)?,
+    }
+
+    let kill_after = for_lost_lease.unwrap_or_else(|| default_kill_after(timing.lease()));
+    Ok(KillTiming { kill_after, grace: args.kill_after.unwrap_or(kill_after), lead: lead(timing.lease()) })
+}
+
 /// How long before the deadline the kill comes: time for the kill itself, also on a busy machine.
 fn lead(lease: Duration) -> Duration {
-    (lease / 20).clamp(Duration::from_millis(50), Duration::from_millis(250))
+    (lease / 20).clamp(SHORTEST_LEAD, LONGEST_LEAD)
 }
 
 /// Checks whether commands can run under such leases with the default `--kill-after`.
 pub(crate) fn check_timing(timing: &Timing) -> Result<(), Exit> {
-    check_kill_after(timing, kill_after(timing.lease())).map_err(|exit| {
+    check_kill_after(timing, default_kill_after(timing.lease())).map_err(|exit| {
         let text = format!(
             "a lease duration of {}, renewed every {}, is too short to run a command: after a late renewal there would be no time to stop \
              the command before the lease expires; use a longer --lease",
@@ -221,20 +251,22 @@ pub(crate) fn check_timing(timing: &Timing) -> Result<(), Exit> {
     })
 }
 
-fn kill_after(lease: Duration) -> Duration {
-    (lease / 5).min(Duration::from_secs(10))
+fn default_kill_after(lease: Duration) -> Duration {
+    (lease / 5).min(LONGEST_DEFAULT_KILL_AFTER)
 }
 
 /// The stop signal must come less than this before the deadline: after the next renewal, or it would end
 /// every command at once.
-fn latest(lease: Duration, renew: Duration, timing: &Timing) -> Duration {
+fn kill_after_limit(lease: Duration, renew: Duration, timing: &Timing) -> Duration {
     simba::local_validity(lease, timing).saturating_sub(renew)
 }
 
 /// The stop signal must come after the next renewal, and before the kill.
 fn check_kill_after(timing: &Timing, kill_after: Duration) -> Result<(), Exit> {
-    let (most, lead) = (latest(timing.lease(), timing.renew(), timing), lead(timing.lease()));
-    if kill_after < lead || kill_after >= most {
+    let limit = kill_after_limit(timing.lease(), timing.renew(), timing);
+    let lead = lead(timing.lease());
+
+    if kill_after < lead || kill_after >= limit {
         let text = format!(
             "cannot use --kill-after {} with lease duration {} and renew interval {}: the stop signal must come after the next renewal and \
              before the kill; use at least {} and less than {}",
@@ -242,7 +274,7 @@ fn check_kill_after(timing: &Timing, kill_after: Duration) -> Result<(), Exit> {
             Exactly(timing.lease()),
             Exactly(timing.renew()),
             Exactly(lead),
-            Exactly(most)
+            Exactly(limit)
         );
         return Err(Exit::new(CONFIG, text));
     }

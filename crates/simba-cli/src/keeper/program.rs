@@ -23,13 +23,13 @@ use crate::{
 };
 
 /// The kernel reads no more of a script to find its interpreter.
-const HEAD: u64 = 256;
+const SCRIPT_HEAD_BYTES: u64 = 256;
 
 /// The program of a command, as the user has named it.
 #[derive(Clone, Debug)]
 pub(crate) struct Program {
-    pub(super) name: OsString,
-    pub(super) launch: Launch,
+    name: OsString,
+    launch: Launch,
 }
 
 /// Where the command looks for programs.
@@ -40,6 +40,10 @@ struct Search {
 }
 
 impl Program {
+    pub(crate) fn new(name: impl Into<OsString>, launch: Option<Launch>) -> Self {
+        Self { name: name.into(), launch: launch.unwrap_or_default() }
+    }
+
     /// Checks whether the program can be started now.
     pub(crate) fn check(&self) -> Result<(), Exit> {
         let user = self.launch.account().map_err(|error| Exit::new(NOT_EXECUTABLE, error.to_string()))?;
@@ -47,6 +51,7 @@ impl Program {
         if let Some(missing) = directory.as_ref().filter(|directory| !directory.is_dir()) {
             return Err(Exit::new(NOT_EXECUTABLE, format!("there is no directory {missing:?}")));
         }
+
         let path = self.launch.env.get("PATH").map(OsString::from).or_else(|| env::var_os("PATH"));
         let search = Search { path, directory: directory.unwrap_or_default() };
         find(&self.name, &search, |path| startable(path, &search))
@@ -58,10 +63,12 @@ fn find(name: &OsStr, search: &Search, check: impl Fn(&Path) -> Result<(), Exit>
     if name.as_bytes().contains(&b'/') {
         return check(&search.directory.join(name));
     }
+
     // Without a PATH the C library looks in its own places.
     let Some(directories) = &search.path else { return Ok(()) };
     let advice: &str =
         if name.as_bytes().contains(&b' ') { "; to run a shell command, use -c instead of --" } else { "" };
+
     let mut missing = Err(Exit::new(MISSING, format!("cannot find the program {name:?} in PATH{advice}")));
     for path in
         env::split_paths(directories).map(|directory| in_directory(&search.directory.join(directory), name))
@@ -128,11 +135,13 @@ impl FirstLine {
     fn of(path: &Path) -> Option<Self> {
         let mut head = Vec::new();
         // A program that cannot be read may still be started.
-        File::open(path).ok()?.take(HEAD).read_to_end(&mut head).ok()?;
+        File::open(path).ok()?.take(SCRIPT_HEAD_BYTES).read_to_end(&mut head).ok()?;
+
         let line = head.strip_prefix(b"#!")?.split(|byte| *byte == b'\n').next()?;
         let line = trim_spaces(line);
         let end = line.iter().position(is_space).unwrap_or(line.len());
         let (interpreter, rest) = line.split_at(end);
+
         let text = |bytes| OsStr::from_bytes(bytes).to_owned();
         let argument = text(trim_spaces(rest));
         let is_named = !interpreter.is_empty();
@@ -146,10 +155,12 @@ impl FirstLine {
     fn check(&self, search: &Search) -> Result<(), Exit> {
         let path = &search.directory.join(&self.interpreter);
         access(path, Access::EXEC_OK).map_err(|error| refused(error, format!("the interpreter {path:?}")))?;
+
         if self.is_from_windows && !self.argument.is_empty() && self.refuses_unknown_options() {
             let text = format!("{path:?} does not accept the option {:?}", self.argument);
             return Err(Exit::new(NOT_EXECUTABLE, text));
         }
+
         match self.sought_by_env() {
             // That may be a script too, and even this one.
             Some(program) => find(program, search, executable),

@@ -1,11 +1,14 @@
 //! One run of a command under a term: reacts to the guard, the term, signals and the clock.
 
-use std::{pin::Pin, time::Duration};
+use std::{
+    pin::{Pin, pin},
+    time::Duration,
+};
 
 use simba::{Event, LeaseName, RevokeReason, Term};
 use tokio::{sync::Semaphore, time::Sleep};
 
-use super::{Keeper, Plan, Variables};
+use super::{Node, Plan, Variables};
 use crate::{
     clock::boot_nanos,
     exit::{INTERNAL, LOST, TIMED_OUT, refused},
@@ -15,18 +18,44 @@ use crate::{
     term_socket::TermSocket,
 };
 
-/// A guard that has not obeyed a kill order for this long is frozen. The keeper kills it with all its
-/// descendants.
-const FROZEN: Duration = Duration::from_millis(100);
+/// How long a guard may take to kill the command of a lost lease, before the keeper kills both. It is short,
+/// because another process may hold the lease already.
+const KILL_TIME_AFTER_LOSS: Duration = Duration::from_millis(100);
 
-/// The same while the lease is renewed, in nanoseconds. Then there is time for processes that cannot die at
-/// once.
-const SLOW: u64 = 3_000_000_000;
+/// The same while the lease is renewed. It exceeds the two seconds that a guard waits for processes that
+/// cannot die at once.
+const KILL_TIME: Duration = Duration::from_secs(3);
 
 /// Limits the guards that start at the same time. Starting one blocks the main task, which must also pass
 /// each renewal on to the guards that run. Without a limit, a thousand jobs that are due together would cost
 /// the running ones their leases.
 static STARTS: Semaphore = Semaphore::const_new(8);
+
+/// The same for hooks. They have their own limit, so that no run waits behind them.
+static HOOK_STARTS: Semaphore = Semaphore::const_new(2);
+
+/// Why a command must stop although its term is valid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stop {
+    /// It gets its grace period.
+    Cancelled,
+    /// Another process may hold the job's lock already.
+    LockLost,
+}
+
+/// What is known about a run once no process of it is left.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Finished {
+    pub(crate) outcome: Outcome,
+    /// The command exited before its background processes, and simba terminated them.
+    pub(crate) terminated_children: bool,
+}
+
+impl From<Outcome> for Finished {
+    fn from(outcome: Outcome) -> Self {
+        Self { outcome, terminated_children: false }
+    }
+}
 
 /// How a run of the command ended. No process of it is left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,66 +150,89 @@ pub(crate) fn loss(name: &LeaseName, reason: Option<RevokeReason>) -> String {
 
 /// Runs the command until it has ended. No process of it is left when this returns or is dropped.
 pub(super) async fn supervise(
-    Keeper { node, plan }: &Keeper,
+    node: &Node,
+    plan: &Plan,
     term: &Term,
     mut variables: Variables,
     pipes: impl FnOnce() -> std::io::Result<Pipes>,
     signals: &mut Signals,
-) -> Outcome {
-    let (client, settings) = (&node.client, &node.settings);
-    let mut starting = STARTS.acquire().await.ok();
-    let mut events = client.events();
-    let Some(deadline) = term.deadline() else { return Outcome::Lost };
+    stop: impl Future<Output = Stop>,
+) -> Finished {
+    let mut start_permit = STARTS.acquire().await.ok();
+
+    // The subscription comes first, or a renewal in between would never reach the guard.
+    let mut events = node.client.events();
+    let Some(deadline) = term.deadline() else { return Outcome::Lost.into() };
+
     let socket = match TermSocket::open(plan.has_progress_timeout) {
         Ok(socket) => socket,
         Err(error) => {
             // `simba check` would tell the command that its term is over.
             log::warn(format!("cannot open a socket for `simba check`: {error}"));
-            return Outcome::NoGuard;
+            return Outcome::NoGuard.into();
         }
     };
     variables.extend(socket.variables());
-    let (deadline, timing) = (deadline.as_nanos(), plan.kill_timing(client));
-    let spec = plan.spec(settings, client, term, variables, (deadline, timing));
-    let Some(guard) = spawn(&spec, pipes()) else { return Outcome::NoGuard };
-    let mut run =
-        SupervisedRun { plan, timing, guard, deadline, term: TermState::Valid, asked: false, overdue: None };
-    let mut too_long = std::pin::pin!(too_long(plan.max_run, timing));
+
+    let spec = plan.spec(&node.settings, &node.client, term, variables, deadline.as_nanos());
+    let Some(guard) = spawn(&spec, pipes()) else { return Outcome::NoGuard.into() };
+    let mut run = SupervisedRun {
+        plan,
+        timing: spec.timing,
+        guard,
+        deadline: spec.deadline,
+        term: TermState::Valid,
+        is_stopping: false,
+        guard_timeout: None,
+    };
+
+    let mut too_long = pin!(too_long(plan.max_run, spec.timing));
     let mut revoked = term.revoked();
-    loop {
+    let mut stop = pin!(stop);
+    let mut has_stop_returned = false;
+    let mut terminated_children = false;
+
+    let outcome = loop {
         // By the clock too: after a freeze of the keeper, a question may come before the guard's report.
-        let asked = || run.asked || boot_nanos() >= run.deadline.saturating_sub(nanos(timing.kill_after));
+        let stop_signal_at = run.deadline.saturating_sub(nanos(run.timing.kill_after));
+        let is_stopping = || run.is_stopping || boot_nanos() >= stop_signal_at;
+
         tokio::select! {
-                    biased;
-                    report = run.guard.next() => match report {
-                        Some(Report::Started(_)) => drop(starting.take()),
-                        Some(Report::Asked) => run.asked = true,
-                        Some(Report::Ended(ended)) => {
-                            let outcome = run.ended(ended).await;
-                            return if term.is_stalled() { Outcome::Stalled } else { outcome };
-                        }
-                        None => return Outcome::GuardDied,
-                    },
-                    reason = &mut revoked, if run.term == TermState::Valid => run.over(reason),
-                    () = reached(&mut run.overdue) => {
-                        return if run.term == TermState::Valid { Outcome::GuardDied } else { Outcome::Lost };
-                    }
-                    () = &mut too_long => return Outcome::TooLong,
-                    () = socket.answer(term, asked) => {}
-                    Some(event) = events.next() => {
-                        if matches!(event, Event::Renewed { .. } | Event::Lagged(_))
-                            && let Some(later) = term.deadline()
-                        {
-        // A guard that hangs at its start must not hold up the others.
-        drop(starting.take());
-                            run.deadline = later.as_nanos();
-                            run.guard.deadline(run.deadline);
-                            run.guard.wake_if_idle();
-                        }
-                    }
-                    caught = signals.next() => run.pass_on(caught, signals),
+            biased;
+            report = run.guard.next() => match report {
+                Some(Report::Started(_)) => drop(start_permit.take()),
+                Some(Report::Asked) => run.is_stopping = true,
+                Some(Report::TerminatedChildren) => terminated_children = true,
+                Some(Report::Ended(ended)) => {
+                    let outcome = run.finish(ended).await;
+                    break if term.is_stalled() { Outcome::Stalled } else { outcome };
                 }
-    }
+                None => break Outcome::GuardDied,
+            },
+            reason = &mut revoked, if run.term == TermState::Valid => run.on_revoked(reason),
+            why = &mut stop, if !has_stop_returned => {
+                has_stop_returned = true;
+                run.on_stop(why);
+            }
+            () = reached(&mut run.guard_timeout) => {
+                break if run.term == TermState::Valid { Outcome::GuardDied } else { Outcome::Lost };
+            }
+            () = &mut too_long => break Outcome::TooLong,
+            () = socket.answer(term, is_stopping) => {}
+            Some(event) = events.next() => {
+                if matches!(event, Event::Renewed { .. } | Event::Lagged(_))
+                    && let Some(later) = term.deadline()
+                {
+                    // A guard that hangs at its start must not hold up the others.
+                    drop(start_permit.take());
+                    run.on_renewed(later.as_nanos());
+                }
+            }
+            caught = signals.next() => run.on_signal(caught, signals),
+        }
+    };
+
+    Finished { outcome, terminated_children }
 }
 
 /// Runs a command that needs no lease, until it has exited or reached its time limit.
@@ -188,16 +240,16 @@ pub(crate) async fn supervise_without_lease(
     spec: &CommandSpec,
     pipes: impl FnOnce() -> std::io::Result<Pipes>,
 ) -> Outcome {
-    /// Apart from [`STARTS`], so that no run waits behind these.
-    static START: Semaphore = Semaphore::const_new(2);
-    let mut starting = START.acquire().await.ok();
+    let mut start_permit = HOOK_STARTS.acquire().await.ok();
     let Some(mut guard) = spawn(spec, pipes()) else { return Outcome::NoGuard };
-    let mut too_long = std::pin::pin!(too_long(spec.max_run, spec.timing));
+
+    let mut too_long = pin!(too_long(spec.max_run, spec.timing));
     loop {
         tokio::select! {
             biased;
             report = guard.next() => match report {
-                Some(Report::Started(_) | Report::Asked) => drop(starting.take()),
+                Some(Report::Started(_)) => drop(start_permit.take()),
+                Some(Report::Asked | Report::TerminatedChildren) => {}
                 Some(Report::Ended(ended)) => {
                     guard.finish().await;
                     return ended.into();
@@ -237,47 +289,83 @@ struct SupervisedRun<'a> {
     deadline: u64,
     term: TermState,
     /// The command was asked to end. `simba check` returns that its term is over.
-    asked: bool,
+    is_stopping: bool,
     /// When to take a guard for frozen that was ordered to end the command.
-    overdue: Option<Pin<Box<Sleep>>>,
+    guard_timeout: Option<Pin<Box<Sleep>>>,
 }
 
 impl SupervisedRun<'_> {
-    fn over(&mut self, reason: RevokeReason) {
-        self.asked = true;
-        if matches!(reason, RevokeReason::Stopped | RevokeReason::SteppedDown) {
-            self.term = TermState::HandedOver;
-            self.guard.signal(self.plan.stop_signal);
-            self.guard.end_by(self.deadline);
-            // After the guard's own kill, and before another process can get the lease.
-            self.overdue = Some(sleep_until(self.deadline.saturating_sub(nanos(self.timing.lead / 2))));
-            return;
+    fn on_renewed(&mut self, deadline: u64) {
+        self.deadline = deadline;
+        if self.term != TermState::Lost {
+            self.guard.deadline(deadline);
         }
-        self.term = TermState::Lost;
-        self.guard.lost();
-        if !self.plan.notify {
-            // At the deadline a guard that is not frozen has killed the command already.
-            let grace = if reason == RevokeReason::DeadlinePassed { Duration::ZERO } else { FROZEN };
-            self.overdue = Some(Box::pin(tokio::time::sleep(grace)));
+        self.guard.wake_if_idle();
+    }
+
+    fn on_revoked(&mut self, reason: RevokeReason) {
+        self.is_stopping = true;
+        match reason {
+            RevokeReason::Stopped | RevokeReason::SteppedDown => self.hand_over(),
+            // A guard that is not frozen has killed the command already.
+            RevokeReason::DeadlinePassed => self.lose(Duration::ZERO),
+            _ => self.lose(KILL_TIME_AFTER_LOSS),
         }
     }
 
-    fn pass_on(&mut self, caught: Caught, signals: &Signals) {
-        // A command in the foreground group has got the terminal's signals already.
-        if !(caught.from_terminal && self.plan.foreground && crate::platform::SHARES_JOB) {
-            self.guard.signal(caught.signal);
-        }
-        if caught.ends {
-            self.asked = true;
-            let at = if signals.was_asked_twice() { 0 } else { self.deadline };
-            self.guard.end_by(at);
-            if self.term == TermState::Valid || self.overdue.is_none() {
-                self.overdue = Some(sleep_until(at.max(boot_nanos()).saturating_add(SLOW)));
+    fn on_stop(&mut self, why: Stop) {
+        self.is_stopping = true;
+        match why {
+            _ if self.term == TermState::Lost => {}
+            Stop::LockLost => self.lose(KILL_TIME_AFTER_LOSS),
+            Stop::Cancelled => {
+                self.guard.cancel();
+                self.guard_timeout
+                    .get_or_insert_with(|| Box::pin(tokio::time::sleep(longest_stop(self.timing))));
             }
         }
     }
 
-    async fn ended(self, ended: Ended) -> Outcome {
+    fn hand_over(&mut self) {
+        self.term = TermState::HandedOver;
+        self.guard.signal(self.plan.stop_signal);
+        self.guard.end_by(self.deadline);
+
+        // After the guard's own kill, and before another process can get the lease.
+        self.guard_timeout = Some(sleep_until(self.deadline.saturating_sub(nanos(self.timing.lead / 2))));
+    }
+
+    fn lose(&mut self, kill_time: Duration) {
+        self.term = TermState::Lost;
+        self.guard.lost();
+
+        if !self.plan.notify {
+            self.guard_timeout = Some(Box::pin(tokio::time::sleep(kill_time)));
+        }
+    }
+
+    fn on_signal(&mut self, caught: Caught, signals: &Signals) {
+        // A command in the foreground group has got the terminal's signals already.
+        let has_reached_command = caught.from_terminal && self.plan.foreground && crate::platform::SHARES_JOB;
+        if !has_reached_command {
+            self.guard.signal(caught.signal);
+        }
+        if !caught.ends {
+            return;
+        }
+
+        self.is_stopping = true;
+        let kill_at = if signals.was_asked_twice() { 0 } else { self.deadline };
+        self.guard.end_by(kill_at);
+
+        // The timeout of an ended term protects the next owner, so a signal must not postpone it.
+        if self.term == TermState::Valid || self.guard_timeout.is_none() {
+            self.guard_timeout =
+                Some(sleep_until(kill_at.max(boot_nanos()).saturating_add(nanos(KILL_TIME))));
+        }
+    }
+
+    async fn finish(self, ended: Ended) -> Outcome {
         self.guard.finish().await;
         match ended {
             Ended::TooLong => Outcome::TooLong,
@@ -288,10 +376,16 @@ impl SupervisedRun<'_> {
     }
 }
 
+/// How long a guard may take from the stop signal on. Other process groups get a grace period after that of
+/// the command.
+const fn longest_stop(timing: KillTiming) -> Duration {
+    timing.grace.saturating_mul(2).saturating_add(KILL_TIME)
+}
+
 /// Returns when the guard should have ended a command that runs too long.
 async fn too_long(max_run: Option<Duration>, timing: KillTiming) {
     match max_run {
-        Some(limit) => tokio::time::sleep(limit + timing.kill_after + Duration::from_nanos(SLOW)).await,
+        Some(limit) => tokio::time::sleep(limit.saturating_add(longest_stop(timing))).await,
         None => std::future::pending().await,
     }
 }

@@ -12,6 +12,10 @@ use std::{
     time::Duration,
 };
 
+use rustix::{
+    fs::{Access, access},
+    io::Errno,
+};
 use simba::{
     ClientSettings, NodeLabel, StoreOptions, Timing, TimingError, backend::trim_url, sqlite::SqliteConfig,
 };
@@ -27,7 +31,7 @@ use environment::foreign_value;
 pub(crate) use keys::{PAGE_PASSWORD, PASSWORD_COMMAND};
 pub(crate) use paths::read_text;
 use paths::{SettingsFile, whole_path, whole_url};
-use sources::{SourcedText, Sources};
+use sources::{FOR_ALL_USERS, SourcedText, Sources};
 
 /// A setting for people, without passwords.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
@@ -72,6 +76,26 @@ impl Settings {
     /// Reads all settings, or returns all faults.
     pub(crate) fn load(global: &Global) -> Result<Self, Exit> {
         Self::from_sources(Sources::read(global)).inspect(|settings| settings.warn_of_kubectl_flag(global))
+    }
+
+    /// Like [`load`](Self::load), for a command that does not contact the store. The host's settings file may
+    /// hold a password, and be closed to this user.
+    pub(crate) fn load_for_check(global: &Global) -> Result<Self, Exit> {
+        let is_closed = |path: &Path| access(path, Access::READ_OK) == Err(Errno::ACCESS);
+        let named = global.config.clone().or_else(|| env::var_os("SIMBA_CONFIG").map(PathBuf::from));
+        let path = named.unwrap_or_else(|| FOR_ALL_USERS.into());
+
+        let mut global = global.clone();
+        if is_closed(&path) {
+            log::notice(format!("cannot read {}; checking without any settings file", path.display()));
+            global.config = Some("/dev/null".into());
+        }
+
+        let mut sources = Sources::read(&global);
+        if sources.get("url_file").is_some_and(|file| place_of(file).is_ok_and(|path| is_closed(&path))) {
+            sources.remove("url_file");
+        }
+        Self::from_sources(sources)
     }
 
     fn warn_of_kubectl_flag(&self, global: &Global) {
@@ -152,8 +176,41 @@ impl Settings {
         })
     }
 
+    fn origin(&self, key: &str) -> &str {
+        self.shown.iter().find(|shown| shown.key == key).map_or("", |shown| &shown.origin)
+    }
+
     fn url_origin(&self) -> &str {
-        self.shown.iter().find(|shown| shown.key == "url").map_or("", |shown| &shown.origin)
+        self.origin("url")
+    }
+
+    /// The timing with the values of a jobs file. They override the settings files, but no flag or
+    /// environment variable.
+    pub(crate) fn timing_for_jobs(
+        &self,
+        lease: Option<Duration>,
+        renew: Option<Duration>,
+    ) -> Result<Timing, TimingError> {
+        const LEASE: &str = "session.lease_duration";
+        const RENEW: &str = "session.renew_interval";
+        let is_overridden = |key| ["--", "SIMBA_"].iter().any(|start| self.origin(key).starts_with(start));
+
+        let mut timing = self.client.timing;
+        if let Some(lease) = lease.filter(|_| !is_overridden(LEASE)) {
+            timing = timing.lease(lease);
+            // A third of a long lease would come off the outage that jobs survive, and delay every trigger.
+            if self.origin(RENEW) == "default" {
+                timing = timing.renew(Timing::default().renew().min(lease / 3));
+            }
+        }
+
+        match renew.filter(|_| !is_overridden(RENEW)) {
+            // The file's interval was meant for the file's lease.
+            Some(renew) if is_overridden(LEASE) => timing.renew(renew.min(self.timing.lease() / 3)),
+            Some(renew) => timing.renew(renew),
+            None => timing,
+        }
+        .build()
     }
 
     /// Whether the command line of this process holds a password.

@@ -66,6 +66,10 @@ impl Sources {
         self.found.get(name)
     }
 
+    pub(super) fn remove(&mut self, name: &str) {
+        self.found.remove(name);
+    }
+
     /// Parses a setting. Returns `None` if no source has it, or for a fault.
     pub(super) fn parse<T, E: Display>(
         &mut self,
@@ -230,7 +234,7 @@ impl Sources {
 }
 
 /// The file of the host.
-const FOR_ALL_USERS: &str = "/etc/simba.toml";
+pub(super) const FOR_ALL_USERS: &str = "/etc/simba.toml";
 
 fn of_this_user() -> Option<PathBuf> {
     let home = || env::var_os("HOME").map(|home| Path::new(&home).join(".config"));

@@ -72,12 +72,23 @@ impl Tree {
         debug_assert!(matches!(sent, Ok(()) | Err(Errno::SRCH | Errno::PERM)), "{sent:?}");
     }
 
-    /// Signals every descendant once, and returns those that run. It may miss some, which the later kill
-    /// finds.
-    pub(crate) fn signal_all(&self, signal: Signal) -> Vec<String> {
-        let running = self.running();
+    /// Signals every descendant once. It may miss some, which the later kill finds.
+    pub(crate) fn signal_all(&self, signal: Signal) {
         steady_descendants(BEFORE_A_SIGNAL).into_iter().for_each(|pid| signal_one(pid, signal));
-        running
+    }
+
+    /// Signals the descendants that [`signal_group`](Self::signal_group) does not reach. Returns whether
+    /// there were any.
+    pub(crate) fn signal_other_groups(&self, signal: Signal) -> bool {
+        let group = if self.foreground { getpgrp() } else { self.main };
+        let group = group.as_raw_nonzero().to_string();
+
+        let mut others = steady_descendants(BEFORE_A_SIGNAL);
+        others.retain(|pid| as_pid(*pid) != Some(self.main));
+        others.retain(|pid| stat(*pid).is_some_and(|stat| field(&stat, 2) != Some(&group)));
+
+        others.iter().for_each(|pid| signal_one(*pid, signal));
+        !others.is_empty()
     }
 
     /// The descendants that have not ended, for people.

@@ -42,11 +42,13 @@ impl Tree {
         kill_process_group(self.main, signal).ok();
     }
 
-    /// Returns what ran before the signal.
-    pub(crate) fn signal_all(&self, signal: Signal) -> Vec<String> {
-        let running = self.running();
+    pub(crate) fn signal_all(&self, signal: Signal) {
         self.signal_group(signal);
-        running
+    }
+
+    /// Finds none: a process that has left the group is out of reach.
+    pub(crate) const fn signal_other_groups(&self, _signal: Signal) -> bool {
+        false
     }
 
     /// What has not exited, for people.

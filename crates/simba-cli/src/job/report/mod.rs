@@ -1,0 +1,88 @@
+//! Tells people about a job: by hooks, alerts, mail, and warnings in the views.
+//!
+//! All of it runs beside the schedule and under no lease, so it delays no run and no handover. The hooks of
+//! one job run in order, and so do its alerts: a monitor must not hear of a failure after the success that
+//! followed it.
+
+mod alerts;
+mod hook;
+mod message;
+mod outage;
+mod outbox;
+mod reporter;
+mod state;
+
+pub(crate) use outage::Outages;
+pub(super) use outbox::{Outbox, Queues};
+pub(super) use reporter::Reporter;
+pub(crate) use state::forget_alert;
+
+use std::{process::ExitCode, rc::Rc, sync::Arc, time::Duration};
+
+use super::Job;
+use crate::{
+    duration::show,
+    exit::{Exit, NO, USAGE},
+    log,
+    runtime::block_on,
+    settings::Settings,
+};
+use hook::{DEFAULT_TIMEOUT, Hook};
+use message::Alert;
+
+/// How late a run must be for an alert. The views call it overdue at the same time.
+const OVERDUE_AFTER: Duration = Duration::from_secs(60);
+
+/// Reports until the job's election has stopped. The calls that are left by then share one more timeout.
+pub(super) async fn serve(reporter: Rc<Reporter>, queues: Queues) {
+    let deliver = async {
+        tokio::join!(reporter.run_hooks(queues.hooks), alerts::serve(&reporter, queues.reports));
+    };
+    let give_up = async {
+        reporter.election.ended().await;
+        let timeout = reporter.job().hook_timeout.unwrap_or(DEFAULT_TIMEOUT);
+        tokio::time::sleep(timeout).await;
+
+        let name = reporter.election.name();
+        log::warn(format!(
+            "cancelled the remaining hooks of \"{name}\", {} after the job stopped",
+            show(timeout)
+        ));
+    };
+
+    tokio::select! {
+        biased;
+        () = deliver => {}
+        () = give_up => {}
+        () = reporter.publish_warnings() => {}
+    }
+}
+
+/// Why hooks or the mailer of a job cannot work on this host, as far as that shows without running them.
+pub(crate) fn broken_hooks(job: &Job) -> Vec<String> {
+    Hook::ALL.into_iter().filter_map(|hook| Some(format!("{hook} {}", hook.check(job).err()?))).collect()
+}
+
+/// Sends one alert to everybody who gets alerts from these jobs.
+pub(crate) fn send_test_alert(jobs: &[Arc<Job>], settings: &Settings) -> Result<ExitCode, Exit> {
+    let details = "Somebody ran simba with --test-alert. Nothing is wrong.".to_owned();
+    let calls =
+        Alert::of_node("test", format!("test alert from {}", settings.node), details).calls_for_all(jobs);
+    if calls.is_empty() {
+        return Err(Exit::new(USAGE, "there is nobody to alert; set on_alert or mail_to"));
+    }
+
+    block_on(async {
+        let mut code = ExitCode::SUCCESS;
+        for (job, call) in calls {
+            match (call.run(&job, settings).await, call.hook) {
+                (Ok(()), Hook::Mailer) => {
+                    log::info(format!("sendmail accepted a test alert for {}", job.mail_to))
+                }
+                (Ok(()), hook) => log::info(format!("{hook} of \"{}\" accepted a test alert", job.name)),
+                (Err(_), _) => code = NO.into(),
+            }
+        }
+        Ok(code)
+    })
+}

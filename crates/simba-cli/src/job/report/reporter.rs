@@ -1,0 +1,142 @@
+//! Runs the hooks and the mailer of one started job, and shows in the views what does not work on this node.
+
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
+
+use simba::{Election, Error, schedule::Warning};
+use tokio::sync::{Notify, Semaphore, mpsc};
+
+use super::{
+    hook::{Call, Hook},
+    outage::Outages,
+    outbox::Outbox,
+};
+use crate::{job::Job, keeper::Node};
+
+/// Limits the reporters that use the store at the same time. A thousand jobs must not delay each other's
+/// claims.
+pub(super) static STORE_CALLS: Semaphore = Semaphore::const_new(4);
+
+/// How often a job's programs are looked for. That needs no call, and a repair shows within this time.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
+
+pub(crate) struct Reporter {
+    pub(super) node: Rc<Node>,
+    pub(super) outages: Rc<Outages>,
+    pub(super) outbox: Arc<Outbox>,
+    pub(super) election: Election,
+    /// The latest definition.
+    job: RefCell<Arc<Job>>,
+    /// The hooks whose last call failed.
+    failures: RefCell<BTreeMap<Hook, String>>,
+    changed: Notify,
+}
+
+impl Reporter {
+    pub(crate) fn new(
+        node: &Rc<Node>,
+        outages: &Rc<Outages>,
+        outbox: &Arc<Outbox>,
+        election: &Election,
+        job: &Arc<Job>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            node: Rc::clone(node),
+            outages: Rc::clone(outages),
+            outbox: Arc::clone(outbox),
+            election: election.clone(),
+            job: Arc::clone(job).into(),
+            failures: RefCell::default(),
+            changed: Notify::new(),
+        })
+    }
+
+    pub(super) fn job(&self) -> Arc<Job> {
+        Arc::clone(&self.job.borrow())
+    }
+
+    pub(crate) fn set_job(&self, job: &Arc<Job>) {
+        self.job.replace(Arc::clone(job));
+        self.failures.take();
+        self.changed.notify_one();
+    }
+
+    pub(super) async fn run_hooks(&self, mut calls: mpsc::Receiver<(Arc<Job>, Call)>) {
+        while let Some((job, call)) = self.next(&mut calls).await {
+            self.call(&job, &call).await;
+        }
+    }
+
+    /// Returns `None` once the election has stopped and the queue is empty.
+    pub(super) async fn next<T>(&self, queue: &mut mpsc::Receiver<T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            next = queue.recv() => next,
+            () = self.election.ended() => {
+                self.outbox.mail_interrupted();
+                queue.try_recv().ok()
+            }
+        }
+    }
+
+    /// Returns whether the call succeeded.
+    pub(super) async fn call(&self, job: &Job, call: &Call) -> bool {
+        let failure = call.run(job, &self.node.settings).await.err();
+
+        let mut failures = self.failures.borrow_mut();
+        let earlier = match &failure {
+            Some(why) => failures.insert(call.hook, why.clone()),
+            None => failures.remove(&call.hook),
+        };
+        if earlier != failure {
+            self.changed.notify_one();
+        }
+
+        failure.is_none()
+    }
+
+    /// Keeps this node's warnings about the job in the store. Never returns.
+    pub(super) async fn publish_warnings(&self) {
+        // The first write removes those of this node's previous process.
+        let mut published = None;
+        let mut published_at = self.node.client.now();
+
+        loop {
+            let warnings = self.warnings().await;
+            let age = self.node.client.now().saturating_since(published_at);
+            let is_expiring = !warnings.is_empty() && age > Warning::LIFETIME / 3;
+
+            if is_expiring || published.as_ref() != Some(&warnings) {
+                published = self.publish(&warnings).await.then_some(warnings);
+                published_at = self.node.client.now();
+            }
+            tokio::time::timeout(RECHECK_INTERVAL, self.changed.notified()).await.ok();
+        }
+    }
+
+    async fn warnings(&self) -> Vec<String> {
+        let job = self.job();
+        let mut failures = self.failures.borrow().clone();
+
+        let check = move || {
+            failures.extend(Hook::ALL.into_iter().filter_map(|hook| Some((hook, hook.check(&job).err()?))));
+            let command =
+                job.plan.program().check().err().map(|exit| format!("cannot run: {}", exit.message));
+            command.into_iter().chain(failures.iter().map(|(hook, why)| format!("{hook} {why}"))).collect()
+        };
+
+        // A directory server or a network file system may block, and the guards need this thread.
+        static CHECKS: Semaphore = Semaphore::const_new(1);
+        let _turn = CHECKS.acquire().await;
+        tokio::task::spawn_blocking(check).await.unwrap_or_default()
+    }
+
+    /// Returns false if another attempt may succeed.
+    async fn publish(&self, warnings: &[String]) -> bool {
+        let _turn = STORE_CALLS.acquire().await;
+        let Some(store) = self.outages.store() else { return false };
+
+        let result =
+            store.set_schedule_warnings(self.election.name(), self.node.client.node(), warnings).await;
+        !matches!(result, Err(Error::Store(_)))
+    }
+}

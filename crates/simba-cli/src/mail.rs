@@ -1,0 +1,120 @@
+//! Mail through `sendmail`, as cron sends it.
+//!
+//! Recipients are arguments, and the headers come from the job's definition. A command's output is only ever
+//! the body, so it cannot redirect or cut a message.
+
+use std::{env, ffi::OsString, fmt, path::PathBuf, str::FromStr};
+
+use rustix::fs::{Access, access};
+
+use crate::guard::Launch;
+
+/// Where mail servers install `sendmail`. A user's PATH usually has neither directory.
+const USUAL_DIRECTORIES: &str = "/usr/sbin:/usr/lib";
+
+/// A mail address or a local user. It cannot be mistaken for an option, a file or a second header.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Address(String);
+
+impl FromStr for Address {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let begins_well = text.starts_with(|c: char| c.is_alphanumeric() || "_+".contains(c));
+        if begins_well && text.chars().all(|c| c.is_alphanumeric() || "@.-_+=%!:/'&#".contains(c)) {
+            Ok(Self(text.to_owned()))
+        } else {
+            Err(format!(
+                "{text:?} is not a mail address; write it like ops@example.com, without a display name"
+            ))
+        }
+    }
+}
+
+/// Addresses, separated by commas. There may be none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Recipients(Vec<Address>);
+
+impl Recipients {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn add(&mut self, others: &Self) {
+        self.0.extend_from_slice(&others.0);
+        self.0.sort();
+        self.0.dedup();
+    }
+}
+
+impl FromStr for Recipients {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let addresses = text.split([',', ' ']).filter(|address| !address.is_empty());
+        addresses.map(str::parse).collect::<Result<_, _>>().map(Self)
+    }
+}
+
+impl fmt::Display for Recipients {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let addresses: Vec<&str> = self.0.iter().map(|address| address.0.as_str()).collect();
+        f.write_str(&addresses.join(", "))
+    }
+}
+
+/// Looks in the job's PATH, in that of this process, and in the usual directories.
+pub(crate) fn find_sendmail(launch: Option<&Launch>) -> Result<PathBuf, String> {
+    let job_path = launch.and_then(|launch| launch.env.get("PATH")).map(OsString::from);
+    let paths = [job_path, env::var_os("PATH"), Some(USUAL_DIRECTORIES.into())];
+
+    let mut files =
+        paths.iter().flatten().flat_map(env::split_paths).map(|directory| directory.join("sendmail"));
+    let found =
+        files.find(|file| file.is_absolute() && file.is_file() && access(file, Access::EXEC_OK).is_ok());
+    found.ok_or_else(|| {
+        "there is no sendmail in PATH, /usr/sbin or /usr/lib; install a mail server".to_owned()
+    })
+}
+
+pub(crate) struct Mail<'a> {
+    pub(crate) to: &'a Recipients,
+    /// Without one, the mail server names the user.
+    pub(crate) from: Option<&'a Address>,
+    pub(crate) subject: String,
+    pub(crate) content_type: Option<&'a str>,
+    pub(crate) transfer_encoding: Option<&'a str>,
+    pub(crate) body: Vec<u8>,
+}
+
+impl Mail<'_> {
+    pub(crate) fn command(&self, sendmail: PathBuf) -> Vec<OsString> {
+        // Without -i, a line with a single dot would end the message.
+        let mut command = vec![sendmail.into(), "-i".into()];
+        if let Some(Address(from)) = self.from {
+            command.extend(["-f".into(), from.into()]);
+        }
+
+        command.extend(self.to.0.iter().map(|Address(to)| to.into()));
+        command
+    }
+
+    /// The input for `sendmail`, which adds the date and the message ID.
+    pub(crate) fn message(&self) -> Vec<u8> {
+        let to = self.to.to_string();
+        let from = self.from.map(|Address(from)| ("From", from.as_str()));
+        let headers = [
+            ("To", to.as_str()),
+            ("Subject", &self.subject),
+            ("MIME-Version", "1.0"),
+            ("Content-Type", self.content_type.unwrap_or("text/plain; charset=UTF-8")),
+            ("Content-Transfer-Encoding", self.transfer_encoding.unwrap_or("8bit")),
+            ("Auto-Submitted", "auto-generated"),
+        ];
+
+        let line =
+            |(name, value): (&str, &str)| format!("{name}: {}\n", value.replace(char::is_control, " "));
+        let head: String = from.into_iter().chain(headers).map(line).collect();
+        [head.as_bytes(), b"\n", &self.body].concat()
+    }
+}
