@@ -13,13 +13,20 @@ const PER_HOST: &str = "run-parts anacron logrotate logcheck tmpwatch tmpreaper 
                         apt apt-get dnf yum unattended-upgrade freshclam sa1 sa2 debian-sa1 e2scrub_all \
                         e2scrub_all_cron checkarray raid-check sessionclean journalctl reboot shutdown";
 
+/// Subcommands of the schedulers of Laravel, Magento and django-cron, and the script of Moodle's. Each call
+/// starts the tasks that are due, and expects the next call while those still run.
+const SCHEDULERS: [&str; 4] = ["schedule:run", "cron:run", "runcrons", "admin/cli/cron.php"];
+
+/// Programs that start a process which outlives the command.
+const DETACHING: &str = "setsid screen tmux daemon daemonize start-stop-daemon";
+
 const LONGEST_NAME: usize = 40;
 
-fn is_in(list: &str, word: &str) -> bool {
+pub(super) fn is_in(list: &str, word: &str) -> bool {
     list.split(' ').any(|listed| listed == word)
 }
 
-fn file_name(path: &str) -> &str {
+pub(super) fn file_name(path: &str) -> &str {
     path.trim_end_matches('/').rsplit('/').next().unwrap_or(path)
 }
 
@@ -52,7 +59,12 @@ pub(super) fn name(command: &str) -> String {
         !word.starts_with('-') && word.chars().all(|c| c.is_ascii_alphabetic() || "-_:".contains(c))
     };
     let words = [program].into_iter().chain(words[1..].iter().copied().take_while(is_subcommand).take(2));
-    let parts = words.flat_map(|word| word.split(|c: char| !c.is_ascii_alphanumeric()));
+    slug(&words.collect::<Vec<_>>().join(" "))
+}
+
+/// A valid name from the letters and digits of a text.
+pub(super) fn slug(text: &str) -> String {
+    let parts = text.split(|c: char| !c.is_ascii_alphanumeric());
     let mut name = parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("-").to_lowercase();
     name.truncate(LONGEST_NAME);
     if name.is_empty() { "job".to_owned() } else { name.trim_end_matches('-').to_owned() }
@@ -67,6 +79,16 @@ pub(super) fn per_host(command: &str) -> Option<&str> {
         "invoke-rc.d" => words.get(1).copied().filter(|service| is_in(PER_HOST, service)),
         program => is_in(PER_HOST, program).then_some(program),
     })
+}
+
+/// The scheduler that the command calls.
+pub(super) fn scheduler(command: &str) -> Option<&'static str> {
+    SCHEDULERS.into_iter().find(|scheduler| command.contains(scheduler))
+}
+
+pub(super) fn starts_background_work(command: &str) -> bool {
+    let ends_in_background = command.trim_end_matches([' ', '\t', ')', '}', '"', '\'']).ends_with('&');
+    ends_in_background || calls(command).any(|words| is_in(DETACHING, file_name(words[0])))
 }
 
 pub(super) fn calls_simba(command: &str) -> bool {

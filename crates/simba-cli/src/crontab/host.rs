@@ -5,11 +5,14 @@ use std::{env, fs, path::Path};
 use nix::unistd::{Uid, User};
 use simba::schedule::When;
 
+use crate::mail;
+
 pub(super) struct Host {
     pub(super) zone: Option<String>,
     /// Whose crontab it is, unless it is a system crontab.
     pub(super) owner: Option<String>,
     pub(super) is_debian: bool,
+    pub(super) has_sendmail: bool,
     pub(super) has_user: fn(&str) -> bool,
     pub(super) has_program: fn(&str) -> bool,
 }
@@ -25,6 +28,7 @@ impl Host {
             zone: zone(env::var("TZ").ok(), Path::new("/etc")),
             owner,
             is_debian: Path::new("/etc/debian_version").exists(),
+            has_sendmail: mail::find_sendmail(None).is_ok(),
             has_user: |name| matches!(User::from_name(name), Ok(Some(_))),
             has_program: |name| {
                 env::split_paths(&env::var_os("PATH").unwrap_or_default())

@@ -5,6 +5,8 @@
 //! column) is taken from this host, and shown in the file.
 
 mod command;
+mod exit_code;
+mod flock;
 mod host;
 mod line;
 #[cfg(test)]
@@ -19,6 +21,7 @@ use std::{
     path::Path,
 };
 
+use flock::SharedLocks;
 use host::Host;
 use line::{Line, first_word};
 use writer::Writer;
@@ -80,7 +83,7 @@ fn translate(bytes: &[u8], system: bool, host: &Host) -> Result<Imported, String
         return Err(format!("it has no cron job; line {number}: {why}"));
     }
     let (system, guess) = if system { (true, None) } else { has_user_column(&entries, host) };
-    let mut writer = Writer::new(host, system, guess);
+    let mut writer = Writer::new(host, system, guess, SharedLocks::find(&entries));
     for ((line, text), number) in lines.iter().zip(texts).zip(1..) {
         writer.line(number, text, line);
     }

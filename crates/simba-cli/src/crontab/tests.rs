@@ -13,6 +13,7 @@ fn host() -> Host {
         zone: Some("Europe/Berlin".to_owned()),
         owner: Some("app".to_owned()),
         is_debian: false,
+        has_sendmail: true,
         has_user: |name| ["app", "mail"].contains(&name),
         has_program: |name| ["mail", "echo", "find"].contains(&name),
     }
@@ -47,10 +48,22 @@ PADDED=' a=b '
 fn variables_apply_to_the_lines_below_them_and_comments_stay() {
     let expected = r#"# Billing
 
+# Running jobs survive a store outage of 90 s. In return, after a crash
+# it takes up to 2 minutes until the jobs of that host run again.
+lease = "2m"
+renew = "5s"
+
 [defaults]
+# As in cron, background processes may finish. Unlike in cron, runs of one
+# job never overlap: the next run waits for them.
+wait_for_children = true
+# A missed run starts at most 5 minutes late. Cron would drop it.
+missed = "younger=5m"
 env.MAILTO = "ops@example.com"
 env.SHELL = "/bin/bash"
-on_failure = 'mail -s "$SIMBA_JOB: $SIMBA_OUTCOME" "$MAILTO"'
+# Gets each run's output, up to 1 MiB, with the job's name in the subject.
+# Unlike in cron, it also gets an alert when a job starts to fail or recovers.
+mail_to = "ops@example.com"
 shell = "/bin/bash"
 tz = "Europe/Berlin"
 user = "app"
@@ -68,7 +81,7 @@ env.HOME = "/srv"
 env.MAILTO = ""
 env.PADDED = " a=b "
 jitter = "5m"
-on_failure = ""
+mail_to = ""
 tz = "Asia/Tokyo"
 
 # The end
@@ -125,6 +138,9 @@ fn a_difference_from_cron_is_a_warning() {
         ("7~7 3 * * * /a", r#""7~7" became "7""#),
         ("@daily /usr/bin/simba run a -- /a", "keep_url"),
         ("@daily /a &", "background"),
+        ("* * * * * cd /srv && php artisan schedule:run >> /dev/null 2>&1", "simba lead"),
+        ("@daily -n /a", "successful runs mail"),
+        ("MAILTO=-oQ/tmp", "not a mail address"),
         (r"@daily /a \\", "one backslash"),
         ("PATH=$PATH:/srv", "literally"),
         ("@daily deploy /a", "--system"),
@@ -132,6 +148,63 @@ fn a_difference_from_cron_is_a_warning() {
     ] {
         assert!(imported(crontab).1.contains(warning), "{crontab}");
     }
+}
+
+#[test]
+fn a_line_does_the_same_and_fails_only_if_its_work_fails() {
+    for (line, is_healthy) in [
+        ("echo fine | grep -v fine >/dev/null 2>&1", true),
+        ("(echo fine 2>&1 | /bin/grep -v 'a|b\\|fine') # quiet", true),
+        ("echo a | grep a /nowhere", false),
+        ("echo '| grep a'; false", false),
+        ("[ -e /nowhere ] && echo ran", true),
+        ("test -d / && [ \"$(echo 'a && b')\" = c ] && echo ran; # monthly", true),
+        ("echo first; cd / && [ -e nowhere ] && echo ran", true),
+        ("echo a | grep -q b && { echo one; echo two; }", true),
+        ("[ -e /nowhere ] && echo ran || echo skipped", true),
+        ("[ -e /nowhere ] && echo ran; echo always", true),
+        ("for n in 1 2; do [ $n = 2 ] && echo $n; done", true),
+        ("[ -d / ] && cat%text", true),
+        ("[ -d / ] && echo ran \\; && false", false),
+        ("cd /nowhere && [ -d / ] && echo ran", false),
+    ] {
+        let job = first_job(&format!("@daily {line}")).unwrap();
+        let run = |command: &str| Command::new("sh").args(["-c", command]).output().unwrap();
+        let ran = run(job["command"].as_str().unwrap());
+        assert_eq!(ran.stdout, run(&line.replace("cat%", "echo ")).stdout, "{job}");
+
+        let code = Value::from(ran.status.code().unwrap());
+        let is_listed =
+            job.get("success_codes").is_some_and(|codes| codes.as_array().unwrap().contains(&code));
+        assert_eq!(ran.status.success() || is_listed, is_healthy, "{job}");
+    }
+}
+
+#[test]
+fn jobs_that_share_a_flock_share_a_lock() {
+    for (one, other, is_shared) in [
+        ("flock -n /tmp/db.lock /a", "/usr/bin/flock -w 60 -E 0 '/tmp/db.lock' -c /b", true),
+        ("cd /tmp && flock --timeout 5 ./db /a", "( flock -xn 9 && /b ) 9>/tmp/db", true),
+        ("flock ~/db /a", "flock -s ${HOME}/db /b", true),
+        ("flock -s /tmp/db /a", "flock --shared /tmp/db /b", false),
+        ("cd /one && flock -w 5 db /a", "cd /two && flock -w 5 db /b", false),
+    ] {
+        let (file, warnings) = imported(&format!("@daily {one}\n@daily {other}"));
+        for job in file["jobs"].as_table().unwrap().values() {
+            assert_eq!(job.get("lock").and_then(Value::as_str), is_shared.then_some("db.lock"), "{job}");
+            assert!(job["command"].as_str().unwrap().contains("flock"));
+        }
+        assert_eq!(warnings.contains("even with -n"), is_shared);
+    }
+}
+
+#[test]
+fn without_mailto_each_user_gets_the_mail() {
+    assert_eq!(imported("@daily /a").0["defaults"]["mail_to"].as_str(), Some("app"));
+    assert_eq!(imported("@daily app /a\n@daily root /b").0["jobs"]["b"]["mail_to"].as_str(), Some("root"));
+
+    let no_mailer = translate(b"@daily /a", false, &Host { has_sendmail: false, ..host() }).unwrap();
+    assert!(!no_mailer.text.contains("mail_to") && no_mailer.warnings.concat().contains("no sendmail"));
 }
 
 #[test]

@@ -9,11 +9,33 @@ use std::{
 };
 
 use super::{
-    Imported, command,
+    Imported, command, exit_code,
+    flock::SharedLocks,
     host::Host,
     line::{Line, first_word, split_input, with_input},
     possible_user, times,
 };
+use crate::mail::{Address, Recipients};
+
+/// The beginning of every file. A job survives an outage for the lease duration, less the drift, `kill_after`
+/// and a renew interval at either end: 98 s.
+const PREAMBLE: &str = r#"# Running jobs survive a store outage of 90 s. In return, after a crash
+# it takes up to 2 minutes until the jobs of that host run again.
+lease = "2m"
+renew = "5s"
+
+[defaults]
+# As in cron, background processes may finish. Unlike in cron, runs of one
+# job never overlap: the next run waits for them.
+wait_for_children = true
+# A missed run starts at most 5 minutes late. Cron would drop it.
+missed = "younger=5m"
+"#;
+
+const MAIL_COMMENT: &str = "\
+# Gets each run's output, up to 1 MiB, with the job's name in the subject.
+# Unlike in cron, it also gets an alert when a job starts to fail or recovers.
+";
 
 /// Values by their TOML keys.
 type Settings = BTreeMap<String, String>;
@@ -21,6 +43,7 @@ type Settings = BTreeMap<String, String>;
 pub(super) struct Writer<'a> {
     host: &'a Host,
     system: bool,
+    locks: SharedLocks,
     settings: Settings,
     /// `None` until they are written.
     defaults: Option<Settings>,
@@ -32,10 +55,11 @@ pub(super) struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    pub(super) fn new(host: &'a Host, system: bool, guess: Option<String>) -> Self {
+    pub(super) fn new(host: &'a Host, system: bool, guess: Option<String>, locks: SharedLocks) -> Self {
         let mut writer = Self {
             host,
             system,
+            locks,
             settings: Settings::new(),
             defaults: None,
             comments: String::new(),
@@ -44,11 +68,24 @@ impl<'a> Writer<'a> {
             imported: Imported { text: String::new(), warnings: Vec::from_iter(guess) },
         };
         writer.set("tz", host.zone.as_deref().unwrap_or("UTC"));
+        writer.set("env.SHELL", "/bin/sh");
+
         // Without it, a service that runs as root would run this user's commands as root.
         if let Some(owner) = host.owner.as_ref().filter(|_| !system) {
             writer.set("user", owner);
+            writer.mail_to_owner(owner);
         }
         writer
+    }
+
+    /// Without MAILTO, cron mails a job's output to its user. Without a mailer, it discards the output.
+    fn mail_to_owner(&mut self, user: &str) {
+        if self.host.has_sendmail
+            && !self.settings.contains_key("env.MAILTO")
+            && user.parse::<Address>().is_ok()
+        {
+            self.set("mail_to", user);
+        }
     }
 
     fn set(&mut self, key: &str, value: &str) {
@@ -105,11 +142,20 @@ impl<'a> Writer<'a> {
             "SHELL" | "HOME" if value.is_empty() => return Err(format!("{name} is empty")),
             "SHELL" => self.set("shell", value),
             "HOME" => self.set("directory", value),
-            "MAILTO" if !value.is_empty() => {
-                warn("became on_failure: mail is sent when a job fails, not when it prints")
+            "MAILTO" => {
+                value.parse::<Recipients>()?;
+                if !value.is_empty() && !self.host.has_sendmail {
+                    warn("became mail_to, but this host has no sendmail; install a mail server on each host");
+                }
+                self.set("mail_to", value);
+            }
+            "MAILFROM" => {
+                if !value.is_empty() {
+                    value.parse::<Address>()?;
+                }
+                self.set("mail_from", value);
             }
             "TZ" => warn("applies to the commands, not to their schedules, as in cron; set tz for those"),
-            "CONTENT_TYPE" | "CONTENT_TRANSFER_ENCODING" => warn("does not affect the mail; edit on_failure"),
             _ => {}
         }
         if value.contains('$') || value.starts_with('~') || value.contains(" #") {
@@ -117,12 +163,6 @@ impl<'a> Writer<'a> {
         }
         let is_bare = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         self.set(&format!("env.{}", if is_bare { name.to_owned() } else { quoted(name) }), value);
-        if let Some(recipients) = self.settings.get("env.MAILTO") {
-            let has_sender = self.settings.get("env.MAILFROM").is_some_and(|sender| !sender.is_empty());
-            let sender = if has_sender { r#" -r "$MAILFROM""# } else { "" };
-            let mail = format!(r#"mail{sender} -s "$SIMBA_JOB: $SIMBA_OUTCOME" "$MAILTO""#);
-            self.set("on_failure", if recipients.is_empty() { "" } else { &mail });
-        }
         Ok(())
     }
 
@@ -130,19 +170,35 @@ impl<'a> Writer<'a> {
         let seed = rest.bytes().map(usize::from).sum();
         let mut table = pair("cron", &times::expression(fields, &self.settings["tz"], seed, warnings)?);
         if self.system {
-            table += &pair("user", possible_user(rest).ok_or("it needs a user, then a command")?);
+            let user = possible_user(rest).ok_or("it needs a user, then a command")?;
+            table += &pair("user", user);
+            self.mail_to_owner(user);
             rest = first_word(rest).1;
         }
+
         // Mail only after a failure (cronie), no log, and no overlap (BSD).
         while let (option @ ("-n" | "-q" | "-s"), command) = first_word(rest) {
-            warnings.push(format!("removed cron's option {option}, which simba does not need"));
+            let effect = match option {
+                "-n" => {
+                    "so successful runs mail their output too; to avoid that, put chronic before the command"
+                }
+                _ => "which simba does not need",
+            };
+            warnings.push(format!("removed cron's option {option}, {effect}"));
             rest = command;
         }
-        table += &pair("command", &self.command(rest, warnings)?);
+        table += &self.command(rest, warnings)?;
+        table += &self.lock(rest, warnings);
 
         let defaults = self.defaults.get_or_insert_with(|| {
-            let pairs: String = self.settings.iter().map(|(key, value)| pair(key, value)).collect();
-            self.imported.text += &format!("[defaults]\n{pairs}\n");
+            self.imported.text += PREAMBLE;
+            for (key, value) in &self.settings {
+                if key == "mail_to" && !value.is_empty() {
+                    self.imported.text += MAIL_COMMENT;
+                }
+                self.imported.text += &pair(key, value);
+            }
+            self.imported.text += "\n";
             self.settings.clone()
         });
         let changed = self.settings.iter().filter(|(key, value)| defaults.get(*key) != Some(value));
@@ -160,28 +216,69 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
+    /// The keys for the command of a line.
     fn command(&self, text: &str, warnings: &mut Vec<String>) -> Result<String, String> {
         let mut warn = |text: &str| warnings.push(text.to_owned());
-        let (command, input) = split_input(text, self.host.is_debian);
+        let (mut command, input) = split_input(text, self.host.is_debian);
         if command.is_empty() {
             return Err("it has no command".to_owned());
         }
+
         if command != split_input(text, !self.host.is_debian).0 {
             warn(r"Debian's cron reads \\ as one backslash, and cronie as two; check the command");
         }
-        if command.trim_end().ends_with('&') {
-            warn("simba terminates background processes when the command exits; remove the final &");
+        if let Some(scheduler) = command::scheduler(&command) {
+            warn(&format!(
+                "{scheduler} needs overlapping runs, but here one slow task blocks all others; \
+                 run the scheduler as a service under `simba lead` instead"
+            ));
+        } else if command::starts_background_work(&command) {
+            warn(
+                "the next run waits for this one's background processes; if runs must overlap, or this starts a daemon, use `simba lead`",
+            );
         }
         if command::calls_simba(&command) {
             warn(
                 "a job gets the store's URL only with keep_url; remove the inner simba if it only made the job run once",
             );
         }
-        if input.is_empty() {
-            return Ok(command);
+
+        let mut keys = String::new();
+        let ends_in_filter = exit_code::ends_in_filter(&command);
+        if let Some(rewritten) = exit_code::test_as_if(&command) {
+            keys += "# The test became an `if`, so that a false test is not a failure.\n";
+            command = rewritten;
         }
-        warn(r"the text after % became standard input, as in cron; for a percent sign, a crontab needs \%");
-        Ok(with_input(&command, &input))
+        if !input.is_empty() {
+            warn(
+                r"the text after % became standard input, as in cron; for a percent sign, a crontab needs \%",
+            );
+            command = with_input(&command, &input);
+        }
+
+        keys += &pair("command", &command);
+        if ends_in_filter {
+            keys += "# grep exits with 1 if it prints nothing.\nsuccess_codes = [0, 1]\n";
+        }
+        Ok(keys)
+    }
+
+    /// The key for a `flock` that this line shares with another.
+    fn lock(&self, command: &str, warnings: &mut Vec<String>) -> String {
+        let locks = self.locks.of(command);
+        let Some((lock, others)) = locks.split_first() else { return String::new() };
+
+        warnings.push(format!(
+            "the shared flock became lock = {lock:?}; the job now waits for the others, even with -n or -w"
+        ));
+        for other in others {
+            warnings.push(format!(
+                "a job can have only one lock; replace {other:?} with {lock:?} in the other jobs"
+            ));
+        }
+
+        "# Keeps the jobs apart across hosts. The flock stays, for other scripts.\n".to_owned()
+            + &pair("lock", lock)
     }
 
     fn unique(&mut self, proposed: &str) -> String {
@@ -210,10 +307,13 @@ impl<'a> Writer<'a> {
             let owner = self.host.owner.as_deref().unwrap_or("simba's user");
             warn(&format!("the jobs will run as {owner}; set user if the crontab is somebody else's"));
         }
-        if !defaults.contains_key("on_failure") {
+        if !defaults.contains_key("mail_to") {
             warn(
-                "without MAILTO, cron mails a job's output to its user, and simba logs it; set on_failure for mail",
+                "this host has no sendmail, so nobody hears of a failure; set on_alert, or install one and set mail_to",
             );
+        }
+        if !defaults.contains_key("env.PATH") {
+            warn("the jobs get simba's PATH instead of cron's; set env.PATH if that matters");
         }
         warn("each job will run on one host only; keep in cron what every host must do");
         warn("choose the names now: jobs with the same name on one store count as one job");
