@@ -5,6 +5,10 @@ metadata:
   name: cron
 data:
   jobs.toml: |
+    # Running jobs survive a store outage of 90 s. After a crash, another pod takes over within 2 minutes.
+    lease = "2m"
+    renew = "5s"
+
     [jobs.backup]
     cron = "0 3 * * *"
     tz = "Europe/Berlin"
@@ -26,7 +30,7 @@ spec:
         app: cron
     spec:
       # Longer than --grace, a lease duration and a hook timeout together.
-      terminationGracePeriodSeconds: 150
+      terminationGracePeriodSeconds: 270
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
