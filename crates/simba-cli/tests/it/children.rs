@@ -4,7 +4,7 @@ use std::fs;
 
 use rustix::process::Signal;
 
-use crate::stage::{Running, Stage, like, send, until};
+use crate::stage::{LONG_LEASE, Running, Stage, like, send, side_by_side, until};
 
 /// `simba run`, in the place of a shell that has run this line before. The command has begun.
 fn behind(stage: &Stage, line: &str) -> Running {
@@ -98,4 +98,29 @@ fn a_signal_that_was_blocked_at_the_start_is_heard() {
     let keeper = Running::of(blocked.arg("--block-signal=TERM").args(simba.get_args()));
     stage.until_there("begun");
     assert_eq!(keeper.end().code, Some(143));
+}
+
+/// The shell of a string dies at the first signal, while the script behind it cleans up.
+#[test]
+fn each_process_gets_one_stop_signal_and_its_grace_period() {
+    let script = "trap 'echo TERM >> heard' TERM; touch ready; until [ -e heard ]; do sleep 0.05; done; \
+                  sleep 1 && echo clean >> heard";
+    let mut cases = vec![
+        ("sh script; true", vec!["--kill-after=300ms"]),
+        // Longer than the lease.
+        ("sh script; true", vec!["--max-run=4s", "--kill-after=20m"]),
+    ];
+    if cfg!(not(simba_portable)) {
+        cases.push(("trap : TERM; setsid -w sh script; true", vec!["--max-run=4s", "--kill-after=4s"]));
+    }
+
+    side_by_side(cases, |(line, flags)| {
+        let stage = Stage::new();
+        fs::write(stage.path("script"), script).unwrap();
+        let keeper = Running::of(stage.simba(&["run", "job", LONG_LEASE, "-c", line]).args(&flags));
+        stage.until_there("ready");
+
+        let ran = if flags[0].starts_with("--max-run") { keeper.wait() } else { keeper.end() };
+        assert_eq!(stage.read("heard"), "TERM\nclean\n", "{flags:?}: {ran:?}");
+    });
 }

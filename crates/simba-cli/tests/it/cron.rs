@@ -1,6 +1,9 @@
 //! `simba cron`, and the retries and hooks that it shares with `simba every`.
 
-use std::{fs, os::unix::fs::PermissionsExt};
+use std::{
+    fs,
+    os::unix::{fs::PermissionsExt, net::UnixDatagram},
+};
 
 use rustix::process::Signal;
 
@@ -10,7 +13,7 @@ use crate::stage::{LONG_LEASE, OFTEN, Running, SHORT_LEASE, Stage, like, side_by
 const SLOW: &str = "[jobs.slow]\nevery = '200ms'\ncommand = 'touch began; until [ -e go ]; do sleep 0.05; done; echo old >>slow'\n";
 const QUICK: &str = "[jobs.quick]\nevery = '500ms'\ncommand = 'echo $SIMBA_NODE $SIMBA_TOKEN >>quick'\n";
 
-fn write(stage: &Stage, jobs: &str) {
+pub(crate) fn write(stage: &Stage, jobs: &str) {
     fs::write(stage.path("jobs.toml"), jobs).unwrap();
     chmod(stage, "jobs.toml", 0o644);
     chmod(stage, "", 0o755);
@@ -24,8 +27,14 @@ fn start(stage: &Stage, flags: &[&str]) -> Running {
     stage.spawn(&[&["cron", "jobs.toml", LONG_LEASE, OFTEN], flags].concat())
 }
 
-fn until_in(stage: &Stage, file: &str, part: &str) {
+pub(crate) fn until_in(stage: &Stage, file: &str, part: &str) {
     until(&format!("{part:?} in {file}"), || stage.read(file).contains(part).then_some(()));
+}
+
+/// Runs a job once it has a leader, and returns its exit code.
+pub(crate) fn trigger(stage: &Stage, job: &str) -> i32 {
+    stage.until_held(job);
+    until("the manual run", || stage.run(&["trigger", job, "--wait"]).code.filter(|code| *code != 75))
 }
 
 #[test]
@@ -114,6 +123,179 @@ fn a_reload_lets_runs_finish_and_keeps_unchanged_leases() {
     assert!(stage.read("slow").starts_with("old\nnew\n"), "{}", cron.err());
     assert_eq!((token(), stage.run(&["who", "gone"]).code), (before, Some(1)));
     assert!(cron.end().err.contains("simba retire gone"));
+}
+
+#[test]
+fn a_changed_job_keeps_its_lease_and_the_views_name_a_host_with_the_old_file() {
+    let stage = Stage::new();
+    write(&stage, QUICK);
+    let leader = start(&stage, &["--node=new"]);
+    until_in(&stage, "quick", "new 1\n");
+    let standby = start(&stage, &["--node=old"]);
+    standby.until_it_says("standing by");
+
+    write(&stage, &QUICK.replace("echo", "echo fixed"));
+    leader.signal(Signal::HUP);
+    until_in(&stage, "quick", "fixed new 1\n");
+    until("the difference", || stage.run(&["jobs"]).out.contains("differently on old").then_some(()));
+}
+
+#[test]
+fn a_run_that_waits_for_its_retry_is_reported_when_its_job_is_removed_or_stopped() {
+    side_by_side([Signal::HUP, Signal::TERM], |signal| {
+        let stage = Stage::new();
+        let job = "[jobs.a]\ncron = '@yearly'\ncommand = 'echo disk full; false'\nretries = 5\nretry_delay = '10m'\n\
+                   on_failure = 'echo $SIMBA_OUTCOME $(cat) >>told'";
+        write(&stage, job);
+        let cron = start(&stage, &["--grace=0s"]);
+        until("the run", || (stage.run(&["trigger", "a"]).code == Some(0)).then_some(()));
+        cron.until_it_says("retry 1 of 5");
+
+        write(&stage, "[jobs]");
+        cron.signal(signal);
+        until_in(&stage, "told", "failed disk full\n");
+    });
+}
+
+#[test]
+fn background_work_finishes_or_shows_in_the_history() {
+    let stage = Stage::new();
+    let jobs = "[defaults]\ncron = '@yearly'\n[jobs.cut]\ncommand = 'sleep 600 &'\n\
+                [jobs.whole]\ncommand = '(sleep 1; touch delivered) &'\nwait_for_children = true";
+    write(&stage, jobs);
+    let cron = start(&stage, &[]);
+
+    assert_eq!(trigger(&stage, "whole"), 0);
+    assert!(stage.path("delivered").exists());
+
+    assert_eq!(trigger(&stage, "cut"), 0);
+    assert!(cron.end().err.contains("set wait_for_children"));
+    assert!(stage.run(&["history", "cut"]).out.contains("terminated its background processes"));
+}
+
+#[test]
+fn the_file_sets_the_lease_unless_a_flag_does() {
+    let stage = Stage::new();
+    let check = |head: &str, flags: &[&str]| {
+        write(&stage, &format!("{head}\n{QUICK}kill_after = '1h'"));
+        stage.run(&[&["cron", "jobs.toml", "--check"], flags].concat()).err
+    };
+
+    for (head, flags, said) in [
+        ("lease = '2m'", &[][..], "duration 2m and renew interval 5s"),
+        ("lease = '2m'\nrenew = '9s'", &["--renew=2s"], "duration 2m and renew interval 2s"),
+        ("lease = '2m'\nrenew = '9s'", &["--lease=3s"], "duration 3s and renew interval 1s"),
+        ("lease = '10s'\nrenew = '9s'", &[], "jobs.toml:2: cannot use lease"),
+        ("[defaults]\nlease = '2m'", &[], "above the first table"),
+    ] {
+        let err = check(head, flags);
+        assert!(err.contains(said), "{said} in {err}");
+    }
+
+    write(
+        &stage,
+        "lease = '10m'\nrenew = '1s'\n[jobs.a]\ncron = '@yearly'\ncommand = '$PROGRAM check --min 5m'",
+    );
+    let _cron = Running::of(stage.simba(&["cron", "jobs.toml"]).env("PROGRAM", env!("CARGO_BIN_EXE_simba")));
+    assert_eq!(trigger(&stage, "a"), 0);
+}
+
+#[test]
+fn a_lock_or_a_limit_keeps_jobs_apart() {
+    let jobs = "every = '500ms'\ncommand = 'mkdir busy || touch overlap; sleep 0.2; rmdir busy; echo run >>$SIMBA_JOB'\n[jobs.a]\n[jobs.b]";
+    side_by_side(["max_running = 1\n[defaults]", "[defaults]\nlock = 'db'"], |head| {
+        let stage = Stage::new();
+        write(&stage, &format!("{head}\n{jobs}"));
+        let cron = start(&stage, &[]);
+
+        until_in(&stage, "a", "run\nrun\n");
+        until_in(&stage, "b", "run\nrun\n");
+        cron.end();
+        assert!(!stage.path("overlap").exists(), "{head}");
+
+        write(&stage, &format!("{head}\n{jobs}\nlock = 'a'"));
+        assert_eq!(stage.run(&["cron", "jobs.toml", "--check"]).code, Some(64));
+    });
+}
+
+#[test]
+fn a_command_stops_when_its_run_is_cancelled_or_its_lock_is_lost() {
+    side_by_side(["cancelled", "interrupted"], |outcome| {
+        let stage = Stage::new();
+        write(
+            &stage,
+            "[jobs.a]\ncron = '@yearly'\nlock = 'db'\ncommand = 'trap \"exit 0\" TERM; touch began; sleep 600'",
+        );
+        let _cron = start(&stage, &[]);
+        until("the run", || (stage.run(&["trigger", "a"]).code == Some(0)).then_some(()));
+        stage.until_there("began");
+
+        if outcome == "cancelled" {
+            assert_eq!(stage.run(&["cancel", "a"]).code, Some(0));
+        } else {
+            stage.force_release("db");
+        }
+        until(outcome, || stage.run(&["history", "a"]).out.contains(outcome).then_some(()));
+        until("the command's exit", || stage.processes_of("a").is_empty().then_some(()));
+    });
+}
+
+#[test]
+fn the_unit_needs_a_store_unless_the_default_one_exists() {
+    let stage = Stage::new();
+    write(&stage, QUICK);
+    let unit = include_str!("../../../../packaging/systemd/simba-cron.service");
+    let line = unit.lines().find(|line| line.starts_with("ExecStart=")).unwrap();
+    let flags: Vec<_> = line.split(' ').filter(|word| word.starts_with("--")).collect();
+    let service = || Running::of(stage.simba_without_url(&["cron", "jobs.toml"]).args(&flags));
+
+    for _restart in 0..2 {
+        assert_eq!(service().wait().code, Some(78));
+    }
+
+    Running::of(&mut stage.simba_without_url(&["run", "earlier", "--", "true"])).wait();
+    let cron = service();
+    stage.until_there("quick");
+    assert!(cron.end().err.contains("no store is set"));
+}
+
+#[test]
+fn systemd_learns_who_leads_and_which_lines_are_warnings() {
+    let stage = Stage::new();
+    write(&stage, &format!("{QUICK}[jobs.a]\nevery = '1s'\ncommand = 'false'"));
+    let socket = UnixDatagram::bind(stage.path("notify")).unwrap();
+    socket.set_nonblocking(true).unwrap();
+    let until_status = |part: &str| {
+        let mut bytes = [0; 200];
+        until(part, || {
+            socket.recv(&mut bytes).ok().filter(|_| String::from_utf8_lossy(&bytes).contains(part))
+        });
+    };
+
+    let line = "exec 2>journal; JOURNAL_STREAM=$(stat -c %d:%i journal) NOTIFY_SOCKET=notify exec \"$0\" cron jobs.toml";
+    let _cron = Running::of(like(&stage.simba(&[]), "sh").args(["-c", line, env!("CARGO_BIN_EXE_simba")]));
+    until_status("STATUS=leading");
+    until_in(&stage, "journal", "\n<4>simba: the run of \"a\"");
+
+    stage.run(&["drain", "--for=10m"]);
+    until_status("STATUS=drained");
+}
+
+#[cfg(feature = "server-tests")]
+#[test]
+fn as_root_another_user_can_check_a_file_without_reading_the_password() {
+    let stage = Stage::new();
+    write(&stage, QUICK);
+    fs::write(stage.path("secret"), "").unwrap();
+    chmod(&stage, "secret", 0o600);
+    let simba = stage.copy_of_simba();
+
+    for variable in ["SIMBA_CONFIG", "SIMBA_URL_FILE"] {
+        let mut check = like(&stage.simba_without_url(&[]), &simba);
+        check.args(["cron", "jobs.toml", "--check"]).env(variable, "secret");
+        let ran = Running::of(std::os::unix::process::CommandExt::uid(&mut check, 65_534)).wait();
+        assert_eq!(ran.code, Some(0), "{ran:?}");
+    }
 }
 
 #[test]

@@ -109,6 +109,23 @@ impl Stage {
         copy
     }
 
+    /// Installs a `sendmail` that appends its arguments and its input to the file `mailbox`. Returns a PATH
+    /// in which it hides any real one.
+    pub(crate) fn sendmail(&self) -> String {
+        let directory = self.directory().display();
+        let script = format!(
+            "#!/bin/sh\ncd '{directory}'\n{{ echo \"sendmail $*\"; cat; }} > draft.$$\nflock mailbox cat draft.$$ >> mailbox\n"
+        );
+        fs::write(self.path("sendmail.sh"), script).expect("a file");
+
+        // Another process writes the executable, for the reason above.
+        let mut install = Command::new("install");
+        install.args(["sendmail.sh", "sendmail"]).current_dir(self.directory());
+        assert!(install.status().expect("install").success());
+
+        format!("{directory}:{}", std::env::var("PATH").expect("a PATH"))
+    }
+
     /// Builds a program in C: it starts and forks much faster than a shell. Rust links with this compiler, so
     /// it is there.
     pub(crate) fn compile(&self, name: &str, source: &str) {

@@ -1,20 +1,22 @@
-//! Follows "Moving from cron", with a process in place of the systemd unit.
+//! Follows "Moving from cron" and the page on alerts, with a process in place of the systemd unit.
 
-use std::{fs, os::unix::fs::PermissionsExt};
+use std::fs;
 
 use super::{pages::blocks_of, shell};
-use crate::stage::{LONG_LEASE, OFTEN, Running, Stage};
+use crate::stage::{LONG_LEASE, OFTEN, Running, Stage, until};
 
 pub(super) const PAGE: &str = "docs/guides/moving-from-cron.md";
 
 /// The first block that contains `part`.
 fn block(part: &str) -> String {
-    blocks_of(PAGE).into_iter().map(|block| block.text).find(|text| text.contains(part)).expect(part)
+    let blocks = [PAGE, "docs/guides/job-alerts.md"].into_iter().flat_map(blocks_of);
+    blocks.map(|block| block.text).find(|text| text.contains(part)).expect(part)
 }
 
 /// Returns the output, with standard error.
 fn sh(stage: &Stage, script: &str) -> String {
-    let script = format!("exec 2>&1; crontab() {{ cat crontab; }}; sudo() {{ \"$@\"; }}\n{script}");
+    let script =
+        format!("exec 2>&1; PATH=$PWD:$PATH; crontab() {{ cat crontab; }}; sudo() {{ \"$@\"; }}\n{script}");
     let mut command = shell(stage, "sh");
     command.args(["-ec", &script]).env("TZ", "Europe/Berlin").env("SIMBA_URL", "sqlite:simba.db");
     let ran = Running::of(&mut command).wait();
@@ -39,7 +41,7 @@ fn serve(stage: &Stage, jobs: &str) -> Running {
 
 /// Starts a recipe with a job that runs `command`, and triggers the job.
 fn trigger(stage: &Stage, recipe: &str, command: &str) -> Running {
-    let path = format!("{}:{}", stage.directory().display(), std::env::var("PATH").unwrap());
+    let path = stage.sendmail();
     let service = serve(
         stage,
         &format!("{recipe}[jobs.backup]\nafter = '9h'\ncommand = '{command}'\nenv.PATH = {path:?}"),
@@ -51,6 +53,7 @@ fn trigger(stage: &Stage, recipe: &str, command: &str) -> Running {
 #[test]
 fn the_commands_print_what_the_page_shows() {
     let stage = Stage::new();
+    let path = stage.sendmail();
     let user = sh(&stage, "id -un");
     fs::write(stage.path("crontab"), block("MAILTO=")).unwrap();
     type_in(&stage, &block("--import").replace("as app", &format!("as {}", user.trim())));
@@ -58,10 +61,14 @@ fn the_commands_print_what_the_page_shows() {
         stage.read("jobs.toml"),
         block("env.MAILTO").replace("\"app\"", &format!("{:?}", user.trim()))
     );
+
+    let jobs = stage.read("jobs.toml").replace("/usr/bin:/bin", &path);
+    fs::write(stage.path("jobs.toml"), &jobs).unwrap();
     type_in(&stage, &block("--check"));
+    assert!(stage.read("mailbox").contains("Subject: simba: test alert"));
 
     // No scheduled run may fall into the test.
-    let service = serve(&stage, &block("max_run").replace("/srv/app/", "echo ").replace("3 * *", "3 29 2"));
+    let service = serve(&stage, &jobs.replace("/srv/app/", "echo ").replace("3 * *", "3 29 2"));
     type_in(
         &stage,
         &block("simba trigger").replace("web-1)", &format!("{})", sh(&stage, "uname -n").trim())),
@@ -72,11 +79,9 @@ fn the_commands_print_what_the_page_shows() {
 #[test]
 fn the_mail_has_the_outcome_and_the_output() {
     let stage = Stage::new();
-    fs::write(stage.path("mail"), "#!/bin/sh\n{ printf '%s|' \"$@\"; cat; } > draft; mv draft sent").unwrap();
-    fs::set_permissions(stage.path("mail"), fs::Permissions::from_mode(0o755)).unwrap();
-    let service = trigger(&stage, &block("\" ops@example.com"), "echo disk full; exit 3");
-    stage.until_there("sent");
-    assert_eq!(stage.read("sent"), "-s|backup: failed|ops@example.com|disk full\n");
+    let service = trigger(&stage, &block("[defaults]\nmail_to"), "echo disk full; exit 3");
+    let mail = until("the mail", || Some(stage.read("mailbox")).filter(|mail| mail.ends_with("disk full\n")));
+    assert!(mail.contains("To: ops@example.com\nSubject: simba: backup failed on web-1\n"), "{mail}");
     service.end();
 }
 
@@ -89,12 +94,11 @@ mod thorough {
     };
 
     use super::*;
-    use crate::stage::until;
 
     #[test]
     fn the_webhook_and_the_dead_mans_switch_send_their_requests() {
         for (recipe, command, start, end) in [
-            ("Content-Type", "false", "POST /ops ", r#"{"text": "backup: failed"}"#),
+            ("Content-Type", "false", "POST /ops ", r#"{"text": "backup failed on web-1"}"#),
             ("/ping/", "true", "GET /ping/backup ", "\r\n\r\n"),
         ] {
             let (stage, server) = (Stage::new(), TcpListener::bind("127.0.0.1:0").unwrap());

@@ -1,0 +1,135 @@
+//! `on_alert` and `mail_to`.
+
+use std::fs;
+
+use crate::{
+    cron::{trigger, until_in, write},
+    stage::{LONG_LEASE, OFTEN, Running, Stage, until},
+};
+
+const DEFAULTS: &str = "[defaults]\non_alert = 'cat >>messages; echo $SIMBA_ALERT $SIMBA_JOB >>alerts'\n";
+
+fn start(stage: &Stage, flags: &[&str]) -> Running {
+    Running::of(stage.simba(&["cron", "jobs.toml", OFTEN]).args(flags).env("PATH", stage.sendmail()))
+}
+
+#[test]
+fn only_a_change_alerts_whoever_leads() {
+    let stage = Stage::new();
+    let job = "[jobs.a]\ncron = '@yearly'\ncommand = 'echo disk full; exit $(cat code)'\nsuccess_codes = [0, 24]\nmail_to = 'ops'";
+    write(&stage, &format!("{DEFAULTS}{job}"));
+
+    for (node, codes) in [("--node=one", ["24", "3"]), ("--node=two", ["3", "24"])] {
+        let cron = start(&stage, &[LONG_LEASE, node]);
+        for code in codes {
+            fs::write(stage.path("code"), code).unwrap();
+            assert_eq!(trigger(&stage, "a") == 0, code == "24");
+        }
+        cron.end();
+    }
+
+    assert_eq!(stage.read("alerts"), "failing a\nrecovered a\n");
+    let messages = stage.read("messages");
+    for part in ["a failed on one\n", "code 3", "disk full\na recovered on two\n"] {
+        assert!(messages.contains(part), "{part} in {messages}");
+    }
+    assert_eq!(stage.read("mailbox").matches("Subject: ").count(), 4, "one mail for each run");
+}
+
+#[test]
+fn output_is_only_the_body_of_a_mail_and_silence_sends_none() {
+    let stage = Stage::new();
+    let jobs = "[defaults]\ncron = '@yearly'\nmail_to = ['ops', 'dev']\nmail_from = 'cron'\n[jobs.quiet]\ncommand = 'true'\n\
+                [jobs.odd]\ncommand = 'echo Bcc: other; echo . >&2; echo end'\n[jobs.long]\ncommand = 'seq -f %0999g 3000'";
+    write(&stage, jobs);
+    let cron = start(&stage, &[LONG_LEASE]);
+    for job in ["quiet", "odd", "long"] {
+        assert_eq!(trigger(&stage, job), 0);
+    }
+    cron.end();
+
+    let mailbox = stage.read("mailbox");
+    let mails = mailbox.split("sendmail -i -f cron ops dev\n").skip(1);
+    let mut bodies: Vec<_> = mails.map(|mail| mail.split_once("\n\n").unwrap().1).collect();
+    bodies.sort_by_key(|body| body.len());
+
+    let [odd, long] = bodies[..] else { panic!("{} mails", bodies.len()) };
+    assert_eq!(odd, "Bcc: other\n.\nend\n");
+    assert!(
+        long.contains("001000\n") && long.contains("omitted 1935040 bytes") && long.ends_with("003000\n")
+    );
+}
+
+#[test]
+fn what_cannot_work_shows_in_the_check_the_test_and_the_views() {
+    let stage = Stage::new();
+    let jobs = "[defaults]\ncron = '@yearly'\n[jobs.lost]\ncommand = ['no-such-backup']\n[jobs.a]\ncommand = 'true'\n\
+                on_alert = 'cat | no-such-pager \"$SIMBA_JOB\"'\non_success = 'cd . && test -e repaired'";
+    write(&stage, jobs);
+
+    let checked = stage.run(&["cron", "jobs.toml", "--check"]).err;
+    assert!(checked.contains("no-such-pager") && !checked.contains("on_success"), "{checked}");
+    assert_eq!(stage.run(&["cron", "jobs.toml", "--test-alert"]).code, Some(1));
+
+    let _cron = start(&stage, &[LONG_LEASE]);
+    trigger(&stage, "a");
+    for part in ["no-such-backup", "no-such-pager", "on_success hook ended with code 1"] {
+        until(part, || stage.run(&["jobs"]).out.contains(part).then_some(()));
+    }
+    assert!(stage.run(&["history", "lost"]).err.contains("no-such-backup"));
+
+    fs::write(stage.path("repaired"), "").unwrap();
+    trigger(&stage, "a");
+    until("the repair", || (!stage.run(&["jobs"]).out.contains("on_success")).then_some(()));
+}
+
+#[test]
+fn thorough_a_hung_job_and_an_overdue_one_alert_once_and_recover() {
+    let stage = Stage::new();
+    let jobs = "every = '1s'\n[jobs.blocked]\nlock = 'db'\ncommand = 'true'\n\
+                [jobs.stuck]\ncommand = 'echo connecting; until [ -e go ]; do sleep 0.5; done'";
+    write(&stage, &format!("{DEFAULTS}{jobs}"));
+    let holder = stage.spawn(&["run", "db", LONG_LEASE, "--", "sleep", "600"]);
+    stage.until_held("db");
+    let cron = start(&stage, &[LONG_LEASE]);
+
+    until_in(&stage, "alerts", "hung stuck");
+    until_in(&stage, "alerts", "overdue blocked");
+    let messages = stage.read("messages");
+    assert!(messages.contains("connecting") && messages.contains("db"), "{messages}");
+
+    holder.end();
+    until_in(&stage, "alerts", "recovered blocked");
+    fs::write(stage.path("go"), "").unwrap();
+    cron.end();
+    assert_eq!(stage.read("alerts"), "hung stuck\noverdue blocked\nrecovered blocked\nrecovered stuck\n");
+}
+
+#[cfg(feature = "server-tests")]
+#[test]
+fn an_outage_of_redis_that_kills_all_jobs_sends_two_alerts() {
+    let server = simba_services::Redis::start();
+    let stage = Stage::new();
+    let jobs = "every = '1s'\ncommand = 'echo $SIMBA_JOB >>ran; [ -e go ] || sleep 600'\non_success = 'touch ok.$SIMBA_JOB'\n\
+                [jobs.a]\nmail_to = 'ops'\n[jobs.b]\nmail_to = 'dev'\n[jobs.c]";
+    write(&stage, &format!("lease = '8s'\n{DEFAULTS}{jobs}"));
+    let cron = start(&stage, &["--url", &server.url()]);
+    ["a", "b", "c"].iter().for_each(|job| until_in(&stage, "ran", job));
+
+    server.process().freeze();
+    until_in(&stage, "alerts", "store_down");
+    cron.until_it_says("increase lease in the jobs file");
+    fs::write(stage.path("go"), "").unwrap();
+
+    server.process().thaw();
+    until_in(&stage, "alerts", "store_up");
+    ["ok.a", "ok.b", "ok.c"].iter().for_each(|file| stage.until_there(file));
+    cron.end();
+
+    assert_eq!(stage.read("alerts"), "store_down\nstore_up\n");
+    let mailbox = stage.read("mailbox");
+    assert_eq!(
+        mailbox.lines().filter(|line| line.starts_with("To:")).collect::<Vec<_>>(),
+        ["To: dev, ops"; 2]
+    );
+}
