@@ -119,8 +119,8 @@ impl Oracle {
         }
     }
 
-    pub(crate) fn boot(&mut self, node: usize, boot: u32, now: u64, timing: Timing) {
-        let ledger = Ledger::new(Rc::clone(&self.names), timing, now);
+    pub(crate) fn boot(&mut self, node: usize, boot: u32, now: u64, timing: Timing, blocks_releases: bool) {
+        let ledger = Ledger::new(Rc::clone(&self.names), timing, blocks_releases, now);
         self.nodes[node] = Some(Watch { ledger, pairing: Pairing::default(), boot });
     }
 

@@ -73,6 +73,8 @@ pub(crate) type Fault = (&'static str, String);
 pub(crate) struct Ledger {
     pub(crate) names: Rc<[LeaseName]>,
     pub(crate) timing: Timing,
+    /// As in the profile of the store.
+    blocks_releases: bool,
     pub(crate) now: u64,
     pub(crate) session: Option<Session>,
     /// The open that is waited for, and when the next one must go out at the latest.
@@ -107,11 +109,12 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    pub(crate) fn new(names: Rc<[LeaseName]>, timing: Timing, now: u64) -> Self {
+    pub(crate) fn new(names: Rc<[LeaseName]>, timing: Timing, blocks_releases: bool, now: u64) -> Self {
         let count = names.len();
         Self {
             names,
             timing,
+            blocks_releases,
             now,
             session: None,
             open: None,
@@ -171,6 +174,7 @@ impl Ledger {
             self.give_up(id);
         }
         self.elections_due();
+        self.repeats_due();
         self.queued = false;
         self.go_on_closing();
     }

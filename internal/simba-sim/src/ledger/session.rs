@@ -1,8 +1,10 @@
 //! The session in the second account.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use simba_backend::{Acquired, Failure, FencingToken, KeepAlive, Opened, Owned, SessionId};
+use simba_backend::{
+    Acquired, Effect, Failure, FailureKind, FencingToken, KeepAlive, Opened, Owned, SessionId,
+};
 use simba_core::{CallId, Notice, Reply, RevokeReason, SessionEnd, Timing};
 
 use super::{CallKind, Fault, Ledger, State};
@@ -26,12 +28,22 @@ pub(crate) struct Session {
     pub(crate) latched: bool,
     /// The state that the notices tell.
     told: Option<bool>,
+    /// The releases that have failed as blocked, by name and token.
+    blocked: BTreeMap<(usize, FencingToken), Blocked>,
+}
+
+#[derive(Clone, Debug)]
+struct Blocked {
+    since: u64,
+    /// `None` while the repeated release is under way.
+    retry_at: Option<u64>,
 }
 
 impl Session {
     pub(super) fn wake_by(&self) -> u64 {
         let next = if self.keep_alive.is_none() { self.next_at } else { None };
-        next.map_or(self.deadline, |next| next.min(self.deadline))
+        let retries = self.blocked.values().filter_map(|blocked| blocked.retry_at);
+        retries.chain(next).fold(self.deadline, u64::min)
     }
 }
 
@@ -56,7 +68,8 @@ impl Ledger {
                 Ok(Reply::Acquired(Acquired::Expired)) => self.told_expired(session),
                 _ => self.attempt_failed(id),
             },
-            CallKind::Release(session, _) => {
+            CallKind::Release(session, grants) => {
+                self.plan_repeats(session, &grants, result);
                 if matches!(result, Ok(Reply::Released(released)) if released.step.is_none()) {
                     self.told_expired(session);
                 }
@@ -65,6 +78,36 @@ impl Ledger {
             CallKind::Close => self.close_answered(id),
         }
         self.go_on_closing();
+    }
+
+    /// A blocked release is repeated after an eighth of its age: at least 50 ms, and at most a period.
+    fn plan_repeats(
+        &mut self,
+        session: SessionId,
+        grants: &[(usize, FencingToken)],
+        result: &Result<Reply, Failure>,
+    ) {
+        let Some(session) = self.session.as_mut().filter(|current| current.id == session) else { return };
+        let is_blocked = self.blocks_releases
+            && matches!(result, Err(Failure { kind: FailureKind::Busy, effect: Effect::Unknown, .. }));
+
+        for grant in grants {
+            let since = session.blocked.remove(grant).map_or(self.now, |blocked| blocked.since);
+            if is_blocked {
+                let pause = ((self.now - since) / 8).max(50_000_000).min(session.period);
+                session.blocked.insert(*grant, Blocked { since, retry_at: Some(self.now + pause) });
+            }
+        }
+    }
+
+    pub(super) fn repeats_due(&mut self) {
+        let Some(session) = self.session.as_mut().filter(|_| !self.close_due) else { return };
+        for (&(name, token), blocked) in &mut session.blocked {
+            if blocked.retry_at.is_some_and(|at| at <= self.now) {
+                blocked.retry_at = None;
+                self.due.released.push((session.id, name, token));
+            }
+        }
     }
 
     fn told_expired(&mut self, session: SessionId) {
@@ -108,6 +151,7 @@ impl Ledger {
         self.due.shortened = u32::from(shortened);
         self.session = Some(Session {
             id: opened.session,
+            blocked: BTreeMap::new(),
             deadline,
             granted: opened.granted,
             period,

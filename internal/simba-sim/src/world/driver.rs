@@ -239,7 +239,7 @@ impl World {
         state.elections = vec![None; self.names.len()];
         state.engine = Some(Box::new(engine));
         let boot = state.boot;
-        self.oracle.boot(node, boot, shown, timing);
+        self.oracle.boot(node, boot, shown, timing, profile.blocks_releases);
         if self.options.kind() == Kind::Etcd {
             self.reconnect(node);
         }
