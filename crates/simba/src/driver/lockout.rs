@@ -9,7 +9,7 @@ use super::events::Event;
 
 /// The shortest time of refusals that counts. People change a password on the server and in their files one
 /// after the other.
-const LEAST: Duration = Duration::from_secs(10);
+const MIN_LOCKOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct Lockout {
     patience: Duration,
@@ -20,7 +20,7 @@ pub(super) struct Lockout {
 
 impl Lockout {
     pub(super) fn new(timing: &Timing) -> Self {
-        Self { patience: (timing.lease() * 2).max(LEAST), since: None, reported: false }
+        Self { patience: (timing.lease() * 2).max(MIN_LOCKOUT), since: None, reported: false }
     }
 
     /// The event to report after a notice, if it is time for one.
@@ -42,14 +42,18 @@ impl Lockout {
     }
 
     pub(super) fn accepted(&mut self) {
-        (self.since, self.reported) = (None, false);
+        self.since = None;
+        self.reported = false;
     }
 
     fn refused(&mut self, failure: &Failure, now: Instant) -> Option<Event> {
-        let lasted = now.saturating_since(*self.since.get_or_insert(now));
-        if lasted < self.patience || std::mem::replace(&mut self.reported, true) {
+        let since = *self.since.get_or_insert(now);
+        let lasted = now.saturating_since(since);
+        if lasted < self.patience || self.reported {
             return None;
         }
+
+        self.reported = true;
         Some(Event::LockedOut { failure: failure.clone(), lasted })
     }
 }
