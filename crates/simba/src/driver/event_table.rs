@@ -88,7 +88,8 @@ events! {
     StoreChanged = "store_changed" {
         { place, before, id } => WARN(%place, %before, %id), Error.says(format!(
             "the store at {place} was emptied or replaced: its ID changed from {before} to {id}; nodes that \
-             still use the old store may hold the same leases; set store_id to reject any other store"
+             still use the old store may hold the same leases, so this node waits for a lease duration; \
+             set store_id to reject any other store"
         ));
     }
     Drained = "drained" {

@@ -19,17 +19,16 @@ fn scripts_that_are_flushed_end_no_term() {
     contenders.stays();
 }
 
-/// Who held a lease learns of it with its next keep-alive; until then another may hold it too, and only the
-/// fence helps.
+/// Who held a lease learns of it with its next keep-alive; the others wait for that.
 #[test]
 fn a_server_that_is_emptied_ends_every_session_and_serves_new_ones() {
+    // The nodes wait for one lease duration.
+    let timing = simba::Timing::builder().lease(secs(10)).renew(brisk().renew()).build().unwrap();
     let server = Redis::start();
-    let contenders = Contenders::start(&server.url(), brisk());
+    let contenders = Contenders::start(&server.url(), timing);
     contenders.witness.loss();
-    contenders.witness.overlap(true);
     assert_eq!(server.0.cli(&["flushall"]), "OK");
     contenders.all_revoked(RevokeReason::SessionExpired);
-    contenders.witness.overlap(false);
     contenders.recovers();
 }
 
