@@ -65,7 +65,7 @@ fn on_sqlite() {
 
 #[test]
 fn beside_the_sqlite_of_python() {
-    with_sqlite(&["test_sqlite_sharing.py"]);
+    with_sqlite(&["test_sqlite_sharing.py", "test_alembic.py"]);
 }
 
 #[test]
