@@ -42,13 +42,7 @@ pub(crate) fn check_id(settings: &Settings, must_answer: bool) -> Result<(), Exi
     }
 }
 
-/// Opens the store that the settings name, for direct calls.
-pub(crate) fn open(settings: &Settings, how: Open) -> Result<Arc<dyn DynBackend>, Exit> {
-    check_id(settings, true)?;
-    open_unchecked(settings, how)
-}
-
-/// As [`open`], for a caller that compares `store_id` itself or does not connect.
+/// Opens the store that the settings name, for direct calls. The caller compares `store_id`.
 pub(crate) fn open_unchecked(settings: &Settings, how: Open) -> Result<Arc<dyn DynBackend>, Exit> {
     let options = options(settings, how)?;
     simba::open_store(&settings.url, &options).map_err(Exit::from)

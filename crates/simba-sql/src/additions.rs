@@ -13,12 +13,17 @@ use std::{
 use simba_backend::{Failure, FailureKind, Finding, IfRecords, Level, MissingAdditions, NoRecords};
 use simba_store::{Deadline, Pool};
 
-use crate::blockers::Dialect;
+use crate::{
+    blockers::Dialect,
+    inventory::{Inventory, Object},
+};
 
 /// An addition to the schema.
 pub(crate) struct Addition {
     /// The feature that needs it, in the plural.
     pub(crate) feature: &'static str,
+    /// Its row of `simba_meta`.
+    pub(crate) key: &'static str,
     /// Selects a row of text if the addition has this version or a later one, and the user may use it.
     pub(crate) find: &'static str,
     /// Statements that change nothing. One of them selects a row, or is denied, if the user lacks a privilege
@@ -26,6 +31,13 @@ pub(crate) struct Addition {
     pub(crate) probes: &'static [&'static str],
     /// Installs or upgrades it. It can be repeated, and records the version last.
     pub(crate) sql: &'static str,
+}
+
+impl Addition {
+    /// The objects that it has lost since it was installed.
+    pub(crate) fn lost(&self, inventory: &Inventory) -> Vec<Object> {
+        if inventory.meta.contains_key(self.key) { inventory.lacks(self.sql) } else { Vec::new() }
+    }
 }
 
 /// A server that can install additions.
@@ -39,6 +51,14 @@ pub(crate) trait Installer: Dialect {
 
     /// Whether this user could install additions.
     fn may_install(pool: &Pool<Self>, deadline: Deadline) -> impl Future<Output = bool> + Send;
+
+    /// Called now and then while this client takes keyed locks. Returns a finding if their tokens went back.
+    fn track_keyed_tokens(
+        _pool: &Pool<Self>,
+        _deadline: Deadline,
+    ) -> impl Future<Output = Option<Finding>> + Send {
+        std::future::ready(None)
+    }
 }
 
 /// An addition, and whether a backend has found it.

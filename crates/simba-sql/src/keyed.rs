@@ -8,13 +8,13 @@ use std::{
     borrow::Cow,
     future::Future,
     sync::{
-        Arc,
+        Arc, Once,
         atomic::{AtomicBool, AtomicU32, Ordering},
     },
     time::Duration,
 };
 
-use simba_backend::{Acquired, Effect, Failure, FailureKind, Held, LeaseName, Outcome};
+use simba_backend::{Acquired, Effect, Failure, FailureKind, Finding, Held, LeaseName, Outcome};
 use simba_store::{Deadline, Pool, Steps};
 
 use crate::additions::{Addition, Installer, Optional};
@@ -27,6 +27,9 @@ pub(crate) struct KeyedLocks<D: Installer> {
     /// The statement that deletes the rows of sessions that are over.
     sweep: String,
     is_used: AtomicBool,
+    /// Whether it has asked for a key since the last sweep.
+    has_drawn: AtomicBool,
+    low_tokens_warning: Once,
     renewals: AtomicU32,
 }
 
@@ -35,14 +38,15 @@ const RARELY: u32 = 60;
 
 impl<D: Installer> KeyedLocks<D> {
     pub(crate) fn new(addition: &'static Addition, pool: &Pool<D>, create: bool, sweep: String) -> Arc<Self> {
-        let (is_used, renewals) = Default::default();
         Arc::new(Self {
             addition: Optional::new(addition),
             pool: pool.clone(),
             create,
             sweep,
-            is_used,
-            renewals,
+            is_used: AtomicBool::new(false),
+            has_drawn: AtomicBool::new(false),
+            low_tokens_warning: Once::new(),
+            renewals: AtomicU32::new(0),
         })
     }
 
@@ -67,7 +71,9 @@ impl<D: Installer> KeyedLocks<D> {
                 ));
             }
             self.is_used.store(true, Ordering::Relaxed);
-            call(keys.into(), deadline.left()).await.map_err(|failure| self.addition.failed(failure))
+            let acquired = call(keys.into(), deadline.left()).await;
+            self.has_drawn.store(true, Ordering::Relaxed);
+            acquired.map_err(|failure| self.addition.failed(failure))
         };
         if named.is_empty() {
             return acquire_keys.await;
@@ -105,6 +111,12 @@ impl<D: Installer> KeyedLocks<D> {
     pub(crate) async fn sweep(&self, deadline: Deadline) {
         if self.addition.require(&self.pool, false, deadline.left()).await == Ok(true) {
             drop(D::query(&self.pool, self.sweep.clone(), deadline.left()).await);
+        }
+
+        let has_drawn = self.has_drawn.swap(false, Ordering::Relaxed);
+        let went_back = if has_drawn { D::track_keyed_tokens(&self.pool, deadline).await } else { None };
+        if let Some(Finding { text, advice, .. }) = went_back {
+            self.low_tokens_warning.call_once(|| tracing::warn!("{text}; {advice}"));
         }
     }
 }

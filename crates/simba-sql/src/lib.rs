@@ -12,6 +12,8 @@ mod additions;
 #[cfg(any(feature = "postgres", feature = "mysql"))]
 mod blockers;
 pub mod fence;
+#[cfg(any(feature = "sqlite", feature = "postgres", feature = "mysql"))]
+mod inventory;
 #[cfg(any(feature = "postgres", feature = "mysql"))]
 mod keyed;
 #[cfg(any(feature = "postgres", feature = "mysql"))]
@@ -24,6 +26,7 @@ mod names;
 mod parts;
 #[cfg(feature = "postgres")]
 pub mod postgres;
+mod postgres_schema;
 #[cfg(any(feature = "postgres", feature = "mysql"))]
 mod server;
 #[cfg(all(feature = "sqlite", any(target_os = "linux", target_os = "macos")))]

@@ -96,6 +96,7 @@ fn quoted(name: &str) -> String {
 /// terminate it.
 pub mod postgres {
     use super::{FenceError, FencingToken, Names, Write, parsed, quoted};
+    pub use crate::postgres_schema::{SchemaName, SchemaNameError};
 
     /// Counts a mark, and is true if it is one too many. All transactions share one lock table of a fixed
     /// size.
@@ -204,6 +205,12 @@ pub mod postgres {
         ") end from simba_lease l where l.name = $1 and exists (\
          select from simba_lease p join simba_session s on s.id = p.session where p.name = $1 and p.token = $2) for share of l"
     );
+
+    /// [`CHECK_LEASE`] for tables in this schema, whatever the search path is.
+    #[must_use]
+    pub fn check_lease_in(schema: &SchemaName) -> String {
+        schema.qualify(CHECK_LEASE)
+    }
 }
 
 /// For MariaDB and MySQL.

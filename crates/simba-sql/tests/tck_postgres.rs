@@ -253,6 +253,8 @@ fn main() -> ExitCode {
     if !skips("thorough") {
         passed &= passes(&ground, Some("staging".parse().expect("a namespace")));
         passed &= skips("pgbouncer") || passes(&ground.pooled(), None);
+        passed &= passes(&ground.in_named_schema(), None);
+        passed &= skips("pgbouncer") || passes(&ground.in_named_schema().pooled(), None);
         passed &= passes_without_queues(&ground.without_queues());
         passed &= catches_all(&ground.without_queues(), tables(), MISTAKES);
         passed &= catches_all(&ground, schema::sql(), QUEUE_MISTAKES);

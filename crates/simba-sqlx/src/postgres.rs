@@ -1,6 +1,7 @@
 //! Fenced writes to a table in PostgreSQL.
 
 use simba_backend::{FencingToken, LeaseName, Namespace};
+pub use simba_sql::statements::postgres::SchemaName;
 use simba_sql::statements::{Names, postgres as statements};
 use sqlx::{AssertSqlSafe, PgConnection, Postgres, Row, Transaction, query_with};
 
@@ -71,6 +72,8 @@ impl FencedTable {
 /// this first, and keep the transaction short, because a release of the lease waits for it. If it still
 /// blocks the lease when the term is over, Simba terminates the connection.
 ///
+/// If the store's URL names a `schema`, use [`check_lease_in`].
+///
 /// # Errors
 /// Those of the database. A transaction that is not read committed also fails if the lease has changed
 /// meanwhile.
@@ -80,8 +83,32 @@ pub async fn check_lease(
     name: &LeaseName,
     token: FencingToken,
 ) -> Result<LeaseCheck, sqlx::Error> {
+    check_with(transaction, statements::CHECK_LEASE, namespace, name, token).await
+}
+
+/// As [`check_lease`], for a store whose URL names a `schema`.
+///
+/// # Errors
+/// As [`check_lease`].
+pub async fn check_lease_in(
+    transaction: &mut Transaction<'_, Postgres>,
+    schema: &SchemaName,
+    namespace: Option<&Namespace>,
+    name: &LeaseName,
+    token: FencingToken,
+) -> Result<LeaseCheck, sqlx::Error> {
+    check_with(transaction, &statements::check_lease_in(schema), namespace, name, token).await
+}
+
+async fn check_with(
+    transaction: &mut Transaction<'_, Postgres>,
+    sql: &str,
+    namespace: Option<&Namespace>,
+    name: &LeaseName,
+    token: FencingToken,
+) -> Result<LeaseCheck, sqlx::Error> {
     let key = namespace.map_or_else(|| name.to_string(), |namespace| format!("{namespace}/{name}"));
-    let found = query_with(statements::CHECK_LEASE, values([&key as Value<'_>, &token.as_i64()])?);
+    let found = query_with(AssertSqlSafe(sql), values([&key as Value<'_>, &token.as_i64()])?);
     let row = found.fetch_optional(&mut **transaction).await?;
     let owned = row.map(|row| row.try_get::<Option<bool>, _>(0)).transpose()?.flatten();
     Ok(if owned == Some(true) { LeaseCheck::Owned } else { LeaseCheck::Over })

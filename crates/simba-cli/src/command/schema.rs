@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use serde::Serialize;
 use simba::{
     IdentityState, Inspector, StoreId,
-    backend::{Finding, Level, Schema, SchemaState},
+    backend::{Finding, Level, MissingObjects, Schema, SchemaState},
 };
 
 use super::{confirm::Confirm, doctor::finding_json};
@@ -96,41 +96,83 @@ fn new_id(settings: &Settings, to: Option<StoreId>, confirm: Confirm, format: Fo
 /// up for this command.
 fn identify(settings: &Settings) -> Result<(), Exit> {
     // Connections belong to the runtime of their first call, so these are new ones.
-    let inspector = Inspector::new(store::open(settings, Open::Create)?).limit(settings.connect_timeout);
+    let inspector =
+        Inspector::new(store::open_unchecked(settings, Open::Create)?).limit(settings.connect_timeout);
     match block_on(async { Ok(inspector.create_store().await?) }) {
         Ok(found) => identity::report(&found),
         Err(exit) => log::warn(format!("cannot read the store ID: {}", exit.message)),
     }
-    Ok(())
+
+    // A repair may have changed it.
+    store::check_id(settings, true)
+}
+
+/// The state of the schema, and what it lacks if a part of it exists.
+fn survey(settings: &Settings, how: Open) -> Result<(SchemaState, MissingObjects), Exit> {
+    let store = store::open_unchecked(settings, how)?;
+    let limit = settings.connect_timeout;
+    let (state, lacks) = block_on(async {
+        let failed = |failure| Exit::from(&failure);
+        let state = store.check_schema(limit).await.map_err(failed)?;
+        let lacks = if state == SchemaState::Missing {
+            store.missing_objects(limit).await.map_err(failed)?
+        } else {
+            Vec::new()
+        };
+        Ok((state, lacks))
+    })?;
+
+    // An incomplete store may be unable to name its ID.
+    store::check_id(settings, lacks.is_empty())?;
+    Ok((state, lacks))
 }
 
 fn apply(settings: &Settings, schema: &Schema, confirm: Confirm) -> Result<(), Exit> {
-    let store = store::open(settings, Open::Create)?;
-    let (limit, version) = (settings.connect_timeout, schema.version);
-    block_on(async {
-        let found = store.check_schema(limit).await.map_err(|failure| Exit::from(&failure))?;
-        if found == SchemaState::NotNeeded {
-            log::info("this store has no tables");
-            return Ok(());
-        }
-        if found == SchemaState::Present {
+    let (state, lacks) = survey(settings, Open::Create)?;
+    let version = schema.version;
+    let url = hide_in_url(&settings.url);
+
+    let store = store::open_unchecked(settings, Open::Create)?;
+    let apply = || {
+        block_on(async {
+            store.apply_schema(settings.connect_timeout).await.map_err(|failure| Exit::from(&failure))
+        })
+    };
+
+    match state {
+        SchemaState::NotNeeded => log::info("this store has no tables"),
+        SchemaState::Present => {
             log::info(format!(
                 "the tables already exist (schema version {version}); installing any missing additions"
             ));
-            if let Err(failure) = store.apply_schema(limit).await {
-                log::warn(format!("cannot install the additions to the schema: {failure}"));
+            if let Err(exit) = apply() {
+                log::warn(format!("cannot install the additions to the schema: {}", exit.message));
             }
-            return Ok(());
         }
-        if found == SchemaState::Missing && !confirm.yes {
-            output::line(schema.sql.trim_end());
-            confirm.ask(&format!("apply this to {}?", hide_in_url(&settings.url)))?;
+        SchemaState::Missing if !lacks.is_empty() => {
+            log::info(format!("the schema lacks {}", lacks.join(", ")));
+            confirm.ask(&format!("repair {url}?"))?;
+            apply()?;
+
+            let grants = if schema.grants.is_some() {
+                "; if nodes log in as another user, repeat `simba schema grants`"
+            } else {
+                ""
+            };
+            log::info(format!("repaired the schema{grants}"));
         }
-        // The store refuses tables of another version.
-        store.apply_schema(limit).await.map_err(|failure| Exit::from(&failure))?;
-        log::info(format!("created the tables (schema version {version})"));
-        Ok(())
-    })
+        SchemaState::Missing | SchemaState::Other(_) => {
+            if state == SchemaState::Missing && !confirm.yes {
+                output::line(schema.sql.trim_end());
+                confirm.ask(&format!("apply this to {url}?"))?;
+            }
+
+            // The store refuses tables of another version.
+            apply()?;
+            log::info(format!("created the tables (schema version {version})"));
+        }
+    }
+    Ok(())
 }
 
 /// The state of the tables, for programs.
@@ -142,26 +184,28 @@ struct StateJson<'a> {
     needed: Option<u32>,
     /// The additions that this user cannot use.
     findings: Vec<serde_json::Value>,
+    /// The objects that an incomplete schema lacks.
+    lacks: &'a [String],
 }
 
 fn check(settings: &Settings, schema: &Schema, format: Format) -> Result<(), Exit> {
     let needed = schema.version;
-    let store = store::open(settings, Open::Existing)?;
-    let (state, missing) = block_on(async {
-        let state = store.check_schema(settings.connect_timeout).await.map_err(|f| Exit::from(&f))?;
-        if state != SchemaState::Present {
-            return Ok((state, Vec::new()));
-        }
-        let missing = store.check_additions(settings.connect_timeout).await.unwrap_or_else(|failure| {
-            vec![Finding::new(Level::Warn, "cannot check the additions to the schema", failure.message)]
-        });
-        Ok((state, missing))
-    })?;
+    let (state, lacks) = survey(settings, Open::Existing)?;
+
+    let mut missing = Vec::new();
+    if state == SchemaState::Present {
+        let store = store::open_unchecked(settings, Open::Existing)?;
+        missing = block_on(async { Ok(store.check_additions(settings.connect_timeout).await) })?
+            .unwrap_or_else(|failure| {
+                vec![Finding::new(Level::Warn, "cannot check the additions to the schema", failure.message)]
+            });
+    }
     // Named leases work without them, so the exit code stays 0.
     for Finding { level, text, advice } in &missing {
         let print = if *level == Level::Warn { log::warn } else { log::info };
         print(format!("{text}; {advice}"));
     }
+
     let (word, found) = match &state {
         SchemaState::Present => ("present", None),
         SchemaState::NotNeeded => ("not_needed", None),
@@ -170,12 +214,17 @@ fn check(settings: &Settings, schema: &Schema, format: Format) -> Result<(), Exi
     };
     if format == Format::Json {
         let findings = missing.iter().map(finding_json).collect();
-        output::json(&StateJson { v: 1, state: word, found, needed: Some(needed), findings });
+        output::json(&StateJson { v: 1, state: word, found, needed: Some(needed), findings, lacks: &lacks });
     }
+
     let text = match &state {
         SchemaState::Present if missing.is_empty() => format!("present, version {needed}"),
         SchemaState::Present => format!("present, version {needed}, without some additions"),
         SchemaState::NotNeeded => "this store has no tables".to_owned(),
+        SchemaState::Missing if !lacks.is_empty() => {
+            let text = format!("the schema lacks {}; repair it with `simba schema apply`", lacks.join(", "));
+            return Err(Exit::new(NO, text));
+        }
         SchemaState::Missing => {
             return Err(Exit::new(NO, "the tables are missing; create them with `simba schema apply`"));
         }

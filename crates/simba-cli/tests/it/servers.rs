@@ -3,6 +3,7 @@
 mod blocked;
 mod five_views;
 mod redis_silence;
+mod tools;
 mod upgrades;
 mod waiters;
 mod warnings;

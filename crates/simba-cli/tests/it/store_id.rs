@@ -154,7 +154,7 @@ fn a_node_reports_a_redis_that_comes_back_as_another_store() {
     leader.until_it_says(&format!("store_id is {id}"));
 }
 
-pub(crate) fn a_copy_gets_an_id_of_its_own(mut run: impl FnMut(&[&str]) -> crate::stage::Ran) {
+pub(crate) fn a_copy_gets_an_id_of_its_own(mut run: impl FnMut(&[&str]) -> Ran) {
     let print_token = ["run", "copied", "-c", "echo $SIMBA_TOKEN"];
     let token: u64 = run(&print_token).out.trim().parse().expect("a token");
     assert_eq!(run(&["schema", "new-id"]).code, Some(64), "it asks first");

@@ -7,7 +7,7 @@ use simba_store::{Deadline, Stays};
 
 use super::{
     connection::{Access, ConnectionPool, MysqlConnector, run},
-    doctor, schema,
+    schema,
 };
 use crate::{
     additions::{Addition, Installer},
@@ -19,6 +19,7 @@ pub(crate) const ALL: &[&Addition] = &[&KEYED, &RECORDS];
 
 pub(crate) const KEYED: Addition = Addition {
     feature: "keyed locks",
+    key: "keyed_locks",
     // A user sees only the procedures that it may execute, and a usual copy of a database has none.
     find: "select value from simba_meta where name = 'keyed_locks' and (select count(*) from information_schema.routines \
            where routine_schema = database() \
@@ -37,6 +38,7 @@ pub(crate) const KEYED: Addition = Addition {
 /// A user sees only the tables on which it has a privilege.
 pub(crate) const RECORDS: Addition = Addition {
     feature: "run history and pauses",
+    key: "records",
     find: "select value from simba_meta where name = 'records' \
            and exists (select 1 from information_schema.columns where table_schema = database() and table_name = 'simba_record' \
                and privileges like '%select%') \
@@ -50,20 +52,10 @@ pub(crate) const RECORDS: Addition = Addition {
 };
 
 impl Installer for MysqlConnector {
-    /// On a connection of its own, whose end releases the lock that orders several clients.
     async fn install(pool: &ConnectionPool, addition: &Addition, limit: Duration) -> Result<(), Failure> {
-        let (own, deadline) = (ConnectionPool::new(pool.connector(), Stays::Briefly), Deadline::after(limit));
-        let lock = format!(
-            "select 'yes' from dual where get_lock('simba_schema', {})",
-            limit.as_secs().clamp(1, 30)
-        );
-        if Self::query(&own, lock, limit).await?.is_empty() {
-            let text = format!(
-                "{}: another client is changing the schema; retrying",
-                pool.connector().config.shown()
-            );
-            return Err(Failure::new(FailureKind::Busy, Effect::None, text));
-        }
+        let deadline = Deadline::after(limit);
+        let own = lock_schema(pool, limit).await?;
+
         if Self::query(&own, addition.find.to_owned(), deadline.left()).await?.is_empty() {
             run(&own, schema::statements_of(addition.sql).join(";\n"), Access::Write, deadline.left())
                 .await?;
@@ -72,6 +64,30 @@ impl Installer for MysqlConnector {
     }
 
     async fn may_install(pool: &ConnectionPool, deadline: Deadline) -> bool {
-        doctor::may_create(pool, deadline).await
+        may_create(pool, deadline).await
     }
+}
+
+/// Whether a session could create the tables and procedures. Preparing a statement checks its privileges, and
+/// changes nothing.
+pub(super) async fn may_create(pool: &ConnectionPool, deadline: Deadline) -> bool {
+    let ask = "prepare simba_probe from 'create table simba_probe (a int)'; deallocate prepare simba_probe; \
+               select if(@@global.read_only in ('0', 'OFF'), 'writable', ''); show grants";
+    let results = run(pool, ask.to_owned(), Access::Server, deadline.left()).await.unwrap_or_default();
+    let said: Vec<String> = results.iter().flatten().filter_map(|row| row.get(0)).collect();
+    let says = |words: &str| said.iter().any(|line| line.contains(words));
+    says("writable") && (says("ALL PRIVILEGES") || says("CREATE ROUTINE"))
+}
+
+/// Returns a connection of its own, whose end releases the lock that orders changes of the schema.
+pub(super) async fn lock_schema(pool: &ConnectionPool, limit: Duration) -> Result<ConnectionPool, Failure> {
+    let own = ConnectionPool::new(pool.connector(), Stays::Briefly);
+    let lock =
+        format!("select 'yes' from dual where get_lock('simba_schema', {})", limit.as_secs().clamp(1, 30));
+    if MysqlConnector::query(&own, lock, limit).await?.is_empty() {
+        let text =
+            format!("{}: another client is changing the schema; retrying", pool.connector().config.shown());
+        return Err(Failure::new(FailureKind::Busy, Effect::None, text));
+    }
+    Ok(own)
 }

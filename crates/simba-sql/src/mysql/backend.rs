@@ -16,13 +16,14 @@ use super::{
     connection::{Access, ConnectionPool, MysqlConnector, literal, run},
     doctor, identity, locks,
     login::ResultSets,
-    no_wait, records, replies, schema,
+    no_wait, records, repair, replies, schema,
     turnstile::NamedLocks,
     watch::Watches,
 };
 use crate::{
     additions::Optional,
     blockers::{self, Searches},
+    inventory::describe,
     keyed::KeyedLocks,
     lock_wait::explained,
     names::StoredNames,
@@ -358,6 +359,10 @@ impl Backend for MysqlBackend {
     }
 
     async fn check_schema(&self, limit: Duration) -> Result<SchemaState, Failure> {
+        if !self.missing_objects(limit).await?.is_empty() {
+            return Ok(SchemaState::Missing);
+        }
+
         identity::find_schema(&self.0.pool, limit).await
     }
 
@@ -365,11 +370,18 @@ impl Backend for MysqlBackend {
         crate::additions::check(&self.0.pool, additions::ALL, Deadline::after(limit)).await
     }
 
+    async fn missing_objects(&self, limit: Duration) -> Result<simba_backend::MissingObjects, Failure> {
+        let deadline = Deadline::after(limit);
+        let found = repair::inventory(&self.0.pool, deadline).await?;
+        Ok(describe(&repair::missing(&self.0.pool, &found, deadline).await))
+    }
+
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
         // A connection that has seen the tables does not look again.
         let new = ConnectionPool::new(&self.0.connector, Stays::Briefly);
         let deadline = Deadline::after(limit);
         run(&new, "do 0".to_owned(), Access::Create, limit).await?;
+        repair::repair(&new, deadline).await?;
         crate::additions::apply(&new, additions::ALL, deadline).await
     }
 

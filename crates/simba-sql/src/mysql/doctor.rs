@@ -6,19 +6,36 @@ use simba_backend::{Examination, Failure, Finding, Level, SchemaState, Survives,
 use simba_store::{CertificateCheck, Deadline, Endpoint, Need, clock_findings, round_trip};
 
 use super::{
+    additions::may_create,
     config::MysqlConfig,
     connection::{Access, ConnectionPool, run},
     identity::{find_schema, split},
-    schema,
+    repair, schema,
+    tables::MOVE_AWAY,
 };
 use crate::{
     additions, blockers,
+    inventory::{describe, incomplete},
     server::{Facts, examine_schema, examine_unborn, reachable, unread_settings},
 };
 
 pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examination {
-    let shown = pool.connector().config.shown();
     let deadline = Deadline::after(limit);
+    let inventory = match repair::inventory(pool, deadline).await {
+        Ok(inventory) => inventory,
+        Err(failure) => return Examination::failed(failure.message, ""),
+    };
+
+    let mut examination = match incomplete(&describe(&repair::missing(pool, &inventory, deadline).await)) {
+        Some(finding) => Examination { findings: vec![finding], tokens: None },
+        None => examine_server(pool, deadline).await,
+    };
+    examination.findings.extend(inventory.migration_tools(MOVE_AWAY));
+    examination
+}
+
+async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Examination {
+    let shown = pool.connector().config.shown();
     let found = find_schema(pool, deadline.left()).await;
     if found == Ok(SchemaState::Missing) && may_create(pool, deadline).await {
         return examine_unborn(&shown, split(pool.connector(), Need::All, deadline.left()).await);
@@ -50,17 +67,6 @@ pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examinati
     findings.extend(blockers::examine(pool, deadline).await);
     findings.extend(split(pool.connector(), Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
-}
-
-/// Whether a session could create the tables and procedures. Preparing a statement checks its privileges, and
-/// changes nothing.
-pub(super) async fn may_create(pool: &ConnectionPool, deadline: Deadline) -> bool {
-    let ask = "prepare simba_probe from 'create table simba_probe (a int)'; deallocate prepare simba_probe; \
-               select if(@@global.read_only in ('0', 'OFF'), 'writable', ''); show grants";
-    let results = run(pool, ask.to_owned(), Access::Server, deadline.left()).await.unwrap_or_default();
-    let said: Vec<String> = results.iter().flatten().filter_map(|row| row.get(0)).collect();
-    let says = |words: &str| said.iter().any(|line| line.contains(words));
-    says("writable") && (says("ALL PRIVILEGES") || says("CREATE ROUTINE"))
 }
 
 /// Selects settings, the cipher of this connection, and the clock. MariaDB and MySQL each lack some of the

@@ -52,6 +52,7 @@ mod login;
 mod no_wait;
 mod open;
 mod records;
+mod repair;
 mod replies;
 pub mod schema;
 mod tables;

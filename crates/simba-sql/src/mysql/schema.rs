@@ -5,7 +5,7 @@ use simba_backend::Schema;
 /// The version of the tables and procedures that this crate uses.
 pub const VERSION: u32 = 3;
 
-const BASE: &str = include_str!("schema.sql");
+pub(crate) const BASE: &str = include_str!("schema.sql");
 const SQL: &str = concat!(include_str!("schema.sql"), include_str!("keyed.sql"), include_str!("records.sql"));
 
 /// The procedures run with the privileges of the calling user.

@@ -12,7 +12,56 @@ use super::{
     login::{log_in, run, unsuitable},
     schema,
 };
-use crate::server::not_made;
+use crate::{
+    inventory::{Inventory, Object, is_relevant},
+    server::not_made,
+};
+
+pub(crate) const MOVE_AWAY: &str = "give Simba a database of its own";
+
+pub(crate) const LIST_META: &str = "select name, value from simba_meta";
+
+/// Selects the names of an inventory. A user sees only the objects on which it has a privilege.
+pub(crate) fn list_objects() -> String {
+    let list = |column: &str, view: &str, schema: &str| {
+        format!(
+            "select convert({column} using utf8mb4) as name from information_schema.{view} where {schema} = database()"
+        )
+    };
+    let lists = [
+        list("table_name", "tables", "table_schema"),
+        list("routine_name", "routines", "routine_schema"),
+        list("index_name", "statistics", "table_name = 'simba_lease' and table_schema"),
+    ];
+    format!("select name from ({}) objects where {}", lists.join(" union all "), is_relevant())
+}
+
+/// What an incomplete base schema lacks.
+pub(crate) fn missing(found: &Inventory) -> Vec<Object> {
+    if !found.has_part_of(schema::BASE, schema::VERSION) {
+        return Vec::new();
+    }
+
+    // The table's own statement creates the index.
+    let sql = "create index simba_lease_session on simba_lease (session)";
+    let index = Object { kind: "index", name: "simba_lease_session", sql };
+    let mut missing = found.lacks(schema::BASE);
+    if found.has("simba_lease") && !found.has(index.name) {
+        missing.push(index);
+    }
+    missing
+}
+
+/// The statements that create these objects. Those that exist keep their grants, and stay usable meanwhile.
+pub(crate) fn repair(found: &Inventory, missing: &[Object]) -> Vec<String> {
+    // Only a user who may create tables sees all of them. Another one must delete nothing.
+    let probe = "prepare simba_probe from 'create table simba_probe (a int)'; deallocate prepare simba_probe";
+    let mut statements = vec![probe.to_owned()];
+
+    statements.extend(found.forget_owners("name"));
+    statements.extend(missing.iter().map(|object| object.sql.trim_end_matches([';', '$']).to_owned()));
+    statements
+}
 
 /// Checks that the tables on one host are those of this version.
 pub(crate) async fn find(
@@ -62,7 +111,7 @@ async fn version(conn: &mut Conn) -> Result<Option<String>, Error> {
     }
 }
 
-/// The limit for creating the tables, however long the caller waits.
+/// The limit for creating the tables, however long the caller waits. Each of 30 statements syncs the disk.
 const CREATING: Duration = Duration::from_secs(300);
 
 /// Creates the tables. MySQL cannot do this in a transaction. So each statement can be repeated, the last one
@@ -80,11 +129,30 @@ async fn create_tables(mut conn: Counted<Conn>, deadline: Deadline) -> Result<()
     }
     let creating = async move {
         if version(&mut conn).await?.is_none() {
-            run(&mut conn, schema::statements().join(";\n")).await?;
+            complete(&mut conn).await?;
         }
         conn.query_drop("do release_lock('simba_schema')").await
     };
     let created = tokio::spawn(tokio::time::timeout(CREATING, creating)).await;
     let late = |_| Error::Other("cannot create the tables in time; retrying".into());
     created.map_err(|error| Error::Other(error.into()))?.map_err(late)?
+}
+
+async fn complete(conn: &mut Conn) -> Result<(), Error> {
+    let names: Vec<String> = conn.query(list_objects()).await?;
+    let mut found = Inventory { names: names.into_iter().collect(), ..Inventory::default() };
+    if found.has("simba_meta") {
+        found.meta = conn.query::<(String, String), _>(LIST_META).await?.into_iter().collect();
+    }
+
+    let missing = missing(&found);
+    let mut statements = if missing.is_empty() { Vec::new() } else { repair(&found, &missing) };
+    // Without a recorded version, the procedures that exist may be those of any.
+    if missing.is_empty() || !found.meta.contains_key("schema") {
+        statements.extend(schema::statements().into_iter().map(str::to_owned));
+    }
+    run(conn, statements.join(";\n")).await?;
+
+    found.warn_after_creating(&missing, MOVE_AWAY);
+    Ok(())
 }

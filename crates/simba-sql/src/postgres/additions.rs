@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
-use simba_backend::Failure;
+use simba_backend::{Failure, Finding};
 use simba_store::Deadline;
 
-use super::connection::{ConnectionPool, PostgresConnector, call};
+use super::{
+    connection::{ConnectionPool, PostgresConnector, call},
+    schema, sequence,
+};
 use crate::{
     additions::{Addition, Installer},
     blockers::Dialect,
@@ -17,28 +20,33 @@ pub(crate) const ALL: &[&Addition] = &[&KEYED, &RECORDS, &QUEUES];
 /// Each connection looks for them, in `tables.rs`.
 const QUEUES: Addition = Addition {
     feature: "wait queues",
+    key: "queues",
     find: "select value from simba_meta where key = 'queues' and to_regclass('simba_queue') is not null",
     probes: &[
         "select p from unnest(array['select', 'insert', 'update', 'delete']) p where not has_table_privilege('simba_queue', p)",
         "select '' from pg_proc where proname ~ '^simba_(queue_|call|join|leave|steady|lasts|listens|expire|reap|take_rel|release_own)' \
-         and pg_function_is_visible(oid) and not has_function_privilege(oid, 'execute')",
+         and pronamespace = (select relnamespace from pg_class where oid = 'simba_meta'::regclass) \
+         and not has_function_privilege(oid, 'execute')",
     ],
-    sql: super::schema::queues(),
+    sql: schema::queues(),
 };
 
 pub(crate) const KEYED: Addition = Addition {
     feature: "keyed locks",
+    key: "keyed_locks",
     find: "select value from simba_meta where key = 'keyed_locks' \
            and has_sequence_privilege(to_regclass('simba_keyed_token'), 'usage') \
            and has_function_privilege(to_regproc('simba_keyed_acquire'), 'execute')",
     probes: &["select '' from pg_proc where proname ~ '^simba_keyed_' \
-               and pg_function_is_visible(oid) and not has_function_privilege(oid, 'execute')"],
+               and pronamespace = (select relnamespace from pg_class where oid = 'simba_meta'::regclass) \
+         and not has_function_privilege(oid, 'execute')"],
     sql: include_str!("keyed.sql"),
 };
 
 /// A role that may only read them still obeys a pause.
 pub(crate) const RECORDS: Addition = Addition {
     feature: "run history and pauses",
+    key: "records",
     find: "select value from simba_meta where key = 'records' and has_table_privilege(to_regclass('simba_record'), 'select') \
            and has_function_privilege(to_regproc('simba_lock_record'), 'execute')",
     probes: &[
@@ -47,21 +55,27 @@ pub(crate) const RECORDS: Addition = Addition {
     sql: include_str!("records.sql"),
 };
 
+/// Installs an addition, or restores it. A sequence that was dropped must not issue its tokens again.
+pub(crate) fn statements(addition: &Addition) -> String {
+    let advance = if addition.key == KEYED.key { sequence::advance() } else { String::new() };
+    format!("{}\n{advance};", addition.sql)
+}
+
 impl Installer for PostgresConnector {
     /// In one transaction, and in the schema of the tables. It does nothing if the role may not create
     /// objects there.
     async fn install(pool: &ConnectionPool, addition: &Addition, limit: Duration) -> Result<(), Failure> {
-        let sql = format!(
-            "do $apply$\ndeclare\n\
-             place regnamespace := (select relnamespace from pg_class where oid = 'simba_meta'::regclass);\n\
-             begin\n\
-             if has_schema_privilege(place::oid, 'create') and has_table_privilege('simba_meta', 'insert') then\n\
-             perform pg_advisory_xact_lock(7821402657123);\n\
-             perform set_config('search_path', place || ', ' || current_setting('search_path'), true);\n\
-             if not exists ({}) then\nexecute $schema$\n{}\n$schema$;\nend if;\nend if;\nend $apply$",
-            addition.find, addition.sql
+        let condition = format!(
+            "has_schema_privilege(place, 'create') and has_table_privilege('simba_meta', 'insert') and not exists ({})",
+            addition.find
         );
+        let sql = schema::change(pool.connector().config().schema(), &condition, &statements(addition));
+
         call(pool, false, limit, |client| async move { client.batch_execute(&sql).await }).await
+    }
+
+    async fn track_keyed_tokens(pool: &ConnectionPool, deadline: Deadline) -> Option<Finding> {
+        sequence::track(pool, deadline).await
     }
 
     async fn may_install(pool: &ConnectionPool, deadline: Deadline) -> bool {

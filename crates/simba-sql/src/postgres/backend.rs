@@ -24,9 +24,9 @@ use super::{
     config::PostgresConfig,
     connection::{self, ConnectionPool, PostgresConnector},
     doctor, identity, locks, records,
+    repair::{self, Survey},
     replies::{self, Param},
-    schema,
-    tables::{apply, find_schema},
+    schema, sequence,
     watch::{self, NotifyChannel},
 };
 use crate::{
@@ -524,25 +524,28 @@ impl Backend for PostgresBackend {
     }
 
     fn schema(&self) -> Option<Schema> {
-        Some(schema::schema())
+        Some(schema::schema(self.config().schema()))
     }
 
     async fn check_schema(&self, limit: Duration) -> Result<SchemaState, Failure> {
-        find_schema(&self.0.connector.logins, limit).await
+        Ok(Survey::of(&self.0.pool, Deadline::after(limit)).await?.state())
     }
 
     async fn check_additions(&self, limit: Duration) -> Result<simba_backend::MissingAdditions, Failure> {
-        crate::additions::check(&self.0.pool, additions::ALL, Deadline::after(limit)).await
+        let deadline = Deadline::after(limit);
+        let mut findings = crate::additions::check(&self.0.pool, additions::ALL, deadline).await?;
+        findings.extend(sequence::went_back(&self.0.pool, deadline).await);
+        Ok(findings)
+    }
+
+    async fn missing_objects(&self, limit: Duration) -> Result<simba_backend::MissingObjects, Failure> {
+        Ok(Survey::of(&self.0.pool, Deadline::after(limit)).await?.missing())
     }
 
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
-        let deadline = Deadline::after(limit);
-
-        // An error would leave the transaction open, so no other call may use this connection.
+        // A connection that has seen the tables does not look again.
         let own = ConnectionPool::new(&self.0.connector, Stays::Briefly);
-        connection::call(&own, true, limit, |client| async move { apply(&client).await.map(|_version| ()) })
-            .await?;
-        crate::additions::apply(&own, additions::ALL, deadline).await
+        repair::apply(&own, Deadline::after(limit)).await
     }
 
     async fn replace_identity(&self, new: StoreId, limit: Duration) -> Result<(), Failure> {

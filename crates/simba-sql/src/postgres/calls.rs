@@ -29,6 +29,7 @@ use super::{
     exchange::{Exchange, Form},
     replies::Param,
 };
+use crate::postgres_schema::SchemaName;
 
 /// How long the attempt to cancel a call may take: as long as a call with the default timing.
 pub(crate) const CANCELLING: Duration = Duration::from_secs(5);
@@ -43,19 +44,20 @@ pub(crate) struct MarkedClient {
     lock_timeout: Arc<AtomicU64>,
     /// Whether the tables have queues that the user may use.
     pub(crate) has_queues: bool,
+    pub(crate) schema: Option<SchemaName>,
 }
 
 /// A statement for tables without queues, and the one for tables with them. Both have the same parameters.
 pub(crate) struct Either(pub(crate) &'static str, pub(crate) &'static str);
 
 impl MarkedClient {
-    pub(crate) fn new(client: Client) -> Result<Self, Failure> {
+    pub(crate) fn new(client: Client, schema: Option<SchemaName>) -> Result<Self, Failure> {
         let id = new_session_id()?;
         // These 62 random bits leave room to count up.
         let first_number = i64::try_from(id.get() >> 66).unwrap_or_default();
         let exchange = Arc::new(Exchange::new(client, first_number));
 
-        Ok(Self { exchange, id, limit: CANCELLING, lock_timeout: Arc::default(), has_queues: false })
+        Ok(Self { exchange, id, limit: CANCELLING, lock_timeout: Arc::default(), has_queues: false, schema })
     }
 
     /// The same client for a call.
@@ -85,7 +87,7 @@ impl MarkedClient {
     /// Runs a `with` clause, and returns the rows of its query `reply`. A clause with a write cannot be
     /// nested.
     pub(crate) async fn query_with(&self, clause: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
-        self.exchange.query(Form::WithReply, &self.marked(clause), params).await
+        self.query(Form::WithReply, clause, params).await
     }
 
     pub(crate) async fn query_either(
@@ -104,15 +106,24 @@ impl MarkedClient {
     ) -> Result<Vec<Row>, Error> {
         let sql = if self.has_queues { with } else { without };
 
-        self.exchange.query(Form::OneRow, &self.marked(sql), params).await
+        self.query(Form::OneRow, sql, params).await
     }
 
+    async fn query(&self, form: Form, sql: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
+        let qualified = self.schema.as_ref().map(|schema| schema.qualify(sql));
+        self.exchange.query(form, &self.marked(qualified.as_deref().unwrap_or(sql)), params).await
+    }
+
+    /// Runs statements in one transaction, so a search path for it also works behind a pooler.
     pub(crate) async fn batch_execute(&self, sql: &str) -> Result<(), Error> {
         // A change of the schema must wait for another client that makes the same one.
         let is_limited = self.lock_timeout.load(Ordering::Relaxed) > 0;
         let reset = if is_limited { "set local lock_timeout to default; " } else { "" };
 
-        self.run_short(&self.marked(&format!("{reset}{sql}"))).await
+        let path = self.schema.as_ref().map(|schema| format!("set local search_path = {schema}; "));
+        let path = path.unwrap_or_default();
+
+        self.run_short(&self.marked(&format!("{reset}{path}{sql}"))).await
     }
 
     /// Makes the next statements fail at a locked table, because a timeout would close the connection that

@@ -9,6 +9,7 @@ use tokio_postgres::config::{Config, SslMode};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::passfile::{self, Login};
+use crate::postgres_schema::SchemaName;
 
 /// The configuration of a PostgreSQL store. Its `Debug` output shows no password.
 ///
@@ -39,10 +40,17 @@ pub struct PostgresConfig {
     pub(crate) namespace: Option<Namespace>,
     pub(crate) create: bool,
     pub(crate) terminate: bool,
+    pub(crate) schema: Option<SchemaName>,
 }
 
 impl PostgresConfig {
     simba_store::config_setters!(password_source, namespace, create, terminate, broadcast);
+
+    /// The schema that the URL names. Without one, the `search_path` finds Simba's tables.
+    #[must_use]
+    pub const fn schema(&self) -> Option<&SchemaName> {
+        self.schema.as_ref()
+    }
 
     pub(crate) fn encrypts(&self) -> bool {
         self.server.get_ssl_mode() != SslMode::Disable

@@ -8,36 +8,58 @@ use simba_store::{CertificateCheck, Deadline, Need, clock_findings, no_answer, r
 use super::{
     calls::MarkedClient,
     config::{PostgresConfig, is_socket},
-    connection::{ConnectionPool, call},
+    connection::{ConnectionPool, call, call_server},
     error::Error,
     failure::before,
     identity::split,
     login::Listening,
+    neighbours,
     pooler::notification_arrives,
-    schema,
-    tables::find_schema,
+    repair::Survey,
+    schema, sequence,
+    tables::{MOVE_AWAY, why_missing},
     watch::LISTEN,
 };
 use crate::{
     additions, blockers,
+    inventory::incomplete,
     server::{Facts, examine_schema, examine_unborn, reachable, unread_settings},
 };
 
-/// How long the doctor waits for its own notification.
-const NOTIFICATION: Duration = Duration::from_secs(3);
+/// How long the doctor waits for its own notification. It arrives within a round trip, or behind a pooler
+/// never.
+const NOTIFICATION_WAIT: Duration = Duration::from_secs(3);
 
 pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examination {
-    let config = pool.connector().config();
     let deadline = Deadline::after(limit);
-    let found = find_schema(&pool.connector().logins, deadline.left()).await;
-    if found == Ok(SchemaState::Missing) && may_create(pool, deadline).await == Some(true) {
-        let split = split(&pool.connector().logins, Need::All, deadline.left()).await;
-        return examine_unborn(&config.shown(), split);
+    let survey = match Survey::of(pool, deadline).await {
+        Ok(survey) => survey,
+        Err(failure) => return Examination::failed(failure.message, ""),
+    };
+
+    let mut examination = match incomplete(&survey.missing()) {
+        Some(finding) => Examination { findings: vec![finding], tokens: None },
+        None => examine_server(pool, survey.state(), deadline).await,
+    };
+    examination.findings.extend(survey.found.migration_tools(MOVE_AWAY));
+    examination
+}
+
+async fn examine_server(pool: &ConnectionPool, state: SchemaState, deadline: Deadline) -> Examination {
+    let config = pool.connector().config();
+    let logins = &pool.connector().logins;
+
+    if state == SchemaState::Missing {
+        return match call_server(pool, deadline.left(), obstacle_to_creation).await {
+            Ok(None) => examine_unborn(&config.shown(), split(logins, Need::All, deadline.left()).await),
+            Ok(Some(why)) => Examination::failed(format!("{} reachable, but {why}", config.shown()), ""),
+            Err(failure) => Examination::failed(failure.message, ""),
+        };
     }
-    let advice = "run `simba schema apply`, or check the user's search_path";
-    if let Some(failed) = examine_schema(&config.shown(), found, schema::VERSION, advice) {
+    if let Some(failed) = examine_schema(&config.shown(), Ok(state), schema::VERSION, "") {
         return failed;
     }
+
     let ping =
         |limit| call(pool, false, limit, |client| async move { client.batch_execute("select 1").await });
     let median = match round_trip(deadline, ping).await {
@@ -45,6 +67,7 @@ pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examinati
         Err(failure) => return Examination::failed(failure.message, ""),
     };
     let mut findings = reachable(&config.shown(), median, schema::VERSION);
+
     // Before the facts, whose time is compared with this host's clock.
     let releases: Finding = releases(pool, deadline).await;
     let facts = call(pool, false, deadline.left(), |client| async move { facts(&client).await }).await;
@@ -52,24 +75,36 @@ pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examinati
         Ok(facts) => findings.extend(judge(facts, releases, config)),
         Err(failure) => findings.push(unread_settings(failure)),
     }
+
     findings.extend(additions::examine(pool, super::additions::ALL, deadline).await);
+    findings.extend(sequence::went_back(pool, deadline).await);
+    findings.extend(neighbours::examine(pool, deadline).await);
     findings.extend(blockers::examine(pool, deadline).await);
-    findings.extend(split(&pool.connector().logins, Need::All, deadline.left()).await);
+    findings.extend(split(logins, Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
 }
 
-/// Whether a session could create the tables, and work with them.
-async fn may_create(pool: &ConnectionPool, deadline: Deadline) -> Option<bool> {
-    let ask = "select has_schema_privilege(current_schema(), 'create') and current_setting('transaction_read_only') = 'off' \
-               and current_setting('transaction_isolation') = 'read committed' \
-               and current_setting('server_version_num')::int >= 140000";
-    let open = pool.connector().logins.until(deadline).await.ok()?;
-    let rows = tokio::time::timeout(deadline.left(), open.client.query_typed(ask, &[])).await.ok()?.ok()?;
-    rows.first()?.try_get(0).ok()
+/// Why a session could not create the tables and work with them.
+async fn obstacle_to_creation(client: MarkedClient) -> Result<Option<String>, Error> {
+    let named = client.schema.as_ref();
+    let may_create = format!(
+        "select 1 where coalesce(has_schema_privilege({}, 'create'), {} and has_database_privilege(current_database(), 'create')) \
+         and not exists ({}) and current_setting('transaction_read_only') = 'off' \
+         and current_setting('transaction_isolation') = 'read committed' and current_setting('server_version_num')::int >= 140000",
+        schema::place(named),
+        named.is_some(),
+        schema::other_stores(named)
+    );
+
+    if client.query_typed(&may_create, &[]).await?.is_empty() {
+        why_missing(&client).await.map(Some)
+    } else {
+        Ok(None)
+    }
 }
 
 /// Selects settings, counts and privileges. The privileges are those that the calls need.
-const ASK: &str = "\
+const FACTS: &str = "\
 select name, setting from pg_settings where name in ('server_version', 'server_version_num', 'synchronous_commit', \
     'synchronous_standby_names', 'fsync', 'full_page_writes', 'statement_timeout', 'lock_timeout', 'max_connections', \
     'track_activities') \
@@ -95,7 +130,7 @@ union all select 'triggers', (select count(*)::text from pg_trigger \
     where tgrelid = to_regclass('simba_lease') and not tgisinternal and tgenabled in ('O', 'A'))";
 
 async fn facts(client: &MarkedClient) -> Result<Facts, Error> {
-    let rows = client.query_typed(ASK, &[]).await?;
+    let rows = client.query_typed(FACTS, &[]).await?;
     let pairs = rows.iter().map(|row| Ok((row.try_get(0)?, row.try_get(1)?)));
     pairs.collect::<Result<_, Error>>().map(Facts)
 }
@@ -107,6 +142,7 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
     } else {
         Finding::ok(format!("server version {}", facts.get("server_version")))
     });
+
     findings.push(if facts.is("standby", "true") || facts.is("read_only", "on") {
         Finding::fail(
             "the server accepts no writes: it is a standby or read-only",
@@ -115,6 +151,7 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
     } else {
         Finding::ok("the server is the primary and accepts writes")
     });
+
     findings.push(if facts.is("privileges", "true") {
         Finding::ok("the user has the privileges that leases need")
     } else {
@@ -123,6 +160,7 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
             "run the statements of `simba schema grants`",
         )
     });
+
     findings.push(if facts.is("isolation", "read committed") {
         Finding::ok("transactions are read committed")
     } else {
@@ -131,6 +169,7 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
             "run: alter role ROLE set default_transaction_isolation = 'read committed'",
         )
     });
+
     findings.push(if facts.number("triggers") >= 3 {
         Finding::ok("the triggers of simba_lease are enabled")
     } else {
@@ -138,8 +177,10 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
             "triggers of simba_lease are missing or disabled, so owners do not notice manual changes to the table";
         Finding::fail(text, "run: alter table simba_lease enable trigger all")
     });
+
     findings.push(facts.counts());
     findings.extend(clock_findings(facts.number("clock_us")));
+
     for limit in ["statement_timeout", "lock_timeout"] {
         let millis = facts.number(limit);
         if (1..1_000).contains(&millis) {
@@ -153,6 +194,7 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
             ));
         }
     }
+
     findings.extend(connections(facts));
     findings.push(releases);
     findings.extend(encryption(config, facts.is("encrypted", "true")));
@@ -168,6 +210,7 @@ async fn releases(pool: &ConnectionPool, deadline: Deadline) -> Finding {
             "",
         );
     }
+
     match hears_releases(pool, deadline).await {
         Ok(true) => Finding::ok("waiting nodes are notified of releases immediately"),
         Ok(false) => Finding::new(
@@ -191,24 +234,27 @@ async fn hears_releases(pool: &ConnectionPool, deadline: Deadline) -> Result<boo
     if call(pool, false, limit, |client| async move { Ok(client.is_direct()) }).await? {
         return Ok(true);
     }
+
     let late = || no_answer(config.shown(), Effect::None);
     let step: Deadline = Deadline::after(limit);
     let open = pool.connector().logins.until(step).await?;
     let (client, mut heard): Listening = open.listen(limit).ok_or_else(late)?;
     let listens = tokio::time::timeout_at(step.0, client.run_short(LISTEN)).await;
     listens.map_err(|_| late())?.map_err(|error| before(config, &error))?;
-    notification_arrives(pool, &client, &mut heard, limit.min(NOTIFICATION)).await
+    notification_arrives(pool, &client, &mut heard, limit.min(NOTIFICATION_WAIT)).await
 }
 
 /// Each process needs one or two.
 fn connections(facts: &Facts) -> Vec<Finding> {
-    let (used, most) = (facts.number("connections"), facts.number("max_connections"));
+    let used = facts.number("connections");
+    let most = facts.number("max_connections");
     let text = format!("{used} of {most} connections are in use");
     let mut findings = vec![if used * 10 > most * 9 {
         Finding::new(Level::Warn, text, "raise max_connections, or use a pooler")
     } else {
         Finding::ok(text)
     }];
+
     if facts.is("track_activities", "off") {
         let text = "track_activities is off, so calls that have timed out keep running on the server and hold their row locks";
         findings.push(Finding::new(Level::Warn, text, "set track_activities on"));
@@ -249,6 +295,7 @@ fn promise(facts: &Facts) -> TokenPromise {
             advice: "allow this user to read pg_settings".into(),
         };
     }
+
     let crash = |reason: &str, advice: &str| TokenPromise {
         survives: Survives::Crash,
         reason: format!("the server writes each token to disk before it replies; {reason}"),
@@ -258,11 +305,13 @@ fn promise(facts: &Facts) -> TokenPromise {
         let reason = "a failover to an asynchronous standby may lose the most recent ones";
         return crash(reason, "set synchronous_standby_names to survive a failover");
     }
+
     // Simba turns `off` into `on` for its calls.
     if facts.is("synchronous_commit", "local") {
         let reason = "with synchronous_commit = local it does not wait for a standby, and a failover may lose the most recent ones";
         return crash(reason, "run: alter role ROLE set synchronous_commit = on");
     }
+
     if facts.is("sync_replicas", "0") {
         return if facts.is("sees_replicas", "true") {
             crash(
@@ -276,6 +325,7 @@ fn promise(facts: &Facts) -> TokenPromise {
             )
         };
     }
+
     TokenPromise {
         survives: Survives::Failover,
         reason: "a synchronous standby has each token before the server replies".into(),

@@ -37,6 +37,7 @@ use simba_backend::{FencingToken, LeaseName, Namespace};
 use tokio_postgres::{GenericClient, Transaction, types::ToSql};
 
 pub use crate::fence::{LeaseCheck, LeaseOver, Written};
+use crate::postgres_schema::SchemaName;
 use crate::statements::{Names, postgres as statements};
 
 /// Why a fenced write failed. Nothing was written.
@@ -143,6 +144,8 @@ impl FencedTable {
 /// this first, and keep the transaction short, because a release of the lease waits for it. If it still
 /// blocks the lease when the term is over, Simba terminates the connection.
 ///
+/// If the store's URL names a `schema`, use [`check_lease_in`].
+///
 /// # Errors
 /// Those of the database. A transaction that is not read committed also fails if the lease has changed
 /// meanwhile.
@@ -152,8 +155,31 @@ pub async fn check_lease(
     name: &LeaseName,
     token: FencingToken,
 ) -> Result<LeaseCheck, tokio_postgres::Error> {
+    check_with(transaction, statements::CHECK_LEASE, namespace, name, token).await
+}
+
+/// As [`check_lease`], for a store whose URL names a `schema`.
+///
+/// # Errors
+/// As [`check_lease`].
+pub async fn check_lease_in(
+    transaction: &Transaction<'_>,
+    schema: &SchemaName,
+    namespace: Option<&Namespace>,
+    name: &LeaseName,
+    token: FencingToken,
+) -> Result<LeaseCheck, tokio_postgres::Error> {
+    check_with(transaction, &statements::check_lease_in(schema), namespace, name, token).await
+}
+
+async fn check_with(
+    transaction: &Transaction<'_>,
+    sql: &str,
+    namespace: Option<&Namespace>,
+    name: &LeaseName,
+    token: FencingToken,
+) -> Result<LeaseCheck, tokio_postgres::Error> {
     let key = namespace.map_or_else(|| name.to_string(), |namespace| format!("{namespace}/{name}"));
-    let sql = statements::CHECK_LEASE;
     let found = transaction.query_opt(sql, &[&key, &token.as_i64()]).await?;
     let owned = found.map(|row| row.try_get::<_, Option<bool>>(0)).transpose()?.flatten().unwrap_or(false);
     Ok(if owned { LeaseCheck::Owned } else { LeaseCheck::Over })

@@ -1,21 +1,21 @@
 //! The identity of the tables: the row `store` of `simba_meta`, which older versions ignore.
 //!
-//! Each schema of a database may have its own tables, and the role's `search_path` decides which ones a
-//! process uses. So the place names the schema, and other schemas that have such tables.
+//! Each schema of a database may have its own tables, and the URL or the role's `search_path` decides which
+//! ones a process uses. So the place names the schema, and other schemas that have such tables.
 
 use std::{sync::Arc, time::Duration};
 
-use simba_backend::{Failure, FailureKind, Finding, Identity, IdentityState, SchemaState, StoreId};
+use simba_backend::{Failure, FailureKind, Finding, Identity, IdentityState, StoreId};
 use simba_store::{Deadline, Demand, Need, Purpose, ServerIdentity, identity, survey, unreadable};
 use tokio_postgres::{Row, types::Type};
 
 use super::{
     calls::MarkedClient,
-    connection::{ConnectionPool, call},
+    connection::{ConnectionPool, call, call_server},
     error::Error,
     login::Logins,
     replies::column,
-    tables::find_schema,
+    tables::version,
 };
 use crate::server::{Parsed, needs_owner};
 
@@ -37,27 +37,30 @@ pub(crate) async fn identify(
     new: Option<StoreId>,
     limit: Duration,
 ) -> Result<Identity, Failure> {
-    let (logins, deadline) = (&*pool.connector().logins, Deadline::after(limit));
+    let deadline = Deadline::after(limit);
+    let logins = &*pool.connector().logins;
     let config = &logins.config;
+
     // First, because tables must not be created on the wrong one of two.
     if let found @ Some(_) = split(logins, Need::Most { own: None }, limit).await {
         return Ok(identity(format!("postgres://{}", config.place()), IdentityState::Unnamed, found));
     }
+
     let create = new.is_some() && config.create;
     let find =
         || call(pool, create, deadline.left(), |client| async move { client.query_typed(FIND, &[]).await });
-    let read = |rows: &[Row]| found(rows, new).map_err(|what| unreadable(config.shown(), what));
+    let read = |rows: &[Row]| parse_identity(rows, new).map_err(|what| unreadable(config.shown(), what));
     let rows = match find().await {
         Err(failure) if new.is_none() && failure.kind == FailureKind::Unsuitable => {
-            return match find_schema(logins, deadline.left()).await? {
-                SchemaState::Missing => {
-                    Ok(Identity::new(format!("postgres://{}", config.place()), IdentityState::Absent))
-                }
-                _ => Err(failure),
+            let ask = |client| async move { version(&client).await };
+            return match call_server(pool, deadline.left(), ask).await? {
+                None => Ok(Identity::new(format!("postgres://{}", config.place()), IdentityState::Absent)),
+                Some(_) => Err(failure),
             };
         }
         rows => rows?,
     };
+
     let (mut state, place) = read(&rows)?;
     if let (IdentityState::Unnamed, Some(new)) = (&state, new) {
         let id = new.to_string();
@@ -70,6 +73,7 @@ pub(crate) async fn identify(
             Err(failure) => return Err(failure),
         }
     }
+
     Ok(Identity::new(format!("postgres://{}, {place}", config.place()), state))
 }
 
@@ -82,10 +86,11 @@ pub(crate) async fn replace(pool: &ConnectionPool, new: StoreId, limit: Duration
         .map_err(needs_owner)
 }
 
-fn found(rows: &[Row], new: Option<StoreId>) -> Parsed<(IdentityState, String)> {
+fn parse_identity(rows: &[Row], new: Option<StoreId>) -> Parsed<(IdentityState, String)> {
     let row = rows.first().ok_or("no row")?;
     let id = column::<Option<&str>>(row, 0)?.map(str::parse).transpose();
     let id = id.map_err(|_| "the row `store` of simba_meta is not a valid store identity")?;
+
     let schema: &str = column(row, 2)?;
     let place = match column::<Option<&str>>(row, 3)? {
         None => format!("schema {schema}"),
@@ -103,11 +108,11 @@ pub(crate) async fn split(logins: &Logins, need: Need, limit: Duration) -> Optio
 async fn of_host(logins: &Logins, host: usize, limit: Duration) -> Result<ServerIdentity, Failure> {
     let open = logins.to_host(host, Demand::new(Purpose::Survey, limit)).await?;
     // It may have no tables yet.
-    let store = id(&open.client).await.unwrap_or_default();
+    let store = read_id(&open.client).await.unwrap_or_default();
     Ok(ServerIdentity { store, primary: Some(open.server.clone()) })
 }
 
-async fn id(client: &MarkedClient) -> Result<Option<StoreId>, Error> {
+async fn read_id(client: &MarkedClient) -> Result<Option<StoreId>, Error> {
     let rows = client.query_typed("select value from simba_meta where key = 'store'", &[]).await?;
     let text: Option<&str> = rows.first().map(|row| row.try_get(0)).transpose()?;
     Ok(text.and_then(|text| text.parse().ok()))

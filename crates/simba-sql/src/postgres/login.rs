@@ -146,7 +146,7 @@ impl Handshake {
             negotiation.connect(server).await.map_err(|error| self.not_connected(error))?;
         *last() = negotiated;
 
-        let mut open = OpenConnection::new(MarkedClient::new(client)?, wire);
+        let mut open = OpenConnection::new(MarkedClient::new(client, config.schema.clone())?, wire);
         open.server = role::of_primary(config, &open.client).await?;
         open.pipelines = config.broadcast && open.client.is_direct();
         Ok(open)
@@ -160,7 +160,7 @@ impl Handshake {
         if failure.kind != FailureKind::Denied && self.config.server.get_options().is_some() && may_be_options
         {
             let text = format!(
-                "{}; poolers reject the options parameter: remove it, and run: alter role ROLE set search_path = SCHEMA",
+                "{}; poolers reject the options parameter: remove it, and add schema=SCHEMA to the URL, or run: alter role ROLE set search_path = SCHEMA",
                 failure.message
             );
             return Failure::new(FailureKind::Unsuitable, Effect::None, text);

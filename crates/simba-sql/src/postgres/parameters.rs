@@ -19,6 +19,7 @@ use simba_store::{
 use tokio_postgres::config::{ChannelBinding, Config, Host, SslMode};
 
 use super::config::{PostgresConfig, is_socket};
+use crate::postgres_schema::SchemaName;
 
 const KIND: StoreKind = StoreKind { name: "PostgreSQL", example: "postgres://user@host:5432/database" };
 
@@ -26,10 +27,10 @@ const TLS: TlsParameters =
     TlsParameters { files: ["sslrootcert", "sslcert", "sslkey"], ca_only: Some("sslmode=verify-ca") };
 
 /// Parameters for the driver.
-const DRIVERS: [&str; 4] = ["application_name", "connect_timeout", "dbname", "options"];
+const FOR_DRIVER: [&str; 4] = ["application_name", "connect_timeout", "dbname", "options"];
 
 /// Further parameters that are used.
-const USED: [&str; 17] = [
+const USED: [&str; 18] = [
     "broadcast",
     "channel_binding",
     "host",
@@ -37,6 +38,7 @@ const USED: [&str; 17] = [
     "passfile",
     "password",
     "port",
+    "schema",
     "ssl",
     "sslcert",
     "sslcrl",
@@ -50,7 +52,7 @@ const USED: [&str; 17] = [
 ];
 
 /// Parameters of libpq that change nothing here. None of them adds security.
-const IDLE: [&str; 10] = [
+const IGNORED: [&str; 10] = [
     "client_encoding",
     "fallback_application_name",
     "keepalives",
@@ -64,13 +66,12 @@ const IDLE: [&str; 10] = [
 ];
 
 const NO_KERBEROS: &str = "Kerberos is not supported; use a password or a certificate";
-const SEARCH_PATH: &str = "write options=-csearch_path%3DSCHEMA instead";
 const VERIFY: &str = "remove it, and authenticate the server with sslmode=verify-full";
 
 /// Parameters of which Simba honours only some values or none: the name, the environment variable if it can
 /// ask for security, those values, and what to do about the others.
-const LIMITED: [(&str, &str, &[&str], &str); 15] = [
-    ("currentSchema", "", &[], SEARCH_PATH),
+const LIMITED: [(&str, &str, &[&str], &str); 14] = [
+    ("currentSchema", "", &[], "write schema=SCHEMA instead"),
     ("gssdelegation", "", &[], NO_KERBEROS),
     ("gssencmode", "PGGSSENCMODE", &["disable", "prefer"], VERIFY),
     ("gsslib", "", &[], NO_KERBEROS),
@@ -78,7 +79,6 @@ const LIMITED: [(&str, &str, &[&str], &str); 15] = [
     ("replication", "", &[], "remove it"),
     ("require_auth", "PGREQUIREAUTH", &[], VERIFY),
     ("requirepeer", "PGREQUIREPEER", &[], "remove it, and protect the socket's directory"),
-    ("schema", "", &[], SEARCH_PATH),
     ("service", "", &[], "write its host, port, user and database into the URL"),
     ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION", &["TLSv1", "TLSv1.1", "TLSv1.2"], "use TLSv1.2"),
     ("sslcertmode", "PGSSLCERTMODE", &["allow", "disable"], VERIFY),
@@ -110,9 +110,10 @@ impl Given<'_> {
                 return Err(KIND.refuse(format!("{source} is not supported{except}: {instead}")));
             }
         }
-        let known = [&DRIVERS[..], &USED, &IDLE, &LIMITED.map(|(name, ..)| name)].concat();
+
+        let known = [&FOR_DRIVER[..], &USED, &IGNORED, &LIMITED.map(|(name, ..)| name)].concat();
         match self.parameters.keys().find(|name| !known.contains(&name.as_str())) {
-            Some(name) => Err(KIND.unknown(name, &[&DRIVERS[..], &USED].concat().join(", "))),
+            Some(name) => Err(KIND.unknown(name, &[&FOR_DRIVER[..], &USED].concat().join(", "))),
             None => Ok(()),
         }
     }
@@ -152,6 +153,7 @@ impl PostgresConfig {
     /// | `sslrootcert`, `sslcert`, `sslkey` | PEM files |
     /// | `host`, `hostaddr`, `port`, `dbname`, `user`, `password`, `passfile` | what the URL leaves out |
     /// | `options`, `application_name`, `channel_binding`, `connect_timeout` | as for libpq |
+    /// | `schema` | the schema of Simba's tables; by default the `search_path` finds them |
     /// | `broadcast` | `on` (the default), or `off` behind a pooler: whether waiting clients are notified of releases |
     /// | `terminate` | `on` (the default) or `off`: see [`terminate`](Self::terminate) |
     ///
@@ -172,11 +174,14 @@ fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Postgr
     if !matches!(url.scheme, "postgres" | "postgresql") {
         return Err(KIND.refuse("it must begin with postgres or postgresql"));
     }
+
     let switch = |parameter: &str| {
         let given = url.parameters.iter().rfind(|(name, _)| name == parameter);
         given.map_or(Ok(true), |(name, value)| KIND.switch(name, value))
     };
-    let (broadcast, terminate) = (switch("broadcast")?, switch("terminate")?);
+    let broadcast = switch("broadcast")?;
+    let terminate = switch("terminate")?;
+
     // libpq takes an empty value for a missing one.
     let parameters = url.parameters.iter().filter(|(name, value)| !value.is_empty() || name == "ssl");
     let mut given = Given { parameters: parameters.cloned().collect(), variable };
@@ -188,12 +193,18 @@ fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Postgr
     let (mut server, hosts) = place(&url, &given)?;
     let (tls, encrypts_if_refused) = tls(&given, &hosts, &mut server)?;
     let sends_host_name = given.either("sslsni", "PGSSLSNI").is_none_or(|value| value.starts_with('1'));
+
     server.keepalives_idle(SIGNS_OF_LIFE);
     if server.get_application_name().is_none() {
         server.application_name("simba");
     }
+
     let passwords = given.either("passfile", "PGPASSFILE").map(PathBuf::from);
     let passwords = passwords.or_else(|| given.variable(HOME).map(|home| Path::new(&home).join(".pgpass")));
+
+    let schema = given.get("schema").map(str::parse::<SchemaName>).transpose();
+    let schema = schema.map_err(|error| KIND.refuse(error.to_string()))?;
+
     Ok(PostgresConfig {
         server,
         hosts,
@@ -206,6 +217,7 @@ fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Postgr
         namespace: None,
         create: true,
         terminate,
+        schema,
     })
 }
 
@@ -230,16 +242,19 @@ fn place(url: &StoreUrl<'_>, given: &Given<'_>) -> Result<(Config, Vec<Address>)
         #[cfg(unix)]
         Host::Unix(path) => Address { host: path.display().to_string(), port },
     });
-    let pairs = DRIVERS.iter().filter_map(|name| given.get(name).map(|value| (*name, value)));
+
+    let pairs = FOR_DRIVER.iter().filter_map(|name| given.get(name).map(|value| (*name, value)));
     // The driver decodes %20, but not a plus sign.
     let pairs = Serializer::new(String::new()).extend_pairs(pairs).finish().replace('+', "%20");
     let mut server: Config = format!("postgres://{login}@/{path}?{pairs}").parse().map_err(unreadable)?;
     if let (None, Some(database)) = (server.get_dbname(), gap("PGDATABASE")) {
         server.dbname(database);
     }
+
     let user = user.map(str::to_owned).or_else(|| given.variable("PGUSER"));
     let user = user.or_else(|| whoami::username().ok());
     server.user(user.ok_or_else(|| KIND.refuse("the user is missing, and this process has no user name"))?);
+
     let password = given.get("password").map(str::to_owned).or_else(|| match &url.password {
         None => given.variable("PGPASSWORD"),
         Some(_) => None,
@@ -247,6 +262,7 @@ fn place(url: &StoreUrl<'_>, given: &Given<'_>) -> Result<(Config, Vec<Address>)
     if let Some(password) = password {
         server.password(password);
     }
+
     Ok((server, hosts.collect()))
 }
 
@@ -265,10 +281,12 @@ fn hosts(written: &str, given: &Given<'_>, gap: &dyn Fn(&str) -> Option<String>)
         }
         (None, None) => written.to_owned(),
     };
+
     let hosts: Vec<(&str, Option<&str>)> = list.split(',').map(split_port).collect();
     if hosts.iter().any(|(host, _)| host.is_empty()) {
         return Err(KIND.refuse("a host is missing"));
     }
+
     let has_ports = hosts.iter().any(|(_, port)| port.is_some());
     let ports = given.get("port").map(str::to_owned).or_else(|| if has_ports { None } else { gap("PGPORT") });
     let Some(ports) = ports else { return Ok(list) };
@@ -276,6 +294,7 @@ fn hosts(written: &str, given: &Given<'_>, gap: &dyn Fn(&str) -> Option<String>)
     if ports.len() != 1 && ports.len() != hosts.len() {
         return Err(KIND.refuse("there must be one port, or one for each host"));
     }
+
     let port = |index: usize| ports.get(index).or(ports.first()).copied().unwrap_or_default();
     let with_ports = hosts.iter().enumerate().map(|(index, (host, _))| format!("{host}:{}", port(index)));
     Ok(with_ports.collect::<Vec<_>>().join(","))

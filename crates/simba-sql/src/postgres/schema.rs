@@ -2,10 +2,12 @@
 
 use simba_backend::Schema;
 
+use crate::{inventory::objects, postgres_schema::SchemaName};
+
 /// The version of the tables and functions that this crate uses.
 pub const VERSION: u32 = 3;
 
-const TABLES: &str = include_str!("schema.sql");
+pub(crate) const BASE: &str = include_str!("schema.sql");
 const QUEUES: &str = include_str!("queues.sql");
 const SQL: &str = concat!(
     include_str!("schema.sql"),
@@ -16,15 +18,15 @@ const SQL: &str = concat!(
 
 /// The functions run with the privileges of the calling role.
 const GRANTS: &str = "\
--- A role with exactly the privileges that Simba needs. If the tables are in another schema than public, write its name for public, and
--- run: alter role simba set search_path = SCHEMA. An existing role keeps its password.
+-- A role with exactly the privileges that Simba needs. An existing role keeps its password. If your search_path finds the tables in
+-- another schema than the one below, write its name there, and run: alter role simba set search_path = SCHEMA.
 do $$ begin
     create role simba login; -- set a password with: \\password simba
 exception when duplicate_object or insufficient_privilege then
     if sqlstate = '42501' and to_regrole('simba') is null then raise; end if;
 end $$;
 grant usage on schema public to simba;
-grant select, insert on simba_meta to simba;
+grant select, insert, update on simba_meta to simba;
 grant select, insert, update, delete on simba_session to simba;
 grant select, insert, update on simba_lease to simba;
 grant select, insert, update on simba_fire to simba;
@@ -56,29 +58,113 @@ pub const fn queues() -> &'static str {
     QUEUES
 }
 
-pub(crate) fn schema() -> Schema {
-    let function =
-        |line: &'static str| line.strip_prefix("create ")?.split_once("function ")?.1.split_once('(');
-    let functions = SQL
-        .lines()
-        .filter_map(function)
-        .map(|(name, _)| format!("grant execute on function {name} to simba;\n"));
-    Schema {
-        version: VERSION,
-        sql: SQL.to_owned(),
-        grants: Some(GRANTS.to_owned() + &functions.collect::<String>()),
+pub(crate) fn schema(named: Option<&SchemaName>) -> Schema {
+    let mut sql = SQL.to_owned();
+    let mut grants = GRANTS.to_owned();
+    grants.extend(functions().map(|name| format!("grant execute on function {name} to simba;\n")));
+
+    if let Some(name) = named {
+        sql = format!(
+            "begin;\ncreate schema if not exists {name};\nset local search_path = {name};\n\n{SQL}\n{};\ncommit;\n",
+            bind_functions(named)
+        );
+        grants = name.qualify(&grants).replace("on schema public", &format!("on schema {name}"));
+    }
+
+    Schema { version: VERSION, sql, grants: Some(grants) }
+}
+
+fn functions() -> impl Iterator<Item = &'static str> {
+    objects(SQL).filter(|object| object.kind == "function").map(|object| object.name)
+}
+
+/// An expression for the OID of the schema in which the tables stand, or will. It is null if there is none.
+pub(crate) fn place(named: Option<&SchemaName>) -> String {
+    match named {
+        Some(name) => format!("to_regnamespace('{name}')::oid"),
+        None => "coalesce((select pronamespace from pg_proc where oid = to_regproc('simba_version')), \
+                 (select relnamespace from pg_class where oid = coalesce(to_regclass('simba_lease'), to_regclass('simba_meta'))), \
+                 to_regnamespace(quote_ident(current_schema()))::oid)"
+            .to_owned(),
     }
 }
 
-/// Creates them in one transaction, if they are missing. An advisory lock orders several clients.
-pub(crate) fn apply() -> String {
+/// Selects the schemas of the stores that were set up with the URL parameter `schema`.
+const NAMED_STORES: &str = "select pronamespace from pg_proc where proname in ('simba_open', 'simba_close') \
+                            and proconfig::text like '%search_path=%'";
+
+/// Selects the schemas of the stores that keep a node from creating one. If only some hosts have the
+/// parameter `schema`, they would use two stores. Stores that only the `search_path` tells apart are no
+/// obstacle.
+pub(crate) fn other_stores(named: Option<&SchemaName>) -> String {
+    let all = "select relnamespace from pg_class where relname in ('simba_meta', 'simba_lease')";
+    let stores = if named.is_some() { all } else { NAMED_STORES };
     format!(
-        "begin isolation level read committed;\n\
-         select pg_advisory_xact_lock(7821402657123);\n\
-         do $apply$\nbegin\n\
-         if to_regclass('simba_meta') is null then\nexecute $schema$\n{TABLES}\n$schema$;\nend if;\nend $apply$;\n\
-         commit;"
+        "select nspname::text from pg_namespace where oid in ({stores}) and oid is distinct from {}",
+        place(named)
     )
+}
+
+/// Selects the functions that would look for the tables in the caller's search path. Functions in plain SQL
+/// do not count: a setting would keep the server from inlining them, and they inherit that of their caller.
+pub(crate) fn unbound_functions(named: Option<&SchemaName>) -> String {
+    format!(
+        "select oid::regprocedure::text from pg_proc where pronamespace = {} and proname = any('{{{}}}') \
+         and prolang <> (select oid from pg_language where lanname = 'sql') \
+         and format('search_path=%s, pg_temp', pronamespace::regnamespace) <> all(coalesce(proconfig, '{{}}'))",
+        place(named),
+        functions().collect::<Vec<_>>().join(",")
+    )
+}
+
+/// Binds the functions to their schema, if any client names it.
+fn bind_functions(named: Option<&SchemaName>) -> String {
+    format!(
+        "do $bind$
+declare
+    place oid := {};
+    signature text;
+begin
+    if {} or place in ({NAMED_STORES}) then
+        for signature in {} loop
+            execute format('alter function %s set search_path = %s, pg_temp', signature, place::regnamespace);
+        end loop;
+    end if;
+end $bind$",
+        place(named),
+        named.is_some(),
+        unbound_functions(named)
+    )
+}
+
+/// Runs statements in the schema of the tables, in one transaction, if the condition holds. An advisory lock
+/// orders several clients. The condition sees the variable `place`, and what the client before has done.
+pub(crate) fn change(named: Option<&SchemaName>, condition: &str, statements: &str) -> String {
+    // Even with `if not exists`, this needs a privilege on the database.
+    let create = named.map(|name| format!("if place is null then create schema {name}; end if;"));
+    format!(
+        "set transaction isolation level read committed;
+        select pg_advisory_xact_lock(7821402657123);
+        do $change$
+        declare
+            place oid := (select oid from pg_namespace where oid = {});
+        begin
+            if {condition} then
+                {}
+                perform set_config('search_path', concat_ws(', ', place::regnamespace, current_setting('search_path')), true);
+                execute $statements$\n{statements};\n{}\n$statements$;
+            end if;
+        end $change$",
+        place(named),
+        create.unwrap_or_default(),
+        bind_functions(named)
+    )
+}
+
+/// A condition for [`change`]. After the wait for the lock, `to_regclass` might still remember that there is
+/// no such table.
+pub(crate) fn lacks_table(table: &str) -> String {
+    format!("not exists (select from pg_class where relname = '{table}' and relnamespace = place)")
 }
 
 /// Whether the functions of the queues are those of this program, or newer. Their number stands at the end of
@@ -97,19 +183,11 @@ pub(crate) fn find_queues() -> String {
     )
 }
 
-/// Adds the queues to tables without them, or replaces their older functions, in one transaction, if the user
-/// may do so in the schema of these tables. While it waits for another client that does the same,
-/// `to_regclass` would remember that there is no such table.
-pub(crate) fn add_queues() -> String {
-    format!(
-        "do $apply$\ndeclare\n\
-         place regnamespace := (select relnamespace from pg_class where oid = 'simba_meta'::regclass);\n\
-         begin\n\
-         if has_schema_privilege(place::oid, 'create') and has_table_privilege('simba_meta', 'insert, update') then\n\
-         perform pg_advisory_xact_lock(7821402657123);\n\
-         if not exists (select from pg_class where relname = 'simba_queue' and relnamespace = place)\n\
-         or not {IS_NEWEST} then\n\
-         perform set_config('search_path', place || ', ' || current_setting('search_path'), true);\n\
-         execute $schema$\n{QUEUES}\n$schema$;\nend if;\nend if;\nend $apply$"
-    )
+/// Adds the queues to tables without them, or replaces their older functions, if the user may.
+pub(crate) fn add_queues(named: Option<&SchemaName>) -> String {
+    let condition = format!(
+        "has_schema_privilege(place, 'create') and has_table_privilege('simba_meta', 'insert, update') and ({} or not {IS_NEWEST})",
+        lacks_table("simba_queue")
+    );
+    change(named, &condition, QUEUES)
 }

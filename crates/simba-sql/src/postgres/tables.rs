@@ -1,44 +1,129 @@
 //! Finds, creates and upgrades the tables and functions.
 
-use std::time::Duration;
-
-use simba_backend::{Effect, Failure, FailureKind, SchemaState};
-use simba_store::{Deadline, no_answer};
+use simba_backend::{Effect, Failure, FailureKind};
 use tokio_postgres::error::SqlState;
 
-use super::{calls::MarkedClient, error::Error, failure::before, login::Logins, schema};
-use crate::server::not_made;
+use super::{
+    calls::MarkedClient, config::PostgresConfig, error::Error, failure::before, login::Logins, schema,
+};
+use crate::{
+    inventory::{Inventory, describe, is_relevant},
+    server::not_made,
+};
+
+pub(crate) const MOVE_AWAY: &str = "give Simba a schema of its own (schema=simba in the URL; the manual's page on PostgreSQL explains the move)";
 
 /// Checks that the functions are those of this version. Returns whether there are queues that the user may
 /// use.
 pub(crate) async fn find(logins: &Logins, client: &MarkedClient, create: bool) -> Result<bool, Failure> {
     let config = &logins.config;
-    let unsuitable = |what: &str| {
-        Err(Failure::new(FailureKind::Unsuitable, Effect::None, format!("{}: {what}", config.shown())))
-    };
-    // On a direct connection the server gets all three at once.
-    let (found, mut queues, ()) =
-        tokio::join!(version(client), find_queues(client), logins.cancel_overdue(client));
-    let found: u32 = match found.map_err(|error| before(config, &error))? {
-        Some(found) => found,
-        None if create => apply(client).await.map_err(|error| not_made(before(config, &error)))?,
-        None => {
-            return unsuitable(
-                "Simba's tables are missing; run `simba schema apply`, or check the user's search_path",
-            );
-        }
+    let failed = |error: Error| before(config, &error);
+
+    // On a direct connection the server gets all of these at once.
+    let (found, is_bound, mut queues, ()) =
+        tokio::join!(version(client), is_bound(client), find_queues(client), logins.cancel_overdue(client));
+    let mut found = found.map_err(failed)?;
+
+    if found.is_none() && create {
+        create_first_store(client).await.map_err(|error| not_made(failed(error)))?;
+        found = version(client).await.map_err(failed)?;
+    }
+
+    let Some(found) = found else {
+        return Err(unsuitable(config, &why_missing(client).await.map_err(failed)?));
     };
     if found != schema::VERSION {
-        return unsuitable(&format!(
+        let text = format!(
             "the tables have schema version {found}, but this version of Simba needs version {}; use a matching version of Simba, or \
-             another schema in the search_path",
+             another schema",
             schema::VERSION
-        ));
+        );
+        return Err(unsuitable(config, &text));
     }
+    if !is_bound.map_err(failed)? {
+        let text = "Simba's functions were not set up for the parameter `schema`, and could use other tables; run \
+                    `simba schema apply` with this URL, as their owner";
+        return Err(unsuitable(config, text));
+    }
+
     if create && queues != Some(Functions::Newest) {
         queues = add_queues(client).await;
     }
     Ok(queues.is_some())
+}
+
+fn unsuitable(config: &PostgresConfig, what: &str) -> Failure {
+    Failure::new(FailureKind::Unsuitable, Effect::None, format!("{}: {what}", config.shown()))
+}
+
+/// Creates the tables, unless the database has a part of them or another store. Those cases need an operator.
+async fn create_first_store(client: &MarkedClient) -> Result<(), Error> {
+    let named = client.schema.as_ref();
+    let found = inventory(client).await?;
+    if found.has_part_of(schema::BASE, schema::VERSION) {
+        return Ok(());
+    }
+
+    let condition =
+        format!("{} and not exists ({})", schema::lacks_table("simba_meta"), schema::other_stores(named));
+    client.batch_execute(&schema::change(named, &condition, schema::BASE)).await?;
+
+    if version(client).await?.is_some() {
+        found.warn_after_creating(&[], MOVE_AWAY);
+    }
+    Ok(())
+}
+
+pub(crate) async fn why_missing(client: &MarkedClient) -> Result<String, Error> {
+    if let Some(other) = first_column(client, &schema::other_stores(client.schema.as_ref())).await?.first() {
+        return Ok(format!(
+            "Simba's tables are in the schema {other}, where this URL does not lead, and a second store would give each lease two \
+             owners; give all hosts the same parameter `schema`, or create a separate store with `simba schema apply`"
+        ));
+    }
+
+    let found = inventory(client).await?;
+    Ok(if found.has_part_of(schema::BASE, schema::VERSION) {
+        let missing = describe(&found.lacks(schema::BASE)).join(", ");
+        format!("Simba's schema is incomplete; run `simba schema apply`, which creates {missing}")
+    } else {
+        "Simba's tables are missing; run `simba schema apply`, or check the user's search_path".to_owned()
+    })
+}
+
+pub(crate) async fn inventory(client: &MarkedClient) -> Result<Inventory, Error> {
+    let sql = format!(
+        "select name::text from (select relname as name, relnamespace as place from pg_class \
+            union all select proname, pronamespace from pg_proc \
+            union all select tgname, relnamespace from pg_trigger join pg_class c on c.oid = tgrelid where relname = 'simba_lease' \
+         ) objects where place = (select {}) and {}",
+        schema::place(client.schema.as_ref()),
+        is_relevant()
+    );
+    let names = first_column(client, &sql).await?.into_iter().collect();
+    let mut found = Inventory { names, ..Inventory::default() };
+
+    if found.has("simba_meta") {
+        let rows = match client.query_typed("select key, value from simba_meta", &[]).await {
+            // Named leases work without this privilege.
+            Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => Vec::new(),
+            rows => rows?,
+        };
+        for row in rows {
+            found.meta.insert(row.try_get(0)?, row.try_get(1)?);
+        }
+    }
+    Ok(found)
+}
+
+/// Whether the functions use the tables that this client's statements use.
+pub(crate) async fn is_bound(client: &MarkedClient) -> Result<bool, Error> {
+    let Some(named) = &client.schema else { return Ok(true) };
+    Ok(first_column(client, &schema::unbound_functions(Some(named))).await?.is_empty())
+}
+
+async fn first_column(client: &MarkedClient, sql: &str) -> Result<Vec<String>, Error> {
+    client.query_typed(sql, &[]).await?.iter().map(|row| Ok(row.try_get(0)?)).collect()
 }
 
 /// The version of the functions, or `None` if there are none.
@@ -49,6 +134,7 @@ pub(crate) async fn version(client: &MarkedClient) -> Result<Option<u32>, Error>
             Ok(found.and_then(|found| u32::try_from(found).ok()))
         }
         Err(error) if error.code() == Some(&SqlState::UNDEFINED_FUNCTION) => Ok(None),
+        Err(error) if error.code() == Some(&SqlState::UNDEFINED_SCHEMA) => Ok(None),
         Err(error) => Err(error),
     }
 }
@@ -71,25 +157,6 @@ async fn find_queues(client: &MarkedClient) -> Option<Functions> {
 /// Adds queues to the tables, or replaces their functions, if this user may. Returns what can be used then.
 async fn add_queues(client: &MarkedClient) -> Option<Functions> {
     // An error leaves the tables as they are, and they also work without queues.
-    client.batch_execute(&schema::add_queues()).await.ok();
+    client.batch_execute(&schema::add_queues(client.schema.as_ref())).await.ok();
     find_queues(client).await
-}
-
-/// Creates missing tables and functions, and returns their version, or 0 without them.
-pub(crate) async fn apply(client: &MarkedClient) -> Result<u32, Error> {
-    client.batch_execute(&schema::apply()).await?;
-    Ok(version(client).await?.unwrap_or(0))
-}
-
-/// Looks for the tables on a connection of its own, and changes nothing.
-pub(crate) async fn find_schema(logins: &Logins, limit: Duration) -> Result<SchemaState, Failure> {
-    let deadline = Deadline::after(limit);
-    let open = logins.until(deadline).await?;
-    let found = tokio::time::timeout(deadline.left(), version(&open.client)).await;
-    let found = found.map_err(|_| no_answer(logins.config.shown(), Effect::None))?;
-    Ok(match found.map_err(|error| before(&logins.config, &error))? {
-        None => SchemaState::Missing,
-        Some(schema::VERSION) => SchemaState::Present,
-        Some(other) => SchemaState::Other(other.to_string()),
-    })
 }

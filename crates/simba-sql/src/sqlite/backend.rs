@@ -354,12 +354,24 @@ impl Backend for SqliteBackend {
     }
 
     async fn check_schema(&self, limit: Duration) -> Result<SchemaState, Failure> {
+        if !self.missing_objects(limit).await?.is_empty() {
+            return Ok(SchemaState::Missing);
+        }
+
         let config = Arc::clone(&self.0.config);
         self.0.leases.call(limit, move |_, limit| doctor::find_schema(&config.followed(), limit)).await
     }
 
+    async fn missing_objects(&self, limit: Duration) -> Result<simba_backend::MissingObjects, Failure> {
+        let config = Arc::clone(&self.0.config);
+        self.0.leases.call(limit, move |_, limit| doctor::missing_objects(&config.followed(), limit)).await
+    }
+
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
-        self.0.leases.call(limit, |db, limit| db.write(Create::Yes, Synced, limit, |_| Ok(()))).await
+        self.0
+            .leases
+            .call(limit, |db, limit| db.write(Create::Yes, Synced, limit, |tx| schema::complete(tx)))
+            .await
     }
 
     async fn replace_identity(&self, new: StoreId, limit: Duration) -> Result<(), Failure> {

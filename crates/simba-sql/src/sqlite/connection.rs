@@ -276,7 +276,7 @@ fn ensure_schema(
         }
         found = schema::find(&tx).map_err(fail)?;
         if found == SchemaState::Missing {
-            tx.execute_batch(schema::sql()).map_err(fail)?;
+            schema::complete(&tx).map_err(fail)?;
             tx.commit().map_err(fail)?;
             // The file gets its size now, when there is space.
             reuse_log(conn);

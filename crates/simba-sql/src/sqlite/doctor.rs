@@ -3,7 +3,9 @@
 use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
 
 use rusqlite::{Connection, OpenFlags};
-use simba_backend::{Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
+use simba_backend::{
+    Examination, Failure, Finding, Level, MissingObjects, SchemaState, Survives, TokenPromise,
+};
 
 use super::{
     clock::{Limit, StoreClock, wait_clock},
@@ -16,14 +18,30 @@ use super::{
     schema,
     statements::Statements,
 };
+use crate::inventory::{describe, incomplete};
 
 pub(crate) fn find_schema(config: &SqliteConfig, limit: Limit) -> Result<SchemaState, Failure> {
+    Ok(read_file(config, limit, schema::find)?.unwrap_or(SchemaState::Missing))
+}
+
+pub(crate) fn missing_objects(config: &SqliteConfig, limit: Limit) -> Result<MissingObjects, Failure> {
+    let found = read_file(config, limit, schema::inventory)?.unwrap_or_default();
+    Ok(describe(&schema::missing(&found)))
+}
+
+/// Reads a file that need not have the tables; `None` if there is no file.
+fn read_file<T>(
+    config: &SqliteConfig,
+    limit: Limit,
+    read: fn(&Connection) -> rusqlite::Result<T>,
+) -> Result<Option<T>, Failure> {
     if !config.path().exists() {
-        return Ok(SchemaState::Missing);
+        return Ok(None);
     }
     check_file(config, false)?;
-    let find = |conn: &mut Connection| schema::find(conn).map_err(|error| before(config.path(), &error));
-    Ok(FileConnection::open(config, OpenFlags::SQLITE_OPEN_READ_ONLY, limit, find)?.1)
+
+    let read = |conn: &mut Connection| read(conn).map_err(|error| before(config.path(), &error));
+    Ok(Some(FileConnection::open(config, OpenFlags::SQLITE_OPEN_READ_ONLY, limit, read)?.1))
 }
 
 pub(crate) fn examine(
@@ -49,6 +67,12 @@ pub(crate) fn examine(
         }
         Err(failure) => Finding::fail(failure.message, ""),
     });
+
+    if let Ok(found) = connection.read(limit, schema::inventory) {
+        findings.extend(incomplete(&describe(&schema::missing(&found))));
+        findings.extend(found.migration_tools(schema::MOVE_AWAY));
+    }
+
     findings.extend(counts(statements, connection, limit));
     findings.push(wake_finding(config));
     findings.push(space(config));

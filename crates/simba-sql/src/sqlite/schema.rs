@@ -3,9 +3,12 @@
 use rusqlite::{Connection, OptionalExtension};
 use simba_backend::{Schema, SchemaState};
 
+use crate::inventory::{Inventory, Object, is_relevant};
+
 /// The version of the tables that this crate uses.
 pub const VERSION: u32 = 2;
 
+const BASE: &str = include_str!("schema.sql");
 const SQL: &str =
     concat!(include_str!("schema.sql"), include_str!("records.sql"), include_str!("queues.sql"));
 
@@ -44,6 +47,43 @@ pub(crate) fn find(conn: &Connection) -> rusqlite::Result<SchemaState> {
     Ok(match version {
         Some(version) if version == VERSION.to_string() => SchemaState::Present,
         Some(version) => SchemaState::Other(version),
-        None => SchemaState::Other("none".to_owned()),
+        None => SchemaState::Missing,
     })
+}
+
+pub(crate) const MOVE_AWAY: &str = "give Simba a file of its own";
+
+pub(crate) fn inventory(conn: &Connection) -> rusqlite::Result<Inventory> {
+    let mut list = conn.prepare(&format!("select name from sqlite_schema where {}", is_relevant()))?;
+    let names = list.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+    let mut found = Inventory { names, ..Inventory::default() };
+
+    if found.has("simba_meta") {
+        let mut list = conn.prepare("select key, value from simba_meta")?;
+        found.meta = list.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?.collect::<Result<_, _>>()?;
+    }
+    Ok(found)
+}
+
+/// What an incomplete schema lacks. The additions do not count, because each client adds them.
+pub(crate) fn missing(found: &Inventory) -> Vec<Object> {
+    if found.has_part_of(BASE, VERSION) { found.lacks(BASE) } else { Vec::new() }
+}
+
+/// Creates whatever is missing, in the caller's transaction.
+pub(crate) fn complete(tx: &Connection) -> rusqlite::Result<()> {
+    let found = inventory(tx)?;
+    for statement in found.forget_owners("key") {
+        tx.execute_batch(&statement)?;
+    }
+
+    for object in found.lacks(SQL) {
+        tx.execute_batch(object.sql)?;
+    }
+    tx.execute("insert or ignore into simba_meta (key, value) values ('schema', ?1)", [VERSION.to_string()])?;
+
+    if !found.lacks(BASE).is_empty() {
+        found.warn_after_creating(&missing(&found), MOVE_AWAY);
+    }
+    Ok(())
 }

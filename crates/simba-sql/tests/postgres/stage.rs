@@ -18,10 +18,10 @@ use crate::conformance::Databases;
 
 /// The function that is the clock, as the tests have it.
 const MOVED_CLOCK: &str = "\
-create table test_clock (us bigint not null);
+create table public.test_clock (us bigint not null);
 insert into test_clock values (0);
 create or replace function simba_now() returns bigint language sql volatile as
-$$ select floor(extract(epoch from clock_timestamp()) * 1000000)::bigint + us from test_clock $$;";
+$$ select floor(extract(epoch from clock_timestamp()) * 1000000)::bigint + us from public.test_clock $$;";
 
 /// The schema without the queues.
 pub(crate) fn tables() -> &'static str {
@@ -34,6 +34,8 @@ pub(crate) struct Ground {
     server: Arc<Mutex<Postgres>>,
     pooler: Option<Arc<PgBouncer>>,
     sql: String,
+    /// The end of the URL.
+    parameters: &'static str,
     /// Whether clients may add what the tables lack.
     create: bool,
     /// Databases whose case has ended. A new one has 300 files, whose removal takes longer than most cases.
@@ -45,13 +47,22 @@ impl Ground {
     pub(crate) fn new() -> Self {
         let server = Arc::new(Mutex::new(Postgres::start_with(&["max_connections=400", "fsync=off"])));
         let sql = String::new();
-        Self { server, pooler: None, sql, create: true, used: Arc::default() }.bent(schema::sql())
+        Self { server, pooler: None, sql, parameters: "", create: true, used: Arc::default() }
+            .bent(schema::sql())
     }
 
     /// The same server, whose databases have the tables of earlier versions, and whose users may not add to
     /// them.
     pub(crate) fn without_queues(&self) -> Self {
         Self { create: false, ..self.bent(tables()) }
+    }
+
+    /// The same server, with the tables in a schema that only the URL names.
+    pub(crate) fn in_named_schema(&self) -> Self {
+        let parameters = "?schema=leases";
+        let config = PostgresConfig::from_url(&(self.lock().url("postgres") + parameters)).expect("a URL");
+        let schema = PostgresBackend::new(config).expect("a store").schema().expect("tables");
+        Self { parameters, ..self.bent(&schema.sql) }
     }
 
     /// The same server by way of a pooler.
@@ -65,7 +76,7 @@ impl Ground {
     }
 
     fn sql(&self, database: &str, sql: &str) -> String {
-        let run = self.lock().prompt(database, sql);
+        let run = self.lock().prompt(database, &format!("set search_path = leases, public; {sql}"));
         run()
     }
 }
@@ -86,7 +97,7 @@ impl Databases for Ground {
         });
         let direct = self.lock().url(&database);
         let url = self.pooler.as_ref().map_or_else(|| direct.clone(), |pooler| pooler.url(&database));
-        let config = PostgresConfig::from_url(&url)
+        let config = PostgresConfig::from_url(&(url + self.parameters))
             .expect("a URL")
             .broadcast(self.pooler.is_none())
             .create(self.create);
@@ -136,7 +147,7 @@ impl Held {
             let (client, wire) =
                 tokio_postgres::connect(url, tokio_postgres::NoTls).await.expect("the server");
             tokio::spawn(wire);
-            let locks = "begin; lock table simba_session, simba_lease in access exclusive mode";
+            let locks = "begin; set local search_path = leases, public; lock table simba_session, simba_lease in access exclusive mode";
             client.batch_execute(locks).await.expect("the locks");
             client
         });

@@ -33,6 +33,7 @@ mod observed;
 mod prompt;
 mod redis;
 mod release;
+mod repair;
 mod schedule;
 mod stage;
 mod suite;

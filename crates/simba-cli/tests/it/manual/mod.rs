@@ -353,6 +353,10 @@ fn the_sql_and_the_adapter_work_on_postgres() {
         if block.text.starts_with("-- MySQL") || block.text.starts_with("-- SQLite") {
             continue;
         }
+        // `servers/tools.rs` runs the move to another schema.
+        if block.text.contains("set schema") {
+            continue;
+        }
         let sql = block.text.replace(":id", "'eu'").replace(":batch", "'first'").replace(":token", "7");
         assert_eq!(server.sql("postgres", &sql), "", "{block}");
     }

@@ -1,0 +1,189 @@
+//! What an application's tools do to Simba's schema, and a schema of its own.
+
+use simba::{
+    FencingToken,
+    postgres::{
+        fence::{LeaseCheck, check_lease_in},
+        tokio_postgres::{NoTls, connect},
+    },
+};
+use simba_services::{MariaDb, PgBouncer, Postgres};
+
+use super::{Console, Server};
+
+const APPLY: &[&str] = &["schema", "apply", "--yes"];
+const RUN: &[&str] = &["run", "job", "--", "true"];
+
+fn token(console: &mut Console, lock: &[&str]) -> u64 {
+    let ran = console.run(&[&["run"], lock, &["-c", "echo $SIMBA_TOKEN"]].concat());
+    ran.out.trim().parse().unwrap_or_else(|_| panic!("{ran:?}"))
+}
+
+fn warnings(console: &mut Console) -> String {
+    let doctor = console.run(&["doctor"]);
+    assert!(doctor.code == Some(0) && !doctor.out.contains("cannot"), "{doctor:?}");
+    doctor.out.lines().filter(|line| line.starts_with("warn")).collect()
+}
+
+fn migration_tools_are_named_and_their_damage_is_repaired(mut console: Console, sql: impl Fn(&str)) {
+    sql("create table alembic_version (a int)");
+    console.expect(RUN, 0, "simba_lease.alembic.include_name");
+    assert_eq!(console.run(RUN).err, "", "only the creation warns");
+
+    sql("create table ar_internal_metadata (a int); create table _prisma_migrations (a int)");
+    let warned = warnings(&mut console);
+    assert!(["Alembic", "Rails", "Prisma"].iter().all(|tool| warned.contains(tool)), "{warned}");
+
+    sql("drop table simba_lease");
+    console.expect(&["schema", "check"], 1, "lacks table simba_lease");
+    console.expect(&["doctor"], 69, "lacks table simba_lease");
+    console.expect(APPLY, 0, "simba tokens raise");
+    console.expect(&["schema", "check"], 0, "present");
+}
+
+#[test]
+fn on_postgres_migration_tools_are_named() {
+    let server = Postgres::start();
+    let sql = |sql: &str| assert_eq!(server.sql("postgres", sql), "");
+    migration_tools_are_named_and_their_damage_is_repaired(Console::at(server.url("postgres")), sql);
+}
+
+#[test]
+fn on_mariadb_migration_tools_are_named() {
+    let server = <MariaDb as Server>::start();
+    let sql = |sql: &str| assert_eq!(server.sql("leases1", sql), "");
+    migration_tools_are_named_and_their_damage_is_repaired(Console::new(&server, 1), sql);
+}
+
+#[test]
+fn in_a_file_migration_tools_are_named() {
+    let stage = crate::stage::Stage::new();
+    let file = stage.path("app.db");
+    let sql =
+        |sql: &str| simba::sqlite::rusqlite::Connection::open(&file).unwrap().execute_batch(sql).unwrap();
+    migration_tools_are_named_and_their_damage_is_repaired(
+        Console::at(format!("sqlite:{}", file.display())),
+        sql,
+    );
+}
+
+// Guarantee: Hosts with and without the parameter `schema` never create two stores in one database.
+#[test]
+fn on_postgres_behind_pgbouncer_the_move_to_a_schema_keeps_the_tokens_and_one_store() {
+    let server = Postgres::start();
+    let pooler = PgBouncer::start(&server);
+    let sql = |sql: &str| assert_eq!(server.sql("postgres", sql), "");
+    let mut old = Console::at(server.url("postgres"));
+    let mut new = Console::at(format!("{}?schema=simba&broadcast=off", pooler.url("postgres")));
+    let tokens =
+        |console: &mut Console| [token(console, &["job"]), token(console, &["account", "--key=ada"])];
+
+    sql("create table alembic_version (a int)");
+    let before = tokens(&mut old);
+    new.expect(RUN, 69, "in the schema public");
+    new.expect(&["doctor"], 69, "in the schema public");
+
+    let page = include_str!("../../../../../docs/stores/postgresql.md");
+    sql(page.split("```").find_map(|block| block.strip_prefix("sql")).expect("the move"));
+    old.expect(RUN, 69, "in the schema simba");
+    new.expect(RUN, 69, "simba schema apply");
+    new.expect(APPLY, 0, "repaired");
+    assert_eq!(tokens(&mut new), before.map(|token| token + 1));
+    assert!(!warnings(&mut new).contains("Alembic"));
+
+    old.expect(APPLY, 0, "schema simba has another one");
+    assert_eq!(token(&mut old, &["job"]), 1);
+    assert_eq!(tokens(&mut new), before.map(|token| token + 2));
+}
+
+#[test]
+fn on_postgres_the_printed_statements_set_up_a_named_schema() {
+    let server = Postgres::start();
+    let url = format!("postgres://simba@127.0.0.1:{}/postgres?schema=My-leases", server.port());
+    let mut user = Console::at(url);
+    user.expect(&["schema", "print"], 0, "create schema");
+    for what in ["print", "grants"] {
+        assert_eq!(server.sql("postgres", &user.run(&["schema", what]).out), "");
+    }
+
+    user.expect(&["schema", "check", "--json"], 0, "\"findings\":[]");
+    assert_eq!(token(&mut user, &["account", "--key=ada"]), 2);
+}
+
+#[test]
+fn on_postgres_a_sequence_that_went_back_is_found_and_advanced() {
+    let server = Postgres::start();
+    let sql = |sql: &str| assert_eq!(server.sql("postgres", sql), "");
+    let mut console = Console::at(server.url("postgres") + "?schema=simba");
+    let key = &["account", "--key=ada"];
+    let restart = "alter sequence simba.simba_keyed_token restart";
+
+    // Older versions have recorded no value.
+    token(&mut console, key);
+    sql(&format!("{restart}; delete from simba.simba_meta where key = 'keyed_tokens'"));
+    assert!(warnings(&mut console).contains("went back"));
+    console.expect(APPLY, 0, "tokens raise");
+    let highest = token(&mut console, key);
+
+    sql(restart);
+    console.expect(&["run", "account", "--key=ada", "--", "true"], 0, "went back");
+    console.expect(&["schema", "check"], 0, "went back");
+    console.expect(APPLY, 0, "tokens raise");
+    assert!(token(&mut console, key) > highest);
+    assert!(!warnings(&mut console).contains("went back"));
+}
+
+#[test]
+fn on_postgres_the_doctor_warns_of_old_snapshots_and_public_roles() {
+    let server = Postgres::start_with(&["max_prepared_transactions=1", "synchronous_commit=off"]);
+    let sql = |sql: &str| assert_eq!(server.sql("postgres", sql), "");
+    let mut console = Console::at(server.url("postgres"));
+    console.expect(APPLY, 0, "created");
+    sql("create role anon; grant select on all tables in schema public to anon");
+    let usual = warnings(&mut console);
+    assert!(!usual.contains("anybody") && !usual.contains("vacuum"), "{usual}");
+
+    let old = "begin; prepare transaction 'report'; \
+               do $$ begin for n in 1..6000 loop perform txid_current(); commit; end loop; end $$";
+    for (cause, warning, remedy) in [
+        (old, "transaction report has a snapshot", "commit prepared 'report'"),
+        ("grant delete on simba_fire to anon", "anon can change", "revoke all on simba_fire from anon"),
+        (
+            "grant update on simba_lease to public",
+            "public can change",
+            "revoke all on simba_lease from public",
+        ),
+        ("alter function simba_now owner to anon", "simba_now", "reassign owned by anon to postgres"),
+    ] {
+        cause.split_inclusive("'; ").for_each(sql);
+        let warned = warnings(&mut console);
+        assert!(warned.contains(warning), "{cause}: {warned}");
+
+        sql(remedy);
+        assert_eq!(warnings(&mut console), usual);
+    }
+}
+
+#[test]
+fn on_postgres_a_transaction_checks_a_lease_in_a_named_schema() {
+    let server = Postgres::start();
+    let mut console = Console::at(server.url("postgres") + "?schema=leases");
+    let _owner = console.holder("job");
+
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let (mut client, wire) = runtime.block_on(connect(&server.url("postgres"), NoTls)).unwrap();
+    runtime.spawn(wire);
+    let paused = runtime.block_on(client.transaction()).unwrap();
+    let schema = "leases".parse().unwrap();
+    let checked = runtime.block_on(check_lease_in(
+        &paused,
+        &schema,
+        None,
+        &"job".parse().unwrap(),
+        FencingToken::FIRST,
+    ));
+    assert_eq!(checked.unwrap(), LeaseCheck::Owned);
+
+    assert_eq!(server.sql("postgres", "delete from leases.simba_session"), "");
+    console.expect(&["run", "job", "--wait=80s", "--", "true"], 0, "terminated the connection");
+}

@@ -1,0 +1,155 @@
+//! What a database has of Simba's schema, and how to restore the rest.
+//!
+//! An application's tools know only some kinds of objects. They drop tables and leave functions, or copy
+//! tables without their triggers. So no single object proves that the schema is whole. The list of objects
+//! comes from the SQL files themselves, so it cannot fall behind them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use simba_backend::{Finding, Level, MissingObjects};
+
+/// A table, index, sequence, routine or trigger.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Object {
+    pub(crate) kind: &'static str,
+    pub(crate) name: &'static str,
+    /// The statement that creates it.
+    pub(crate) sql: &'static str,
+}
+
+/// The objects of an SQL file. Each `create` begins a line, and reaches to the next paragraph that is not
+/// indented.
+pub(crate) fn objects(file: &'static str) -> impl Iterator<Item = Object> {
+    file.match_indices("\ncreate ").filter_map(|(start, _)| {
+        let rest = &file[start + 1..];
+        let end = rest.match_indices("\n\n").find(|(at, _)| !rest[at + 2..].starts_with(' '));
+        let sql = &rest[..end.map_or(rest.len(), |(at, _)| at)];
+
+        let mut words = sql.split([' ', '(']);
+        let kind = words.find(|word| !["create", "or", "replace"].contains(word))?;
+        let name = words.find(|word| word.starts_with("simba_"))?;
+        Some(Object { kind, name, sql })
+    })
+}
+
+pub(crate) fn describe(missing: &[Object]) -> MissingObjects {
+    missing.iter().map(|object| format!("{} {}", object.kind, object.name)).collect()
+}
+
+/// The doctor's finding about an incomplete schema.
+pub(crate) fn incomplete(missing: &MissingObjects) -> Option<Finding> {
+    let text = format!("Simba's schema is incomplete: it lacks {}", missing.join(", "));
+    let advice = "run `simba schema apply` as the owner of the tables";
+    (!missing.is_empty()).then(|| Finding::fail(text, advice))
+}
+
+/// A tool that damages tables which the application has not declared.
+struct MigrationTool {
+    /// Its bookkeeping table.
+    table: &'static str,
+    damage: &'static str,
+    filter: &'static str,
+}
+
+const MIGRATION_TOOLS: [MigrationTool; 3] = [
+    MigrationTool {
+        table: "alembic_version",
+        damage: "Alembic's autogenerate drops them",
+        filter: ", or pass include_name=simba_lease.alembic.include_name to context.configure in env.py",
+    },
+    // Tools that drop nothing also have a table `schema_migrations`.
+    MigrationTool {
+        table: "ar_internal_metadata",
+        damage: "loading Rails' schema.rb recreates them empty",
+        filter: ", or set ActiveRecord::SchemaDumper.ignore_tables += [/^simba_/]",
+    },
+    MigrationTool {
+        table: "_prisma_migrations",
+        damage: "Prisma's migrate dev and db push drop them",
+        filter: "",
+    },
+];
+
+/// An SQL condition on the column `name`, for the objects that an inventory needs.
+pub(crate) fn is_relevant() -> String {
+    let tables = MIGRATION_TOOLS.map(|tool| format!("'{}'", tool.table));
+    format!("(name like 'simba%' or name in ({}))", tables.join(", "))
+}
+
+/// What no repair restores, by the table that had it.
+const LOSSES: [(&str, &str); 4] = [
+    (
+        "simba_lease",
+        "all tokens are gone, and the store gets a new ID; if a resource checks tokens, run `simba tokens raise NAME --above TOKEN` \
+         for each of its leases",
+    ),
+    ("simba_session", "all leases are free, and the store gets a new ID"),
+    ("simba_fire", "schedules may repeat their last runs"),
+    ("simba_record", "the run history is gone, and paused jobs run again"),
+];
+
+/// What stands in the schema or database of Simba's tables.
+#[derive(Debug, Default)]
+pub(crate) struct Inventory {
+    pub(crate) names: BTreeSet<String>,
+    /// The rows of `simba_meta`.
+    pub(crate) meta: BTreeMap<String, String>,
+}
+
+impl Inventory {
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.names.contains(name)
+    }
+
+    /// Whether there is anything of this base schema. Another version has other objects.
+    pub(crate) fn has_part_of(&self, base: &'static str, version: u32) -> bool {
+        self.meta.get("schema").is_none_or(|found| *found == version.to_string())
+            && objects(base).any(|object| self.has(object.name))
+    }
+
+    pub(crate) fn lacks(&self, file: &'static str) -> Vec<Object> {
+        objects(file).filter(|object| !self.has(object.name)).collect()
+    }
+
+    /// The statements that precede a repair if the store has forgotten who owns what. Running nodes notice
+    /// that by the ID, and wait for the former owners. And a session that has outlived the table of leases
+    /// would renew its terms for ever.
+    pub(crate) fn forget_owners(&self, meta_key_column: &str) -> Vec<String> {
+        let mut statements = Vec::new();
+        if self.has("simba_lease") && self.has("simba_session") {
+            return statements;
+        }
+
+        if self.has("simba_meta") {
+            statements.push(format!("delete from simba_meta where {meta_key_column} = 'store'"));
+        }
+        if self.has("simba_session") {
+            statements.push("delete from simba_session".to_owned());
+        }
+        statements
+    }
+
+    /// `move_away` says how Simba gets a place of its own on this store.
+    pub(crate) fn migration_tools(&self, move_away: &str) -> Vec<Finding> {
+        let finding = |MigrationTool { table, damage, filter }: &MigrationTool| {
+            let text = format!(
+                "Simba's tables stand beside {table}: {damage}, which stops all work and resets the tokens"
+            );
+            Finding::new(Level::Warn, text, format!("{move_away}{filter}"))
+        };
+        MIGRATION_TOOLS.iter().filter(|tool| self.has(tool.table)).map(finding).collect()
+    }
+
+    /// Logs what the operator must know after a creation, or after the repair of these objects.
+    pub(crate) fn warn_after_creating(&self, repaired: &[Object], move_away: &str) {
+        for (table, loss) in LOSSES {
+            if repaired.iter().any(|object| object.name == table) {
+                tracing::warn!("the table {table} was missing, so {loss}");
+            }
+        }
+
+        for Finding { text, advice, .. } in self.migration_tools(move_away) {
+            tracing::warn!("{text}; {advice}");
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Notices that the sequence of keyed tokens went back.
+//!
+//! Logical replication copies tables but no sequences, and a free key leaves no row to compare with. So nodes
+//! that take keyed locks copy the sequence's value to the row `keyed_tokens` of `simba_meta`, after a renewal
+//! and at their close. Doing so in each acquire would make all of them wait for one row.
+
+use simba_backend::{Finding, Level};
+use simba_store::Deadline;
+
+use super::connection::{ConnectionPool, call};
+
+/// The sequence's value; null if it is missing or not for this user.
+const DRAWN: &str = "(select coalesce(pg_sequence_last_value(s), 0) from to_regclass('simba_keyed_token') s \
+                     where has_sequence_privilege(s, 'usage'))";
+
+/// How far a repair goes beyond the recorded value, which lacks the tokens of the last renew interval.
+const HEADROOM: i64 = 10_000_000;
+
+/// Selects the sequence's value, and one that it has had. Older versions record none. But a held key or the
+/// row of a family that nobody has raised still shows that a new sequence is not the first one.
+fn values() -> String {
+    format!(
+        "select drawn, coalesce((select value::bigint from simba_meta where key = 'keyed_tokens'), case when drawn = 0 then \
+            (select max(token) from simba_lease where strpos(name, '~') > 0 and (token = 1 or strpos(name, '=') > 0)) end, 0) as reached \
+         from (select {DRAWN} as drawn offset 0) d"
+    )
+}
+
+/// Advances a sequence that went back.
+pub(crate) fn advance() -> String {
+    format!(
+        "select setval('simba_keyed_token', reached + {HEADROOM}) from ({}) v where drawn < reached",
+        values()
+    )
+}
+
+struct Sequence {
+    drawn: i64,
+    reached: i64,
+    may_record: bool,
+}
+
+impl Sequence {
+    async fn read(pool: &ConnectionPool, deadline: Deadline) -> Option<Self> {
+        let sql = format!(
+            "select *, has_table_privilege('simba_meta', 'insert') and has_table_privilege('simba_meta', 'update') from ({}) v",
+            values()
+        );
+        let ask =
+            call(pool, false, deadline.left(), |client| async move { client.query_typed(&sql, &[]).await });
+        let row = ask.await.ok()?.pop()?;
+
+        Some(Self {
+            drawn: row.try_get(0).ok()?,
+            reached: row.try_get(1).ok()?,
+            may_record: row.try_get(2).ok()?,
+        })
+    }
+
+    fn finding(&self) -> Option<Finding> {
+        let text = format!(
+            "the sequence simba_keyed_token went back from at least {} to {}, as after logical replication, so keyed tokens repeat",
+            self.reached, self.drawn
+        );
+        let advice = "run `simba schema apply` as the owner of the tables, which advances it; if a resource still rejects tokens, \
+                      run `simba tokens raise FAMILY --family --above TOKEN`";
+        (self.drawn < self.reached).then(|| Finding::new(Level::Warn, text, advice))
+    }
+}
+
+pub(crate) async fn went_back(pool: &ConnectionPool, deadline: Deadline) -> Option<Finding> {
+    Sequence::read(pool, deadline).await?.finding()
+}
+
+/// As [`went_back`], and records a value that has risen.
+pub(crate) async fn track(pool: &ConnectionPool, deadline: Deadline) -> Option<Finding> {
+    let sequence = Sequence::read(pool, deadline).await?;
+
+    if sequence.may_record && sequence.drawn > sequence.reached {
+        // Calls wait behind this one, so it waits neither for the disk nor long for a lock.
+        let sql = format!(
+            "select simba_begin(100), simba_hurry(); insert into simba_meta as m (key, value) values ('keyed_tokens', '{}') \
+             on conflict (key) do update set value = excluded.value where m.value::bigint < excluded.value::bigint",
+            sequence.drawn
+        );
+        // After a failure, the next keyed lock records a higher value.
+        call(pool, false, deadline.left(), |client| async move { client.batch_execute(&sql).await })
+            .await
+            .ok();
+    }
+
+    sequence.finding()
+}
