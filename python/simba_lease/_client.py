@@ -88,13 +88,13 @@ class BaseClient(ABC):
         self._arguments: dict[str, object] = dict(locals())
         del self._arguments["self"], self._arguments["url"]
         settings = self._settings = read_settings(url, env, self._arguments)
-        self._connect: Callable[[], _native.Client] = settings.connect
+        self._connect: Callable[[], Session] = lambda: Session(settings.connect(), settings)
         if password is not None:
-            self._connect = lambda: connect_with(settings, password)
+            self._connect = lambda: Session(connect_with(settings, password), settings)
         if settings.is_memory:
             # Tokens must keep rising when the client is started again.
             stores: dict[int, _native.MemoryStore] = defaultdict(_native.MemoryStore)
-            self._connect = lambda: stores[os.getpid()].connect(settings)
+            self._connect = lambda: Session(stores[os.getpid()].connect(settings), settings)
         self._schedules: dict[str, tuple[_native.Schedule, Work, bool]] = {}
 
     def _session(self) -> Session:

@@ -2,37 +2,20 @@
 
 from __future__ import annotations
 
-import inspect
 import json
-import re
 import sys
-from collections.abc import Mapping, Sequence
-from contextlib import closing
-from itertools import count
-from typing import Any, NamedTuple
+from collections.abc import Iterable, Mapping
+from typing import Any
 from uuid import UUID
 
+from ._database import Database
 from ._django import model_field, watch_token_column
+from ._hold import holds_with
+from ._models import DjangoModel, SqlAlchemyModel, model_of, models_that_convert
 from ._native import Statements
+from ._transaction import check_reuse, keep
+from ._wait import warn
 from .errors import FenceError
-
-_DRIVERS = {
-    "sqlite3": "sqlite",
-    "psycopg": "postgresql",
-    "psycopg2": "postgresql",
-    "pg8000": "postgresql",
-    "pymysql": "mysql",
-    "MySQLdb": "mysql",
-}
-
-# Quoted text, or a placeholder with its optional number.
-_TOKENS = re.compile(r"""('[^']*'|"[^"]*"|`[^`]*`)|[?$](\d*)""")
-
-# Each selects a row if there is a table of this very name.
-_HAS_TABLE = {
-    "postgresql": "select 1 where to_regclass(quote_ident($1)) is not null",
-    "mysql": "select 1 from information_schema.tables where table_schema = database() and table_name = ?",
-}
 
 # The columns for which PostgreSQL's drivers convert a list or a dict themselves.
 _CONTAINERS = (
@@ -42,123 +25,36 @@ _CONTAINERS = (
 )
 
 
-class _Result(NamedTuple):
-    rows: list[Any]
-    changed: int
-
-
-class _Database:
-    """A DB-API connection, Django's `connection`, or a SQLAlchemy `Connection` or `Session`."""
-
-    def __init__(self, connection: Any) -> None:
-        if hasattr(connection, "run_sync") or inspect.iscoroutinefunction(getattr(connection, "flush", None)):
-            raise TypeError("a fenced write blocks; use `await session.run_sync(table.write, ...)`")
-        self.session: Any = None
-        if hasattr(connection, "get_bind"):
-            # A `scoped_session` returns the real one.
-            session = connection() if callable(connection) else connection
-            # A handler of a flush may not flush again.
-            if not session._flushing:
-                session.flush()
-                self.session = session
-            connection = session.connection()
-        self.connection = connection
-        packages = [kind.__module__.partition(".")[0] for kind in type(connection).__mro__]
-        driver = next((package for package in packages if package in _DRIVERS), None)
-        if hasattr(connection, "exec_driver_sql"):
-            dialect, self.style = connection.dialect.name, connection.dialect.paramstyle
-        elif hasattr(connection, "vendor"):
-            dialect, self.style = connection.vendor, "format"
-        elif driver and hasattr(connection, "cursor") and not hasattr(connection, "__aenter__"):
-            dialect, self.style = _DRIVERS[driver], sys.modules[driver].paramstyle
-        else:
-            known = ", ".join(_DRIVERS)
-            raise TypeError(f"{connection!r} is not a blocking connection of SQLAlchemy, Django, {known}")
-        self.dialect: str = "mysql" if dialect == "mariadb" else dialect
-
-    def execute(self, sql: str, *values: object) -> _Result:
-        sql, ordered = self._translate(sql, values)
-        if hasattr(self.connection, "exec_driver_sql"):
-            result = self.connection.exec_driver_sql(sql, ordered)
-            # Some drivers forget the count when the last row is fetched.
-            changed = result.rowcount
-            rows = result.fetchall() if result.returns_rows else []
-            return _Result(rows, changed)
-        with closing(self.connection.cursor()) as cursor:
-            cursor.execute(sql, ordered)
-            rows = cursor.fetchall() if cursor.description else []
-            return _Result(rows, cursor.rowcount)
-
-    def _translate(self, sql: str, values: Sequence[object]) -> tuple[str, tuple[object, ...]]:
-        """Rewrites the placeholders in the driver's style, with one value for each."""
-        ordered: list[object] = []
-        unnumbered = count(1)
-
-        def replace(match: re.Match[str]) -> str:
-            if match[1]:
-                return match[1].replace("%", "%%") if "format" in self.style else match[1]
-            ordered.append(values[int(match[2] or next(unnumbered)) - 1])
-            return {"qmark": "?", "numeric_dollar": f"${len(ordered)}"}.get(self.style, "%s")
-
-        return _TOKENS.sub(replace, sql), tuple(ordered)
-
-    def select(self, sql: str, *values: object) -> list[tuple[str | None, ...]]:
-        """Returns the rows as text, whatever the connection's row factory."""
-        rows = self.execute(sql, *values).rows
-        return [tuple(map(_text, row.values() if isinstance(row, Mapping) else row)) for row in rows]
-
-    def is_in_transaction(self) -> bool:
-        driver = self.connection
-        if hasattr(driver, "vendor"):
-            return not driver.get_autocommit()
-        if hasattr(driver, "exec_driver_sql"):
-            driver = driver.connection.driver_connection
-        if hasattr(driver, "is_in_transaction"):
-            return bool(driver.is_in_transaction())
-        if hasattr(driver, "in_transaction"):
-            return bool(driver.in_transaction)
-        if hasattr(getattr(driver, "info", None), "transaction_status"):
-            return bool(driver.info.transaction_status)
-        if hasattr(driver, "server_status"):
-            return bool(driver.server_status & 1)
-        return not (driver.get_autocommit() if hasattr(driver, "get_autocommit") else driver.autocommit)
-
-
-def _text(value: object) -> str | None:
-    return value.decode() if isinstance(value, bytes) else None if value is None else str(value)
-
-
 class _Row:
     """The row of one key, on one connection."""
 
-    def __init__(
-        self, connection: object, table: str, key_column: str, token_column: str, key: object
-    ) -> None:
-        self.database = database = _Database(connection)
-        self.name, self.key_column, self.token_column = table, key_column, token_column
-        self.schema, self.table = self._split(table)
-        self.statements = Statements(database.dialect, self.schema, self.table, key_column, token_column)
-        self.key = self.adapt(key_column, key)
-        if hasattr(database.connection, "vendor"):
-            watch_token_column(table, token_column)
+    def __init__(self, connection: object, fenced: FencedTable, key: object) -> None:
+        model = fenced._model
+        database = model.connect(connection) if model else Database(connection)
+        self.database = database
 
-    def _split(self, name: str) -> tuple[str | None, str]:
-        """A dot follows a schema, unless it is part of the table's own name."""
-        schema, dot, table = name.partition(".")
-        if dot and self.database.dialect == "sqlite":
-            # A transaction that has read a table cannot wait for the write lock.
-            if any(row[1] == schema for row in self.database.select("pragma database_list")):
-                return schema, table
-        elif dot and not self.database.select(_HAS_TABLE[self.database.dialect], name):
-            return schema, table
-        return None, name
+        self.schema, self.table = model.place(database) if model else database.split(fenced._name)
+        self.name = f"{self.schema}.{self.table}" if self.schema else self.table
+        self.key_column = fenced._key_column
+        self.token_column = fenced._token_column
+        self.statements = Statements(
+            database.dialect, self.schema, self.table, self.key_column, self.token_column
+        )
+
+        self.key = model.stored_key(database, key) if model else self.adapt(self.key_column, key)
+        self.identity = getattr(database.connection, "alias", None), self.name, str(self.key)
+
+        if database.is_django:
+            watch_token_column(self.name, self.token_column)
 
     def adapt(self, column: str, value: object) -> object:
         """Converts what the drivers do not take, as an ORM stores it."""
         if not isinstance(value, UUID | dict | list):
             return value
-        database, connection = self.database, self.database.connection
-        if hasattr(connection, "vendor") and (field := model_field(self.name, column)):
+
+        database = self.database
+        connection = database.connection
+        if database.is_django and (field := model_field(self.name, column)):
             return field.get_db_prep_save(value, connection)
         if database.dialect == "sqlite":
             sqlite3 = sys.modules["sqlite3"]
@@ -182,10 +78,31 @@ class _Row:
     def highest(self) -> int | None:
         return self.statements.highest(self.look())
 
+    def write(self, token: int, values: Mapping[str, object]) -> None:
+        database = self.database
+        update = self.statements.update(list(values))
+        adapted = [self.adapt(column, value) for column, value in values.items()]
+
+        if database.dialect == "mysql":
+            self.highest()
+            is_accepted = database.execute(update, token, *adapted, self.key, token).changed > 0
+        else:
+            is_accepted = database.execute(update, token, self.key, *adapted).changed == 1
+
+        if not is_accepted:
+            self.refuse(token)
+
+    def refuse(self, token: int) -> None:
+        """Raises why a write changed nothing, unless it has only repeated the same values."""
+        highest = self.highest()
+        is_sqlite = self.database.dialect == "sqlite"
+        lossy = self.database.select(self.statements.sqlite_lossy_column()) if is_sqlite else []
+        self.statements.refuse(highest, token, lossy[0][0] if lossy else None)
+
     def refresh(self, key: object) -> None:
         """Reloads the row's objects in a SQLAlchemy session. An async session could not read expired ones."""
         session = self.database.session
-        for state in session.identity_map.all_states() if session else ():
+        for state in session.identity_map.all_states() if session and not session._flushing else ():
             loaded = [one for one in state.mapper.column_attrs if one.key in state.dict]
             keys = [state.dict[one.key] for one in loaded if any(map(self._is_key, one.columns))]
             if str(key) in map(str, keys):
@@ -202,53 +119,113 @@ class FencedTable:
     Each method takes a DB-API connection, Django's `connection`, or a SQLAlchemy `Connection` or `Session`,
     on PostgreSQL, MySQL, MariaDB or SQLite. It runs in your transaction, and does not commit. It flushes a
     `Session` first, and reloads the row's objects after a write.
+
+    If the token is that of a lock, a transaction of SQLAlchemy or Django keeps the lock until it ends.
     """
 
-    def __init__(self, table: str, key: str = "id", token_column: str = "fencing_token") -> None:
-        """`table` may be `schema.table`. `key` is a unique column, and `token_column` a `bigint`."""
-        self._names = table, key, token_column
+    def __init__(self, table: object, key: str = "id", token_column: str = "fencing_token") -> None:
+        """Describes the table, and does not connect.
+
+        Args:
+            table: A SQLAlchemy model or `Table`, or a Django model, whose column types then convert the
+                values. Or a name, also as `schema.table`: then the values go straight to the driver.
+            key: A unique column. For a model without `id`, the default is its primary key.
+            token_column: A `bigint` column.
+        """
+        self._model: SqlAlchemyModel | DjangoModel | None = None
+        if not isinstance(table, str):
+            self._model = model_of(table, key, token_column)
+
+        self._name = table if isinstance(table, str) else ""
+        self._key_column = self._model.key_column if self._model else key
+        self._token_column = self._model.token_column if self._model else token_column
+        self._plain_columns: set[str] = set()
 
     def ensure(self, connection: object, key: object) -> None:
         """Creates the row of `key` if it is missing, with the other columns at their defaults."""
-        row = _Row(connection, *self._names, key)
-        if row.database.dialect == "postgresql" and row.look():
+        row = _Row(connection, self, key)
+        database = row.database
+
+        if database.dialect == "postgresql" and row.look():
             return
+
+        if database.dialect == "sqlite" and self._model:
+            # Takes the write lock, for which a transaction that has read cannot wait. No row has a null key.
+            database.execute(row.statements.update([]), 1, None)
+            if row.look():
+                return
+
         try:
-            row.database.execute(row.statements.ensure(), row.key)
+            if self._model:
+                self._model.insert(database, key)
+            else:
+                database.execute(row.statements.ensure(), row.key)
         except Exception as error:
             code = next(iter(getattr(error, "orig", error).args), None)
             if code not in Statements.NEW_ROW_REJECTED or not row.look():
                 raise
 
+    def fence(self, connection: object, key: object, token: int) -> None:
+        """Records the token and changes nothing else, or raises `Stale`. Call it before you read the row.
+
+        Once that is committed, no earlier owner can change what you read. Check the token again when you
+        write, with `write` or `admit`.
+        """
+        self.write(connection, key, token, {})
+
     def write(self, connection: object, key: object, token: int, values: Mapping[str, object]) -> None:
         """Sets columns of the row of `key`, or raises `Stale` if the row has accepted a higher token.
 
-        A `dict` or a `list` is written as JSON, except to an array or `hstore` column.
+        If the values depend on what you have read, call `fence` before that read. Without a model, a `dict`
+        or a `list` is written as JSON, except to an array or `hstore` column.
         """
-        if type(token) is not int or not 0 < token < 2**63:
-            raise ValueError(f"{token!r} is not a fencing token; pass term.token")
-        row = _Row(connection, *self._names, key)
-        database, statements = row.database, row.statements
-        update = statements.update(list(values))
-        adapted = [row.adapt(column, value) for column, value in values.items()]
-        if database.dialect == "mysql":
-            row.highest()
-            is_accepted = database.execute(update, token, *adapted, row.key, token).changed > 0
-        else:
-            is_accepted = database.execute(update, token, row.key, *adapted).changed == 1
-        if not is_accepted:
-            highest = row.highest()
-            lossy = database.select(statements.sqlite_lossy_column()) if database.dialect == "sqlite" else []
-            statements.refuse(highest, token, lossy[0][0] if lossy else None)
-        row.refresh(key)
+        self._write(connection, key, token, values)
 
     def admit(self, connection: object, key: object, token: int) -> None:
-        """Records the token, or raises `Stale`. That protects the other writes of the transaction.
+        """Records the token, or raises `Stale`. That protects the transaction's later reads, and its writes.
 
         None of them may lower the token column. In Django, make it a `simba_lease.django.TokenField`.
         """
-        self.write(connection, key, token, {})
-        if not _Database(connection).is_in_transaction():
+        database = self._write(connection, key, token, {})
+        if not database.is_in_transaction():
             raise FenceError(
                 "admit() protects only writes of the same transaction; begin one, or use write()"
             )
+
+    def _write(self, connection: object, key: object, token: int, values: Mapping[str, object]) -> Database:
+        if type(token) is not int or not 0 < token < 2**63:
+            raise ValueError(f"{token!r} is not a fencing token; pass term.token")
+
+        row = _Row(connection, self, key)
+        database = row.database
+        holds = holds_with(token)
+        check_reuse(database, holds, row.identity)
+
+        if self._model:
+            # Refuses the key and the token among the values.
+            row.statements.update([self._model.column_name(name) for name in values])
+            row.write(token, {})
+            # The update requires this very token, since without a transaction a later owner can come first.
+            if values and not self._model.update(database, key, token, values):
+                row.refuse(token)
+        else:
+            self._warn_of_conversions(values)
+            row.write(token, values)
+
+        if holds and database.is_in_transaction():
+            for hold in holds:
+                keep(database, hold, row.identity)
+
+        row.refresh(key)
+        return database
+
+    def _warn_of_conversions(self, columns: Iterable[str]) -> None:
+        for column in set(columns) - self._plain_columns - {self._token_column}:
+            model = next(models_that_convert(self._name, column), None)
+            if model is None:
+                self._plain_columns.add(column)
+            else:
+                warn(
+                    f"FencedTable({self._name!r}) bypasses the type of {model}.{column}, and stores the value "
+                    f"unconverted; write FencedTable({model}) instead"
+                )

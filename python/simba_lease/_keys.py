@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable
 from enum import Enum
-from typing import Any, TypeAlias
+from typing import TypeAlias
 from uuid import UUID
 
 Key: TypeAlias = str | bytes | int | UUID
@@ -46,24 +45,3 @@ def partition_key(key: Key) -> bytes:
             f"{str(key)!r}; give the .value of an enum, or a plain str, int or UUID"
         )
     return value
-
-
-def key_of_call(key: Callable[..., Any], function: Callable[..., object]) -> Callable[..., Any]:
-    """Returns `key` as a function of the arguments of `function`, however a call passes them."""
-    try:
-        wanted, signature = inspect.signature(key).parameters.values(), inspect.signature(function)
-    except ValueError:
-        return key
-    names = [one.name for one in wanted if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)]
-    takes_all = any(one.kind is one.VAR_KEYWORD for one in wanted)
-    if not names or not set(names) <= set(signature.parameters):
-        return key
-
-    def by_name(*args: object, **kwargs: object) -> Any:
-        call = signature.bind(*args, **kwargs)
-        call.apply_defaults()
-        return key(
-            **(kwargs | call.arguments if takes_all else {name: call.arguments[name] for name in names})
-        )
-
-    return by_name

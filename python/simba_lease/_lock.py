@@ -4,26 +4,34 @@ from __future__ import annotations
 
 import asyncio
 import functools
-import inspect
 import math
 import sys
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from itertools import chain
 from types import FrameType, TracebackType
-from typing import Any, Generic, NoReturn, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, NoReturn, TypeVar, cast
 
 from . import _native
+from ._abandoned import drop_with_statement, watch_generators, watched_exit
+from ._decorated import check_lockable, finished, is_async, key_of_call
 from ._django import is_in_transaction
-from ._hold import Hold, Lease, ended_by, is_awaited
-from ._keys import key_of_call
+from ._grant import Grant, Lease
+from ._hold import Hold, ended_by, inherited_holds, is_awaited
 from ._process import Session
 from ._term import Duration, Term
 from ._threads import Threads
 from ._wait import CancelOnLoss, wait, wait_async, wait_briefly, warn, warn_if_loop_runs
 from .errors import Busy, Lost, Owner
 
-TermT = TypeVar("TermT", covariant=True)
+if TYPE_CHECKING:
+    import typing_extensions
+
+    TermT = typing_extensions.TypeVar("TermT", covariant=True, default=Any)
+else:
+    TermT = TypeVar("TermT", covariant=True)
+
 _Function = TypeVar("_Function", bound=Callable[..., object])
 
 _AS_CREATED: Any = object()
@@ -32,12 +40,31 @@ _refused: ContextVar[object] = ContextVar("simba_lease.refused", default=None)
 """The lock that the last `acquire` did not get. A `release` in a `finally` must not free another's."""
 
 
+class LockOptions(NamedTuple):
+    """Durations are in seconds."""
+
+    wait: float | None
+    hold_at_most: float | None
+    idle_timeout: float | None
+    raise_on_loss: bool
+
+
+def lock_options(
+    wait: Duration | None, hold_at_most: Duration | None, idle_timeout: Duration | None, raise_on_loss: bool
+) -> LockOptions:
+    most = None if hold_at_most is None else _positive("hold_at_most", hold_at_most)
+    idle = None if idle_timeout is None else _positive("idle_timeout", idle_timeout)
+    return LockOptions(_limit(wait), most, idle, raise_on_loss)
+
+
 class Lock(Generic[TermT]):
     """A lock or a semaphore. It is not reentrant. Threads and tasks may share the object.
 
     Entering raises `Busy` or `StoreDown` when the wait is over, and `Deadlock` if it could never end.
     Leaving raises `Lost` if the term ended before the block did. In `async with`, a loss first cancels
     the block.
+
+    If a transaction of SQLAlchemy or Django was fenced with its token, the lock stays held until that ends.
     """
 
     _key_count = 1
@@ -50,20 +77,22 @@ class Lock(Generic[TermT]):
         name: str,
         keys: list[bytes],
         slots: int | None,
-        wait: Duration | None,
-        grant: Callable[[_native.Held], TermT],
+        options: LockOptions,
+        value_of: Callable[[Hold], TermT],
     ) -> None:
         self._session = session
         self._native = _native.Lock(name, keys, slots)
         self._leases: list[Lease] = [(name, key) for key in keys] if keys else [(name, slots)]
         self._slots = slots
-        self._wait = _limit(wait)
-        self._grant = grant
+        self._wait = options.wait
+        self._options = options
+        self._value_of = value_of
         self._holds: list[Hold] = []
 
     def __enter__(self) -> TermT:
         return self._acquire(sys._getframe(1), self._wait, True)
 
+    @watched_exit
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
@@ -81,9 +110,7 @@ class Lock(Generic[TermT]):
 
     def __call__(self, function: _Function) -> _Function:
         """Decorates a `def` or an `async def`, so that each call holds the lock. See `term` for its token."""
-        inner = inspect.unwrap(function)
-        if inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner):
-            raise TypeError(f"{function!r} is a generator, which runs after the call; use `with` inside it")
+        check_lockable(function)
         key = self._computed and key_of_call(self._computed[0], function)
 
         def lock(args: tuple[object, ...], kwargs: dict[str, object]) -> Lock[TermT]:
@@ -95,21 +122,25 @@ class Lock(Generic[TermT]):
 
         def locked(*args: object, **kwargs: object) -> object:
             with lock(args, kwargs):
-                return _finished(function, function(*args, **kwargs))
+                return finished(function, function(*args, **kwargs))
 
         async def locked_async(*args: object, **kwargs: object) -> object:
             async with lock(args, kwargs):
-                return _finished(function, await cast(Any, function)(*args, **kwargs))
+                return finished(function, await cast(Any, function)(*args, **kwargs))
 
-        wrapper = locked_async if inspect.iscoroutinefunction(function) else locked
+        wrapper = locked_async if is_async(function) else locked
         return cast(_Function, functools.wraps(function)(wrapper))
 
     @property
     def term(self) -> TermT:
-        """The term that the calling thread or task has through this object, as in a decorated function."""
-        for hold in self._holds[::-1]:
-            if hold.is_own():
-                return cast(TermT, hold.value)
+        """The term that the calling thread or task has through this object, as in a decorated function.
+
+        Its subtasks share it, and so do the threads of `asyncio.to_thread` and `sync_to_async`.
+        """
+        inherited = (hold for hold in inherited_holds() if hold.siblings is self._holds)
+        for hold in chain(inherited, filter(Hold.is_own, self._holds[::-1])):
+            return cast(TermT, hold.value)
+
         raise RuntimeError("this thread or task does not hold the lock, so it has no term")
 
     def acquire(self, *, wait: Duration | None = _AS_CREATED) -> TermT:
@@ -131,7 +162,6 @@ class Lock(Generic[TermT]):
         """
         self._release(self._acquired(term, sys._getframe(1)), None)
         warn_if_loop_runs()
-        _warn_in_django_transaction()
 
     def holders(self) -> list[Owner]:
         """Asks the store who holds the lock, its keys or its slots. The answer may be outdated at once."""
@@ -169,77 +199,140 @@ class Lock(Generic[TermT]):
             raise RuntimeError("there is nothing to release: call acquire() on the same object first")
         return holds[0]
 
-    def _start(self, hold: Hold, limit: float | None, is_blocking: bool) -> _native.Operation[_native.Held]:
-        """The hold counts from here on: a signal handler may close the client between any two lines."""
-        hold.peers.add(hold)
+    def _start(
+        self, hold: Hold, missing: list[Lease], limit: float | None, is_blocking: bool
+    ) -> _native.Operation[_native.Held]:
         suspect = hold.check_wait(self._slots or 1, is_blocking) if limit is None else None
         if is_blocking:
             warn_if_loop_runs()
-            if hold.is_block:
-                _warn_in_django_transaction()
-        return self._native.acquire(hold.client, limit, suspect)
+
+        native = self._native
+        if len(missing) < len(self._leases):
+            native = _native.Lock(missing[0][0], [cast(bytes, key) for _, key in missing], None)
+
+        return native.acquire(hold.locks.client, limit, suspect, self._options.hold_at_most)
 
     def _acquire(self, frame: FrameType, limit: float | None, is_block: bool) -> TermT:
         session = self._session()
-        if limit == 0 and session.has_connect_timeout:
-            wait_briefly(session.native.ready(None))
-        hold = Hold(session.native, session.holds, self._leases, frame, is_block)
+        hold = Hold(session.locks, self._holds, self._leases, frame, is_block)
+        if is_block:
+            drop_with_statement(hold)
+
         try:
-            return self._begin(hold, wait_briefly(self._start(hold, limit, True)))
+            # The hold counts from here on: a signal handler may close the client between any two lines.
+            session.locks.holds.add(hold)
+            if limit == 0 and session.has_connect_timeout:
+                wait_briefly(session.native.ready(None))
+
+            missing = hold.reuse_kept()
+            if missing:
+                self._add_grant(hold, missing, wait_briefly(self._start(hold, missing, limit, True)))
+
+            return self._begin(hold)
         except BaseException as error:
             _abandon(hold, error)
             raise
 
     async def _acquire_async(self, frame: FrameType, limit: float | None, is_block: bool) -> TermT:
         session = self._session()
-        if limit == 0 and session.has_connect_timeout:
-            await wait_async(session.native.ready(None))
-        hold = Hold(session.native, session.holds, self._leases, frame, is_block)
+        hold = Hold(session.locks, self._holds, self._leases, frame, is_block)
+
         try:
-            held = await wait_async(self._start(hold, limit, False))
+            session.locks.holds.add(hold)
+            if limit == 0 and session.has_connect_timeout:
+                await wait_async(session.native.ready(None))
+
+            missing = hold.reuse_kept()
+            if missing:
+                self._add_grant(hold, missing, await wait_async(self._start(hold, missing, limit, False)))
+
+            value = self._begin(hold)
             if is_block:
-                hold.held = held
-                hold.watch = CancelOnLoss(held.term, hold.task, hold.block)
-            value = self._begin(hold, held)
+                watched = hold.grants[-1].held.term
+                hold.watch = CancelOnLoss(watched, hold.task, hold.block, self._options.raise_on_loss)
         except BaseException as error:
             _abandon(hold, error)
             raise
-        for term in hold.value.values() if type(value) is dict else (hold.value,):
+
+        for term in hold.terms():
             term._loop = hold.task and hold.task.get_loop()
         return value
 
-    def _begin(self, hold: Hold, held: _native.Held) -> TermT:
-        hold.begin(held)
-        value = hold.value = self._grant(held)
-        self._holds.append(hold)
+    def _add_grant(self, hold: Hold, leases: list[Lease], held: _native.Held) -> None:
+        idle_timeout = self._options.idle_timeout or hold.locks.lease
+        hold.grants.append(Grant(held, leases, hold, hold.locks.kept, idle_timeout))
+
+    def _begin(self, hold: Hold) -> TermT:
+        for grant in hold.grants:
+            grant.enter(self._options.hold_at_most)
+
+        value = self._value_of(hold)
+        hold.begin(value)
+
+        if hold.in_generator_since is not None:
+            watch_generators(hold.locks)
         return value
 
     def _release(self, hold: Hold, error: BaseException | None) -> None:
-        self._holds.remove(hold)
         try:
-            wait_briefly(hold.end())
+            for release in hold.end():
+                wait_briefly(release)
         except Lost as lost:
-            _raise_or_note(lost, error)
-        finally:
-            hold.peers.discard(hold)
+            hold.drop()
+            self._report(lost, error)
+        except BaseException:
+            # A signal handler may have raised before the release began.
+            hold.drop()
+            raise
+
+        hold.forget()
+        if error is None:
+            _warn_of_bare_transaction(hold)
+            _warn_of_django_transaction(hold)
 
     async def _release_async(self, hold: Hold, error: BaseException | None) -> None:
         if watch := hold.watch:
             was_cancelled = error is not None and isinstance(error, (asyncio.CancelledError, TimeoutError))
-            if watch.stop() and isinstance(error, asyncio.CancelledError):
+            was_lost = watch.stop()
+            if was_lost and isinstance(error, asyncio.CancelledError):
                 error = None
-            if watch.threads.stop_following(was_cancelled):
-                return _release_after_threads(hold, watch.threads, error)
+
+            has_threads = watch.threads.stop_following(was_cancelled)
+            if has_threads:
+                return self._release_after_threads(hold, watch.threads, error)
+
+        if error is not None and isinstance(error, GeneratorExit):
+            # A coroutine that is being closed may not wait.
+            return hold.drop()
+
         try:
-            if error is not None and isinstance(error, GeneratorExit):
-                # A coroutine that is being closed may not wait.
-                hold.end().cancel()
-            else:
-                await wait_async(hold.end())
+            for release in hold.end():
+                await wait_async(release)
         except Lost as lost:
-            _raise_or_note(lost, error)
+            self._report(lost, error)
         finally:
-            hold.peers.discard(hold)
+            hold.forget()
+
+        if error is None:
+            _warn_of_bare_transaction(hold)
+
+    def _release_after_threads(self, hold: Hold, threads: Threads, error: BaseException | None) -> None:
+        """A cancellation has ended the block, but not the step that it awaited on a thread."""
+        hold.disown()
+        try:
+            for grant in hold.grants:
+                grant.held.term.ensure_valid()
+        except Lost as lost:
+            self._report(lost, error)
+        finally:
+            threads.then(hold.drop, math.inf)
+
+    def _report(self, lost: Lost, error: BaseException | None) -> None:
+        """The block's own exception goes first."""
+        if error is None and self._options.raise_on_loss:
+            raise lost
+        if error is not None and not isinstance(error, Lost):
+            error.add_note(str(lost))
 
 
 class AsyncLock(Lock[TermT]):
@@ -272,44 +365,31 @@ def _limit(wait: Duration | None) -> float | None:
     return seconds if seconds < 1e9 else None
 
 
+def _positive(name: str, duration: Duration) -> float:
+    seconds = _native.Lock.seconds(duration)
+    if seconds == 0:
+        raise ValueError(f"{name}={duration!r} leaves no time; give a longer one, or leave it out")
+    return seconds
+
+
 def _abandon(hold: Hold, error: BaseException) -> None:
     hold.drop()
     if isinstance(error, Busy) and hold.is_nested():
         error.args = (f"{error}; this thread or task has acquired it already, and a lock is not reentrant",)
 
 
-def _release_after_threads(hold: Hold, threads: Threads, error: BaseException | None) -> None:
-    """A cancellation has ended the block, but not the step that it awaited on a thread."""
-    assert hold.held
-    hold.disown()
-    try:
-        hold.held.term.ensure_valid()
-    except Lost as lost:
-        _raise_or_note(lost, error)
-    finally:
-        threads.then(hold.drop, math.inf)
+_RELEASED_EARLY = "this lock is released before its transaction commits, so its next owner may read old data"
 
 
-def _finished(function: object, result: object) -> object:
-    """Refuses a result that would do its work after the release."""
-    if inspect.iscoroutine(result):
-        result.close()
-    elif not (inspect.isgenerator(result) or inspect.isasyncgen(result)):
-        return result
-    raise TypeError(f"{function!r} returned {result!r}, which would run without the lock; lock inside that")
+def _warn_of_bare_transaction(hold: Hold) -> None:
+    for is_open in hold.bare_transactions.values():
+        if is_open():
+            warn(f"{_RELEASED_EARLY}; commit inside the lock's block")
 
 
-def _raise_or_note(lost: Lost, error: BaseException | None) -> None:
-    """The block's own exception goes first."""
-    if error is None:
-        raise lost
-    if not isinstance(error, Lost):
-        error.add_note(str(lost))
-
-
-def _warn_in_django_transaction() -> None:
-    if is_in_transaction():
+def _warn_of_django_transaction(hold: Hold) -> None:
+    if is_in_transaction() and not (hold.is_in_test_transaction or hold.grants[-1].keepers):
         warn(
-            "this lock is released before the enclosing transaction commits, so its next owner may read old "
-            "data; acquire and release it outside of atomic()"
+            f"{_RELEASED_EARLY}; call term.keep_until_commit(connection), or acquire and release it outside "
+            "of atomic()"
         )

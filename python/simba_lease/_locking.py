@@ -6,9 +6,9 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, ClassVar, Generic, NoReturn, TypeAlias, TypeVar, cast
 
-from . import _native
+from ._hold import Hold
 from ._keys import Key, spellings
-from ._lock import AsyncLock, Lock
+from ._lock import AsyncLock, Lock, LockOptions, lock_options
 from ._process import Session
 from ._term import Duration, Permit, Term
 
@@ -26,7 +26,14 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
     def _session(self) -> Session: ...
 
     def lock(
-        self, name: str, *, key: Key | Callable[..., Key] = _NO_KEY, wait: Duration | None = None
+        self,
+        name: str,
+        *,
+        key: Key | Callable[..., Key] = _NO_KEY,
+        wait: Duration | None = None,
+        hold_at_most: Duration | None = None,
+        idle_timeout: Duration | None = None,
+        raise_on_loss: bool = True,
     ) -> _One:
         """Returns a lock for `with`, `async with` or `acquire`, or to decorate a function.
 
@@ -34,27 +41,48 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
             key: Gives each key, such as an account number, a lock of its own that leaves nothing in the
                 store. For a decorator, it may be a function of the decorated function's arguments.
             wait: Limits the wait: 0 tries once, and `None` waits for ever.
+            hold_at_most: Ends the term after this time. The lease is released when the block ends, or at the
+                deadline.
+            idle_timeout: How long a transaction keeps the lock after the block and after its last statement.
+                Then its commit raises `Lost`. The default is the lease duration.
+            raise_on_loss: With `False`, a loss neither cancels the block nor raises at its end. Use that if
+                all its writes are fenced, so that a committed write is not reported as a failure.
         """
+        options = lock_options(wait, hold_at_most, idle_timeout, raise_on_loss)
         if callable(key):
-            return cast(
-                _One, self._computed(name, wait, key, lambda key: self.lock(name, key=key, wait=wait))
-            )
+            return cast(_One, self._computed(name, options, key, self._one))
+        return cast(_One, self._one(name, key, options))
+
+    def _one(self, name: str, key: Key, options: LockOptions) -> Lock[Any]:
         # `key=None` is an error: it would silently take another lock than the keys do.
         keys = [] if key is _NO_KEY else spellings(key)
-        grant = _term if len(keys) < 2 else lambda held: Term(held.term_of(keys))
-        return cast(_One, self._lock_type(self._session, name, keys, None, wait, grant))
+
+        def term(hold: Hold) -> Term:
+            # A reused grant may have further keys.
+            return Term(hold.term_of(keys) if keys else hold.grants[0].held.term)
+
+        return self._lock_type(self._session, name, keys, None, options, term)
 
     def lock_all(
-        self, name: str, keys: Iterable[Key] | Callable[..., Iterable[Key]], *, wait: Duration | None = None
+        self,
+        name: str,
+        keys: Iterable[Key] | Callable[..., Iterable[Key]],
+        *,
+        wait: Duration | None = None,
+        hold_at_most: Duration | None = None,
+        idle_timeout: Duration | None = None,
+        raise_on_loss: bool = True,
     ) -> _All:
         """Like `lock`, for all these keys or none. It gives the term of each key; one loss ends them all.
 
         Every caller acquires the keys in the same order, so opposite transfers cannot deadlock.
         """
+        options = lock_options(wait, hold_at_most, idle_timeout, raise_on_loss)
         if not isinstance(keys, Iterable) and callable(keys):
-            return cast(
-                _All, self._computed(name, wait, keys, lambda keys: self.lock_all(name, keys, wait=wait))
-            )
+            return cast(_All, self._computed(name, options, keys, self._all))
+        return cast(_All, self._all(name, keys, options))
+
+    def _all(self, name: str, keys: Iterable[Key], options: LockOptions) -> Lock[Any]:
         if isinstance(keys, str | bytes):
             raise TypeError(f"{keys!r} is one key; give a list of keys")
         spelled: dict[Key, list[bytes]] = {}
@@ -63,37 +91,44 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
         if not spelled:
             raise ValueError(f"lock_all({name!r}) got no keys, and would protect nothing; give at least one")
 
-        def terms(held: _native.Held) -> dict[Key, Term]:
-            return {key: Term(held.term_of(own)) for key, own in spelled.items()}
+        def terms(hold: Hold) -> dict[Key, Term]:
+            return {key: Term(hold.term_of(own)) for key, own in spelled.items()}
 
         every = sorted({spelling for own in spelled.values() for spelling in own})
-        lock = self._lock_type(self._session, name, every, None, wait, terms)
+        lock = self._lock_type(self._session, name, every, None, options, terms)
         lock._key_count = len(spelled)
-        return cast(_All, lock)
+        return lock
 
-    def semaphore(self, name: str, slots: int, *, wait: Duration | None = None) -> _Slots:
+    def semaphore(
+        self,
+        name: str,
+        slots: int,
+        *,
+        wait: Duration | None = None,
+        hold_at_most: Duration | None = None,
+        idle_timeout: Duration | None = None,
+        raise_on_loss: bool = True,
+    ) -> _Slots:
         """Returns a lock that admits `slots` holders at a time. All nodes must give the same number."""
-        return cast(_Slots, self._lock_type(self._session, name, [], slots, wait, _permit))
+        options = lock_options(wait, hold_at_most, idle_timeout, raise_on_loss)
+        return cast(_Slots, self._lock_type(self._session, name, [], slots, options, _permit))
 
     def _computed(
-        self, name: str, wait: Duration | None, key: Callable[..., object], lock_for: Callable[[Any], Any]
+        self, name: str, options: LockOptions, key: Callable[..., object], lock_for: Callable[..., Lock[Any]]
     ) -> Lock[Any]:
         def refuse() -> NoReturn:
             raise TypeError(f"the key of {name!r} is a function, so this lock can only decorate a function")
 
-        lock = self._lock_type(refuse, name, [], None, wait, lambda _: refuse())
-        lock._computed = key, lock_for
+        lock = self._lock_type(refuse, name, [], None, options, lambda _: refuse())
+        lock._computed = key, lambda computed: lock_for(name, computed, options)
         return lock
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("a client cannot be pickled; create it in a module that the other process imports")
 
 
-def _term(held: _native.Held) -> Term:
-    return Term(held.term)
-
-
-def _permit(held: _native.Held) -> Permit:
+def _permit(hold: Hold) -> Permit:
+    held = hold.grants[0].held
     permit = Permit(held.term)
     permit.slot = held.slot or 0
     return permit

@@ -18,7 +18,7 @@ from typing import TypeAlias
 from weakref import WeakKeyDictionary
 
 from . import _native
-from ._hold import Hold
+from ._hold import Locks
 from ._wait import wait
 from .errors import Closed
 
@@ -31,12 +31,11 @@ Started: TypeAlias = tuple[_native.Worker, asyncio.Task[None] | None]
 class Session:
     """What a client has in one process."""
 
-    def __init__(self, native: _native.Client, has_connect_timeout: bool) -> None:
+    def __init__(self, native: _native.Client, settings: _native.Settings) -> None:
         self.native = native
-        self.has_connect_timeout = has_connect_timeout
+        self.has_connect_timeout = False
         """Without one, a single attempt at a lock waits a lease duration for the store."""
-        self.holds: set[Hold] = set()
-        """The locks and permits in use, from the start of the wait to the end of the release."""
+        self.locks = Locks(native, settings)
         self.elections: dict[str, _native.Worker] = {}
         """The running calls of `AsyncClient.lead`."""
         self.schedules: dict[str, Started] | None = None
@@ -58,16 +57,21 @@ class Session:
 
     def thread_holds_lock(self) -> bool:
         """A close waits until the locks are released. So their holder must not wait for the close."""
-        return any(hold.thread == threading.get_ident() for hold in self.holds.copy())
+        return any(holder.thread == threading.get_ident() for holder in self.locks.holders())
 
     def task_holds_lock(self) -> bool:
-        return any(hold.task is asyncio.current_task() for hold in self.holds.copy())
+        return any(holder.task is asyncio.current_task() for holder in self.locks.holders())
 
     def release_own_locks(self) -> None:
         """Only for the exit of the interpreter, when the code of this thread will not continue."""
-        for hold in self.holds.copy():
-            if hold.held and hold.thread == threading.get_ident():
-                hold.held.release().cancel()
+        thread = threading.get_ident()
+        held = [grant for hold in self.locks.holds.copy() if hold.thread == thread for grant in hold.grants]
+        kept = [
+            grant for grant in self.locks.kept_grants() if grant.left_by and grant.left_by.thread == thread
+        ]
+
+        for grant in held + kept:
+            grant.held.release().cancel()
 
 
 class _Process:
@@ -77,9 +81,7 @@ class _Process:
         self.sessions: WeakKeyDictionary[object, Session] = WeakKeyDictionary()
         self.log: _native.Log | None = None
 
-    def session(
-        self, client: object, connect: Callable[[], _native.Client], has_connect_timeout: bool
-    ) -> Session:
+    def session(self, client: object, connect: Callable[[], Session], has_connect_timeout: bool) -> Session:
         if session := self.sessions.get(client):
             return session
         with self.lock:
@@ -90,7 +92,10 @@ class _Process:
                     threading.Thread(
                         target=_write_log, args=[self.log], name="simba-log", daemon=True
                     ).start()
-                self.sessions[client] = Session(connect(), has_connect_timeout)
+
+                session = connect()
+                session.has_connect_timeout = has_connect_timeout
+                self.sessions[client] = session
             return self.sessions[client]
 
 

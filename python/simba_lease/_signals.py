@@ -64,6 +64,8 @@ class _Handler:
 
 def _close_last(session: Session, latest: float) -> None:
     wait(session.begin_shutdown())
-    while any(hold.held for hold in session.holds.copy()) and time.monotonic() < latest:
+
+    locks = session.locks
+    while (any(hold.grants for hold in locks.holds.copy()) or locks.kept) and time.monotonic() < latest:
         time.sleep(0.02)
     session.close()

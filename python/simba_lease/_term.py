@@ -11,7 +11,10 @@ from datetime import datetime, timedelta
 from typing import NoReturn, Self, TypeAlias
 
 from . import _native
+from ._database import Database
+from ._hold import active_holds
 from ._keys import Key, partition_key
+from ._transaction import keep
 from ._wait import wait, wait_async
 from .errors import Lost
 
@@ -62,6 +65,25 @@ class Term(_native.Term):
         with suppress(Lost):
             await wait_async(self._revoked())
         return self.end_reason
+
+    def keep_until_commit(self, connection: object) -> None:
+        """Keeps this term's lock after its block, until the connection's transaction commits or rolls back.
+
+        A fenced write does that by itself. It takes Django's `connection`, or a SQLAlchemy `Session` or
+        `Connection`, in asyncio through `run_sync`. If the term ends first, the commit raises `Lost`.
+        """
+        database = Database(connection)
+        if database.is_bare:
+            raise TypeError(f"Simba cannot see when {connection!r} commits; commit inside the lock's block")
+
+        hold = next((hold for hold in active_holds() if self in hold.terms()), None)
+        if hold is None:
+            raise RuntimeError(
+                f"{self!r} is not the term of a lock in use; call this inside the lock's block"
+            )
+
+        if database.needs_commit():
+            keep(database, hold)
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("a term cannot be pickled: it is valid only in its own process; pass its token")

@@ -204,19 +204,20 @@ class CancelOnLoss:
     there would never become `Lost`, so it waits until the generator itself awaits.
     """
 
-    def __init__(self, term: Term, task: asyncio.Task[Any] | None, block: FrameType) -> None:
+    def __init__(self, term: Term, task: asyncio.Task[Any] | None, block: FrameType, cancels: bool) -> None:
         if task is None:
             raise RuntimeError("a term needs an asyncio task, so that its loss can cancel the work")
-        if getattr(task.get_coro(), "__name__", None) in _ONLY_ENTERING:
+        if cancels and getattr(task.get_coro(), "__name__", None) in _ONLY_ENTERING:
             warn(
                 "this lock is entered in a task of its own, as by gather() or wait_for(), so its loss cannot "
                 "cancel your block; enter it directly, and use lock_all() or wait= instead"
             )
         self._task = task
         self._block = block
+        self._cancels = cancels
         self._cancelling = task.cancelling()
         self._has_cancelled = False
-        self._dispatcher = _dispatchers[id(task.get_loop())]
+        self._dispatcher = _dispatchers.get(id(task.get_loop())) or _Dispatcher(task.get_loop())
         self._revoked = term._revoked()
         self._revoked.poll(self._dispatcher.notifier)
         term.ensure_valid()
@@ -225,7 +226,8 @@ class CancelOnLoss:
         self.threads.follow()
 
     def _check(self) -> None:
-        if self._revoked.poll(self._dispatcher.notifier) is not None:
+        is_revoked = self._revoked.poll(self._dispatcher.notifier) is not None
+        if is_revoked and self._cancels:
             self._cancel()
 
     def _cancel(self, _: object = None) -> None:

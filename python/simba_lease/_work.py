@@ -15,6 +15,7 @@ from typing import Any, TypeAlias
 
 from . import _native
 from ._django import closing_connections, closing_connections_async
+from ._hold import work_token
 from ._jobs import utc
 from ._process import Session, logger
 from ._term import Duration, Partition, Term, Tick
@@ -112,6 +113,7 @@ class _Call:
         """Reports to the library how the block ended."""
         self.has_started = True
         working_for.set(self.runner.client)
+        work_token.set(self.term.token)
         # A cancellation leaves threads behind. Those of an ended term must not meet the next term's work.
         patience, text = 0.0, None
         try:

@@ -22,7 +22,7 @@ class Busy(SimbaError):
     """Somebody else held the lock, or all slots of the semaphore, until the wait was over."""
 
     def __init__(
-        self, message: str, holder: tuple[str, str, int, int | None, str | None] | None = None
+        self, message: str = "", holder: tuple[str, str, int, int | None, str | None] | None = None
     ) -> None:
         super().__init__(message)
         self.holder: Owner | None = Owner(*holder) if holder else None
@@ -35,7 +35,7 @@ class Deadlock(SimbaError, RuntimeError):
 class Lost(SimbaError):
     """The term has ended, or ends too soon for the next step. Another node may own the lease."""
 
-    def __init__(self, message: str, name: str = "", token: int = 0, reason: str | None = None) -> None:
+    def __init__(self, message: str = "", name: str = "", token: int = 0, reason: str | None = None) -> None:
         super().__init__(message)
         self.name: str = name
         self.token: int = token
@@ -58,7 +58,7 @@ class RunFailed(SimbaError):
 class Stale(SimbaError):
     """A fenced write was rejected, because the row has accepted a higher token."""
 
-    def __init__(self, message: str, token: int = 0, highest: int = 0) -> None:
+    def __init__(self, message: str = "", token: int = 0, highest: int = 0) -> None:
         super().__init__(message)
         self.token: int = token
         self.highest: int = highest

@@ -9,7 +9,7 @@ from typing import Any, Self, TypeVar
 
 from . import _native
 from ._client import AsyncClient, BaseClient, Client
-from ._process import this_process
+from ._process import Session, this_process
 from ._term import Duration, Partition, Term, Tick
 from ._wait import wait_briefly
 
@@ -28,7 +28,7 @@ class Cluster:
     def __init__(self) -> None:
         self._store = _native.MemoryStore()
         self._connections: dict[BaseClient, _native.MemoryStore] = {}
-        self._own_stores: dict[BaseClient, Callable[[], _native.Client]] = {}
+        self._own_stores: dict[BaseClient, Callable[[], Session]] = {}
         self._outages = 0
 
     def client(
@@ -50,12 +50,12 @@ class Cluster:
         kept: dict[str, Any] = {"node": client._settings.node, "advertise": client._arguments["advertise"]}
         connection = self._connections[client] = _native.MemoryStore(self._store)
 
-        def connect() -> _native.Client:
+        def connect() -> Session:
             # Without a session, even `wait=0` waits for one lease duration.
             duration = _LEASE_IN_OUTAGE if self._outages and lease == _LEASE else lease
             # A client soon notices `expire`.
             timed = Client("memory:", lease=duration, renew=0.02, min_backoff=0.01, **kept)
-            return connection.connect(timed._settings)
+            return Session(connection.connect(timed._settings), timed._settings)
 
         self._own_stores.setdefault(client, client._connect)
         _reconnect(client, connect)
@@ -102,7 +102,7 @@ class Cluster:
             _reconnect(client, connect)
 
 
-def _reconnect(client: BaseClient, connect: Callable[[], _native.Client]) -> None:
+def _reconnect(client: BaseClient, connect: Callable[[], Session]) -> None:
     with this_process().lock:
         client._connect = connect
         if session := this_process().sessions.pop(client, None):

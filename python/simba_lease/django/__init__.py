@@ -11,14 +11,20 @@ with client.lock("account", key=pk, wait=5) as term, transaction.atomic():
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-__all__ = ["TokenField", "admit", "client", "store_url"]
+__all__ = ["TokenField", "admit", "client", "fence", "store_url"]
 
 if TYPE_CHECKING:
     from ._client import client
-    from ._fields import TokenField, admit
+    from ._fields import TokenField, admit, fence
     from ._url import store_url
 else:
-    _MODULES = {"TokenField": "._fields", "admit": "._fields", "client": "._client", "store_url": "._url"}
+    _MODULES = {
+        "TokenField": "._fields",
+        "admit": "._fields",
+        "fence": "._fields",
+        "client": "._client",
+        "store_url": "._url",
+    }
 
     def __getattr__(name):
         if name not in _MODULES:

@@ -5,11 +5,12 @@ from __future__ import annotations
 from typing import Any, TypeVar
 
 from django.core.exceptions import FieldError
-from django.db import connections, models, router
+from django.db import connections, models, router, transaction
 from django.db.models.sql import UpdateQuery
 
 from .._django import table_name
 from .._fence import FencedTable
+from .._models import single_primary_key
 from ..errors import FenceError
 
 ModelT = TypeVar("ModelT", bound=models.Model)
@@ -51,7 +52,8 @@ class TokenField(models.BigIntegerField):
 def admit(model: type[ModelT], pk: object, token: int, *, using: str | None = None) -> ModelT:
     """Records the token in a row's `TokenField` and returns the row, or raises `Stale`.
 
-    Call it first in `atomic()`. It protects all other writes of that transaction.
+    Call it first in `atomic()`. It protects the reads and writes that follow in that transaction, and keeps
+    the token's lock until the transaction ends.
     """
     fields = [field for field in model._meta.concrete_fields if isinstance(field, TokenField)]
     if len(fields) != 1:
@@ -59,7 +61,9 @@ def admit(model: type[ModelT], pk: object, token: int, *, using: str | None = No
     rows = model._base_manager.using(using or router.db_for_write(model)).filter(pk=pk)
     # With inheritance, the token is in a parent's table.
     meta, connection = fields[0].model._meta, connections[rows.db]
-    table = FencedTable(table_name(fields[0]), str(meta.pk.column), str(fields[0].column))
+    table = FencedTable(
+        table_name(fields[0]), single_primary_key(fields[0].model).column, str(fields[0].column)
+    )
     own: Any = model._meta.pk
     while own != meta.pk and own.is_relation:
         own = own.target_field
@@ -72,3 +76,13 @@ def admit(model: type[ModelT], pk: object, token: int, *, using: str | None = No
         rows.get()
         raise
     return rows.get()
+
+
+def fence(model: type[ModelT], pk: object, token: int, *, using: str | None = None) -> ModelT:
+    """Like `admit` in a transaction of its own. Use it to load a row that you save in a later transaction.
+
+    No earlier owner can change the row afterwards. A later one can, so begin that transaction with `admit`.
+    """
+    using = using or router.db_for_write(model)
+    with transaction.atomic(using):
+        return admit(model, pk, token, using=using)

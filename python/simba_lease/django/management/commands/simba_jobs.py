@@ -1,4 +1,5 @@
 import threading
+from contextlib import suppress
 
 from django.core.management.base import BaseCommand, CommandError
 from django.db import connections
@@ -22,4 +23,7 @@ class Command(BaseCommand):
         # This thread makes no more queries.
         connections.close_all()
         self.stdout.write(f"Running the jobs; schedules: {', '.join(client._schedules) or 'none'}")
-        client.run()
+
+        # `run` has closed the client by then.
+        with suppress(KeyboardInterrupt):
+            client.run()

@@ -1,0 +1,150 @@
+"""The leases of one acquire. They stay held while a block or a transaction needs them.
+
+Frameworks commit after the handler has returned. If the lease were released with the handler's block, its
+next owner would read the old rows, and overwrite the commit with a higher token. So a transaction that has
+used the token *keeps* the lease, and later blocks of that transaction reuse it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import threading
+import time
+from typing import Any, NamedTuple, Protocol, TypeAlias
+
+from . import _native
+
+Lease: TypeAlias = tuple[str, bytes | int | None]
+"""A name, with a key or with the number of a semaphore's slots."""
+
+Kept: TypeAlias = dict[Lease, list["Grant"]]
+"""The grants of a client that have outlasted their first block."""
+
+REFRESH_SHARE = 0.1
+"""Statements restart the idle timeout once in this share of it, since one transaction may keep many leases."""
+
+
+class Flow(NamedTuple):
+    """One sequence of calls. The context tells apart the requests that one thread of a pool serves."""
+
+    context: object
+    thread: int
+    task: asyncio.Task[Any] | None
+
+
+class Block(Protocol):
+    leases: list[Lease]
+
+    def is_own(self) -> bool: ...
+
+    def flow(self) -> Flow: ...
+
+    def variables(self) -> list[object]: ...
+
+
+class Keeper(Protocol):
+    def is_used_by(self, block: Block) -> bool | None:
+        """Whether the block runs in this transaction, or `None` if nothing shows it."""
+
+
+class Grant:
+    """A block and a transaction may end on different threads. The one that ends last releases."""
+
+    keepers: tuple[Keeper, ...] = ()
+    left_by: Flow | None = None
+    """Who last left a block while a transaction was open."""
+    _ends_at = math.inf
+
+    def __init__(
+        self, held: _native.Held, leases: list[Lease], block: Block, kept: Kept, idle_timeout: float
+    ) -> None:
+        self.held = held
+        self.leases = leases
+        self.idle_timeout = idle_timeout
+        self.fenced_rows: dict[object, Any] = {}
+        """The transaction that last fenced each row."""
+        self._blocks = {block}
+        self._kept = kept
+        self._mutex = threading.RLock()
+
+    def lend(self, lease: Lease, block: Block) -> bool:
+        """Lets a block reuse the lease, if the block belongs to a transaction that keeps it."""
+        with self._mutex:
+            others = self._blocks - {block}
+            if any(lease in other.leases for other in others):
+                return False
+
+            if not (any(other.is_own() for other in others) or self._is_kept_for(block)):
+                return False
+
+            if not self.held.term.is_valid:
+                # Its transaction is the caller, so it is not in the middle of a commit.
+                if not others:
+                    self._release().cancel()
+                return False
+
+            self._blocks.add(block)
+            return True
+
+    def _is_kept_for(self, block: Block) -> bool:
+        answers = [keeper.is_used_by(block) for keeper in self.keepers]
+        return True in answers or (None in answers and self.left_by == block.flow())
+
+    def enter(self, hold_at_most: float | None) -> None:
+        """A block begins. Until now the idle timeout ran, which limits its wait for further keys."""
+        if hold_at_most is not None:
+            self._ends_at = min(self._ends_at, time.monotonic() + hold_at_most)
+
+        if self.left_by:
+            self._release_after(math.inf)
+            self.held.term.ensure_valid()
+
+    def leave(self, block: Block) -> _native.Operation[object] | None:
+        """Returns the release, unless the leases are still needed. An interrupted call may be repeated."""
+        with self._mutex:
+            self._blocks.discard(block)
+            if self._blocks:
+                return None
+
+            if self.keepers:
+                self.left_by = block.flow()
+            if not (self.keepers and self.held.term.is_valid):
+                return self._release()
+
+            for lease in self.leases:
+                if self not in self._kept.get(lease, ()):
+                    self._kept.setdefault(lease, []).append(self)
+
+            self.restart_idle_timeout()
+            return None
+
+    def add_keeper(self, keeper: Keeper) -> None:
+        with self._mutex:
+            if keeper not in self.keepers:
+                self.keepers += (keeper,)
+
+    def remove_keeper(self, keeper: Keeper) -> _native.Operation[object] | None:
+        """Returns the release, unless the leases are still needed."""
+        with self._mutex:
+            self.keepers = tuple(other for other in self.keepers if other is not keeper)
+            return None if self.keepers or self._blocks else self._release()
+
+    def restart_idle_timeout(self) -> None:
+        with self._mutex:
+            if not self._blocks:
+                self._release_after(self.idle_timeout * (1 + REFRESH_SHARE))
+
+    def _release_after(self, seconds: float) -> None:
+        seconds = min(seconds, max(0, self._ends_at - time.monotonic()))
+        self.held.release_after(None if seconds == math.inf else seconds)
+
+    def _release(self) -> _native.Operation[object]:
+        for lease in self.leases if self.left_by else ():
+            grants = self._kept.get(lease, [])
+            if self in grants:
+                grants.remove(self)
+            if not grants:
+                self._kept.pop(lease, None)
+
+        return self.held.release()
