@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
-from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from datetime import UTC, tzinfo
 from typing import Self, TypeVar
 
@@ -14,13 +12,13 @@ from . import _native, _signals
 from ._jobs import AsyncJobs, Jobs
 from ._locking import AsyncLocking, Locking
 from ._password import connect_with
-from ._process import Session, Started, logger, this_process
+from ._process import Session, logger, this_process
+from ._schedules import Definition, Schedules
 from ._settings import StoreUrl, read_settings
 from ._term import Duration, Partition, Term, Tick
-from ._wait import wait, wait_async, wait_briefly
+from ._wait import Awaiting, wait, wait_async
 from ._work import (
     Runner,
-    Work,
     Worker,
     check_work,
     logging_mistakes,
@@ -33,7 +31,9 @@ from .errors import Closed, Owner
 JobT = TypeVar("JobT", bound=Callable[[Tick], object])
 
 
-class BaseClient(ABC):
+class BaseClient:
+    _is_async = False
+
     def __init__(
         self,
         url: StoreUrl | None = None,
@@ -95,10 +95,13 @@ class BaseClient(ABC):
             # Tokens must keep rising when the client is started again.
             stores: dict[int, _native.MemoryStore] = defaultdict(_native.MemoryStore)
             self._connect = lambda: Session(stores[os.getpid()].connect(settings), settings)
-        self._schedules: dict[str, tuple[_native.Schedule, Work, bool]] = {}
+        self._schedules: dict[str, Definition] = {}
 
     def _session(self) -> Session:
         return this_process().session(self, self._connect, self._settings.has_connect_timeout)
+
+    def _own_schedules(self) -> Schedules:
+        return Schedules(self, self._schedules, self._is_async)
 
     def schedule(
         self,
@@ -115,6 +118,8 @@ class BaseClient(ABC):
         progress_timeout: Duration | None = None,
         timeout: Duration | None = None,
         graceful: bool = True,
+        shared_loop: bool = False,
+        replace: bool = False,
         retries: int = 0,
         retry_delay: Duration = 10,
         lock: str | None = None,
@@ -132,6 +137,9 @@ class BaseClient(ABC):
             progress_timeout: Gives up the lease unless a run calls `tick.term.progress()` this often.
             timeout: The time limit of a run. Then a task is cancelled, and a thread's term reads invalid.
             graceful: Whether a shutdown lets an `async def` finish, until the deadline at most.
+            shared_loop: In a `Client`, runs an `async def` on one event loop with all jobs that set this, so
+                that they can share a connection pool. Otherwise each job keeps a loop of its own.
+            replace: Replaces a schedule of this name. That stops as with `unschedule`, before this one starts.
             retries: How often a run that raises or times out is repeated, until the next scheduled time.
             retry_delay: The time from a failed attempt to its retry.
             lock: A lock that each run waits for and holds, so that jobs which share it never overlap.
@@ -164,12 +172,7 @@ class BaseClient(ABC):
 
         def register(job: JobT) -> JobT:
             check_work(job)
-            if name in self._schedules:
-                raise ValueError(f"the schedule {name!r} is registered already; use another name")
-            self._schedules[name] = schedule, job, graceful
-            session = this_process().sessions.get(self)
-            if session and session.schedules is not None and not session.is_stopping:
-                self.start()
+            self._own_schedules().add(name, Definition(schedule, job, graceful, shared_loop), replace)
             return job
 
         return register
@@ -186,20 +189,8 @@ class BaseClient(ABC):
                     raise Closed("cannot start this client, because it is shutting down")
                 del this_process().sessions[self]
                 session = self._session()
-            session.schedules = session.schedules or {}
-            for name, (schedule, job, graceful) in self._schedules.items():
-                if self._is_due(session, session.schedules.get(name)):
-                    runner = Runner(
-                        self, session, schedule.start(session.native), job, graceful, schedule.timeout
-                    )
-                    session.schedules[name] = runner.native, self._serve(runner)
 
-    def _is_due(self, session: Session, started: Started | None) -> bool:
-        """Whether `start` must start a schedule."""
-        return started is None
-
-    @abstractmethod
-    def _serve(self, runner: Runner) -> asyncio.Task[None] | None: ...
+            self._own_schedules().start(session)
 
     def _may_run(self) -> bool:
         """A signal handler may close the client just before `run`, which must not open it again."""
@@ -248,8 +239,14 @@ class Client(BaseClient, Locking, Jobs):
     `with client:` starts the schedules and closes the client. A normal exit closes it too.
     """
 
-    def _serve(self, runner: Runner) -> None:
-        Worker(runner)
+    def unschedule(self, name: str) -> None:
+        """Removes a schedule from this client, and hands it over to the nodes that still have it.
+
+        A run in progress stops as at a shutdown. This waits for it, unless the client's own work calls it.
+        """
+        stopped = self._own_schedules().remove(name)
+        if stopped:
+            wait_unless_working(self, stopped)
 
     def lead(
         self,
@@ -336,21 +333,12 @@ class AsyncClient(BaseClient, AsyncLocking, AsyncJobs):
     `async with client:` starts the schedules and closes the client.
     """
 
-    def _is_due(self, session: Session, started: Started | None) -> bool:
-        worker, task = started or (None, None)
-        if task and not task.done() and task.get_loop().is_running():
-            return False
-        # Raises without an event loop, before the schedule can claim a run.
-        asyncio.get_running_loop()
-        if worker:
-            # Its event loop has stopped. If a run is stuck there, the name stays in use, and the start fails.
-            worker.abandon()
-            if worker not in session.runs.copy().values():
-                wait_briefly(worker.stop())
-        return True
+    _is_async = True
 
-    def _serve(self, runner: Runner) -> asyncio.Task[None]:
-        return start_task(runner)
+    def unschedule(self, name: str) -> Awaitable[None]:
+        """Like `Client.unschedule`, on any thread. It acts at once; await the result to wait for the run."""
+        stopped = self._own_schedules().remove(name)
+        return Awaiting(None if working_for.get() is self else stopped)
 
     async def lead(
         self,

@@ -14,18 +14,32 @@ import os
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeAlias
+from dataclasses import dataclass
 from weakref import WeakKeyDictionary
 
 from . import _native
 from ._hold import Locks
+from ._loops import OwnLoops, SharedLoop
 from ._wait import wait
 from .errors import Closed
 
 logger = logging.getLogger("simba_lease")
 
-Started: TypeAlias = tuple[_native.Worker, asyncio.Task[None] | None]
-"""A schedule, and the task that serves it in an `AsyncClient`."""
+
+@dataclass
+class Started:
+    """A schedule in one process."""
+
+    worker: _native.Worker
+    own_loops: OwnLoops
+    loop: asyncio.AbstractEventLoop | None
+    """That of an `AsyncClient`, on which `task` serves it."""
+    task: asyncio.Task[None] | None = None
+    is_stopping: bool = False
+    """Whether it was replaced or removed."""
+
+    def is_served(self) -> bool:
+        return self.loop is None or (self.loop.is_running() and not (self.task and self.task.done()))
 
 
 class Session:
@@ -38,8 +52,10 @@ class Session:
         self.locks = Locks(native, settings)
         self.elections: dict[str, _native.Worker] = {}
         """The running calls of `AsyncClient.lead`."""
-        self.schedules: dict[str, Started] | None = None
-        """The schedules that have started, or `None` before `start`."""
+        self.is_started = False
+        self.loop: asyncio.AbstractEventLoop | None = None
+        """Where an `AsyncClient` was started."""
+        self.schedules: dict[str, Started] = {}
         self.runs: dict[_native.Call, _native.Worker] = {}
         """The scheduled runs in progress."""
         self.is_stopping = self.is_signalled = False
@@ -80,6 +96,7 @@ class _Process:
         self.lock = threading.RLock()
         self.sessions: WeakKeyDictionary[object, Session] = WeakKeyDictionary()
         self.log: _native.Log | None = None
+        self.shared_loop = SharedLoop()
 
     def session(self, client: object, connect: Callable[[], Session], has_connect_timeout: bool) -> Session:
         if session := self.sessions.get(client):

@@ -12,7 +12,7 @@ import select
 import sys
 import threading
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from contextlib import suppress
 from functools import partial
 from types import FrameType
@@ -195,6 +195,20 @@ async def wait_async(operation: Operation[T]) -> T:
     finally:
         dispatcher.futures.pop(key, None)
         operation.cancel()
+
+
+class Awaiting:
+    """An operation that continues by itself. Unlike a coroutine, it need not be awaited."""
+
+    def __init__(self, operation: Operation[None] | None) -> None:
+        self._operation = operation
+
+    def __await__(self) -> Generator[Any, None, None]:
+        operation = self._operation
+        self._operation = None
+
+        if operation:
+            yield from wait_async(operation).__await__()
 
 
 class CancelOnLoss:

@@ -10,13 +10,14 @@ import traceback
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
 from . import _native
 from ._django import closing_connections, closing_connections_async
 from ._hold import work_token
 from ._jobs import utc
+from ._loops import OwnLoops, SharedLoop
 from ._process import Session, logger
 from ._term import Duration, Partition, Term, Tick
 from ._threads import Threads
@@ -57,6 +58,8 @@ class Runner:
     work: Work
     graceful: bool
     """Whether a handover lets async work finish."""
+    loops: OwnLoops | SharedLoop = field(default_factory=OwnLoops)
+    """Where a `Client` runs async work."""
     timeout: float | None = None
 
 
@@ -84,7 +87,10 @@ class _Call:
                 # From an `async def`, or from a plain function around one.
                 if isinstance(result, Awaitable):
                     rest = self._cancelled_at_end(lambda: result)
-                    asyncio.run_coroutine_threadsafe(rest, loop).result() if loop else asyncio.run(rest)
+                    if loop:
+                        asyncio.run_coroutine_threadsafe(rest, loop).result()
+                    else:
+                        self.runner.loops.run(self.term.name, rest)
 
         try:
             threading.Thread(target=run, name=f"simba:{self.term.name}", daemon=True).start()
@@ -125,6 +131,10 @@ class _Call:
             if isinstance(self.term, LimitedTerm) and not self.term._left():
                 raise self.term._timed_out()
         except BaseException as error:
+            # As from the `main` of a script.
+            if isinstance(error, SystemExit) and error.code in (0, None) and self.call.tick:
+                raise
+
             text = traceback.format_exception_only(error)[0].strip()
             text = text.encode(errors="backslashreplace").decode()
             if TIMED_OUT in (self.term.end_reason, isinstance(error, Lost) and error.reason):

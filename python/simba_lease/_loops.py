@@ -1,0 +1,152 @@
+"""The event loops on which a `Client` runs an `async def`.
+
+Connection pools belong to the loop that first used them, so a loop outlasts each run. Nothing that a run has
+started may outlast its lease, so the run ends only when its tasks are cancelled and its threads have returned.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import os
+import threading
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from contextvars import ContextVar
+from typing import Any, TypeAlias
+from weakref import finalize
+
+_Main: TypeAlias = Coroutine[Any, Any, None]
+
+
+class _Run:
+    """What one run has started, and has not finished."""
+
+    def __init__(self) -> None:
+        self.tasks: set[asyncio.Task[Any]] = set()
+        self.steps: set[concurrent.futures.Future[Any]] = set()
+
+
+_run: ContextVar[_Run | None] = ContextVar("simba_lease.run", default=None)
+
+
+class _Executor(concurrent.futures.ThreadPoolExecutor):
+    def submit(
+        self, call: Callable[..., Any], /, *args: Any, **kwargs: Any
+    ) -> concurrent.futures.Future[Any]:
+        step = super().submit(call, *args, **kwargs)
+        if run := _run.get():
+            run.steps.add(step)
+            step.add_done_callback(run.steps.discard)
+        return step
+
+
+def _create_task(loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> asyncio.Task[Any]:
+    task = asyncio.Task(coroutine, loop=loop, **options)
+    if run := _run.get():
+        run.tasks.add(task)
+        task.add_done_callback(run.tasks.discard)
+    return task
+
+
+def _new_loop() -> asyncio.AbstractEventLoop:
+    loop = asyncio.new_event_loop()
+    loop.set_task_factory(_create_task)
+    loop.set_default_executor(_Executor(thread_name_prefix="simba-executor"))
+    return loop
+
+
+async def _run_to_end(main: _Main) -> BaseException | None:
+    """Returns the exception of `main`. Raised in a task, a `SystemExit` would stop the loop."""
+    run = _Run()
+    _run.set(run)
+
+    failure = None
+    try:
+        await main
+    except BaseException as error:
+        failure = error
+
+    while run.tasks or run.steps:
+        for task in run.tasks:
+            task.cancel()
+        await asyncio.gather(*run.tasks, *map(asyncio.wrap_future, run.steps.copy()), return_exceptions=True)
+        # Their callbacks remove them.
+        await asyncio.sleep(0)
+
+    return failure
+
+
+class OwnLoops:
+    """The loops of one job, election or group, by the name of the lease. Each runs only during a run.
+
+    A loop that ran all the time would cost a thread. Under gevent, all greenlets would seem to be in it.
+    """
+
+    def __init__(self) -> None:
+        self._idle: dict[str, asyncio.AbstractEventLoop] = {}
+        finalize(self, _close, self._idle, os.getpid()).atexit = False
+
+    def run(self, name: str, main: _Main) -> None:
+        # A hung run of an earlier term may still have the loop.
+        loop = self._idle.pop(name, None) or _new_loop()
+        asyncio.set_event_loop(loop)
+
+        try:
+            failure = loop.run_until_complete(_run_to_end(main))
+        finally:
+            _finish_leftovers(loop)
+            asyncio.set_event_loop(None)
+
+            kept = self._idle.setdefault(name, loop)
+            if kept is not loop:
+                loop.close()
+
+        if failure is not None:
+            raise failure
+
+
+def _finish_leftovers(loop: asyncio.AbstractEventLoop) -> None:
+    """A task of another context, or a generator, would keep its locks until the next run."""
+    tasks = asyncio.all_tasks(loop)
+    for task in tasks:
+        task.cancel()
+    loop.run_until_complete(asyncio.gather(*tasks, return_exceptions=True))
+
+    loop.run_until_complete(loop.shutdown_asyncgens())
+    # Otherwise the generators of the next run give a `ResourceWarning`.
+    with suppress(AttributeError):
+        loop._asyncgens_shutdown_called = False  # type: ignore[attr-defined]
+
+
+def _close(loops: dict[str, asyncio.AbstractEventLoop], pid: int) -> None:
+    # A forked child shares their selectors with its parent.
+    if pid == os.getpid():
+        for loop in loops.values():
+            loop.close()
+
+
+class SharedLoop:
+    """One loop for several jobs of a process, on a thread of its own."""
+
+    def __init__(self) -> None:
+        self._starting = threading.Lock()
+        self._loop: asyncio.AbstractEventLoop | None = None
+
+    def run(self, name: str, main: _Main) -> None:
+        with self._starting:
+            if self._loop is None:
+                loop = _new_loop()
+                threading.Thread(target=_serve, args=[loop], name="simba-loop", daemon=True).start()
+                self._loop = loop
+
+        failure = asyncio.run_coroutine_threadsafe(_run_to_end(main), self._loop).result()
+        if failure is not None:
+            raise failure
+
+
+def _serve(loop: asyncio.AbstractEventLoop) -> None:
+    while True:
+        # One job's subtask must not stop the other jobs.
+        with suppress(SystemExit, KeyboardInterrupt):
+            loop.run_forever()
