@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import threading
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from datetime import UTC, tzinfo
@@ -91,10 +92,15 @@ class BaseClient:
         self._connect: Callable[[], Session] = lambda: Session(settings.connect(), settings)
         if password is not None:
             self._connect = lambda: Session(connect_with(settings, password), settings)
+        # Not `self`, which the function below would keep alive.
+        test_tokens = self._test_tokens = threading.Event()
+        """Set if a store in memory continues the tokens of `simba_lease.testing`."""
         if settings.is_memory:
             # Tokens must keep rising when the client is started again.
             stores: dict[int, _native.MemoryStore] = defaultdict(_native.MemoryStore)
-            self._connect = lambda: Session(stores[os.getpid()].connect(settings), settings)
+            self._connect = lambda: Session(
+                stores[os.getpid()].connect(settings, test_tokens.is_set()), settings
+            )
         self._schedules: dict[str, Definition] = {}
 
     def _session(self) -> Session:
@@ -139,7 +145,7 @@ class BaseClient:
             graceful: Whether a shutdown lets an `async def` finish, until the deadline at most.
             shared_loop: In a `Client`, runs an `async def` on one event loop with all jobs that set this, so
                 that they can share a connection pool. Otherwise each job keeps a loop of its own.
-            replace: Replaces a schedule of this name. That stops as with `unschedule`, before this one starts.
+            replace: Replaces a schedule of this name. That first stops, as with `unschedule`.
             retries: How often a run that raises or times out is repeated, until the next scheduled time.
             retry_delay: The time from a failed attempt to its retry.
             lock: A lock that each run waits for and holds, so that jobs which share it never overlap.

@@ -26,8 +26,8 @@ def check_lockable(function: Callable[..., object]) -> None:
 
     if _is_registered(inspect.unwrap(function, stop=_is_registered)):
         warn(
-            f"{function!r} is registered as a job or task already, and runs without this lock; put the lock's "
-            "decorator below the one that registers it"
+            f"{function!r} is registered as a job or task already, and runs without this lock; put the "
+            "lock's decorator below the one that registers it"
         )
 
 

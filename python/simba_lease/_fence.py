@@ -226,6 +226,6 @@ class FencedTable:
                 self._plain_columns.add(column)
             else:
                 warn(
-                    f"FencedTable({self._name!r}) bypasses the type of {model}.{column}, and stores the value "
-                    f"unconverted; write FencedTable({model}) instead"
+                    f"FencedTable({self._name!r}) bypasses the type of {model}.{column}, and stores the "
+                    f"value unconverted; write FencedTable({model}) instead"
                 )

@@ -22,7 +22,7 @@ Kept: TypeAlias = dict[Lease, list["Grant"]]
 """The grants of a client that have outlasted their first block."""
 
 REFRESH_SHARE = 0.1
-"""Statements restart the idle timeout once in this share of it, since one transaction may keep many leases."""
+"""Statements restart the idle timeout once in this share of it, since a transaction may keep many leases."""
 
 
 class Flow(NamedTuple):

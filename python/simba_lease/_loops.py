@@ -1,7 +1,7 @@
 """The event loops on which a `Client` runs an `async def`.
 
 Connection pools belong to the loop that first used them, so a loop outlasts each run. Nothing that a run has
-started may outlast its lease, so the run ends only when its tasks are cancelled and its threads have returned.
+started may outlast its lease, so the run ends when its tasks are cancelled and its threads have returned.
 """
 
 from __future__ import annotations

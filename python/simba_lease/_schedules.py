@@ -85,7 +85,7 @@ class Schedules:
                 continue
 
             if started:
-                # Its event loop has stopped. If a run is stuck there, the name stays in use, and the start fails.
+                # Its event loop has stopped. If a run is stuck there, it keeps the name, and the start fails.
                 started.worker.abandon()
                 if started.worker not in session.runs.copy().values():
                     wait_briefly(started.worker.stop())
@@ -128,7 +128,7 @@ class Schedules:
         session.schedules[name] = started
 
     def _stop(self, session: Session, name: str) -> _native.Operation[None]:
-        """The name is in use until the run has returned, and that run may be the caller. So a thread waits."""
+        """The name is in use until the run returns, and that run may be the caller. So a thread waits."""
         started = session.schedules[name]
         if not started.is_stopping:
             arguments = session, name, started

@@ -13,7 +13,7 @@ from ._process import Session, this_process
 from ._term import Duration, Partition, Term, Tick
 from ._wait import wait_briefly
 
-__all__ = ["Cluster", "lose", "partition", "term", "tick"]
+__all__ = ["Cluster", "lose", "partition", "raise_tokens", "term", "tick"]
 
 _ClientT = TypeVar("_ClientT", bound=BaseClient)
 
@@ -55,7 +55,7 @@ class Cluster:
             duration = _LEASE_IN_OUTAGE if self._outages and lease == _LEASE else lease
             # A client soon notices `expire`.
             timed = Client("memory:", lease=duration, renew=0.02, min_backoff=0.01, **kept)
-            return Session(connection.connect(timed._settings), timed._settings)
+            return Session(connection.connect(timed._settings, True), timed._settings)
 
         self._own_stores.setdefault(client, client._connect)
         _reconnect(client, connect)
@@ -99,6 +99,11 @@ class Cluster:
 
     def __exit__(self, *_: object) -> None:
         for client, connect in self._own_stores.items():
+            session = this_process().sessions.get(client)
+            if session and session.locks.were_used:
+                # The rows that it has fenced here would reject the tokens of its own store in memory.
+                client._test_tokens.set()
+
             _reconnect(client, connect)
 
 
@@ -108,6 +113,16 @@ def _reconnect(client: BaseClient, connect: Callable[[], Session]) -> None:
         if session := this_process().sessions.pop(client, None):
             # Work that ignores its term would keep a wait for the close up for an hour.
             session.native.close().cancel()
+
+
+def raise_tokens(above: int) -> None:
+    """From now on, `term`, clusters and Django's client in tests give tokens above this one.
+
+    They share one series, which begins above a billion. Call this if a fixture has a higher token.
+    """
+    if not 0 <= above < 2**63 - 1:
+        raise ValueError(f"no fencing token is above {above!r}; give the highest token of your fixtures")
+    _native.raise_test_tokens(above)
 
 
 def term() -> Term:

@@ -30,7 +30,7 @@ mod _native {
         operation::{Notifier, Operation},
         password::{PasswordRequest, PasswordRequests},
         term::{Term, partition_of},
-        testing::{MemoryStore, lose, new_term},
+        testing::{MemoryStore, lose, new_term, raise_test_tokens},
         work::{Call, Schedule, Worker},
     };
 

@@ -1,17 +1,18 @@
 //! What `simba_lease.testing` is made of.
 
 use std::{
+    any::Any,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
 
 use pyo3::prelude::*;
 use simba::{
-    Simba,
-    backend::{Backend, Effect, Examination, Failure, FailureKind, HintSink},
+    FencingToken, Simba,
+    backend::{Acquired, Backend, Effect, Examination, Failure, FailureKind, HintSink, Outcome},
     clock::{BootClock, Clock},
     memory::MemoryBackend,
 };
@@ -23,11 +24,39 @@ use crate::{
     term::Term,
 };
 
+/// The highest token of all stores and terms for tests in this process. A test's rows outlast its store, and
+/// would reject the next store's tokens if those began at 1.
+///
+/// It begins above the tokens in a fixture from a store that counts, and leaves room in a 32-bit column.
+static HIGHEST_TOKEN: AtomicU64 = AtomicU64::new(1_000_000_000);
+
+fn token_above(highest: u64) -> FencingToken {
+    let last = i64::MAX.unsigned_abs();
+    FencingToken::new(highest.saturating_add(1).min(last)).unwrap_or(FencingToken::FIRST)
+}
+
+#[pyfunction]
+pub(crate) fn raise_test_tokens(above: u64) {
+    HIGHEST_TOKEN.fetch_max(above, Ordering::SeqCst);
+}
+
+fn record_tokens(reply: &dyn Any) {
+    let Some(Acquired::Judged { outcomes, .. }) = reply.downcast_ref() else { return };
+
+    for outcome in outcomes {
+        if let Outcome::Won { token } = outcome {
+            raise_test_tokens(token.get());
+        }
+    }
+}
+
 /// A connection to a store in this process, which a test can cut.
 #[derive(Clone, Debug)]
 struct Connection {
     store: MemoryBackend,
     is_cut: Arc<AtomicBool>,
+    /// Whether its tokens are above [`HIGHEST_TOKEN`].
+    has_test_tokens: bool,
 }
 
 impl Connection {
@@ -35,7 +64,7 @@ impl Connection {
         self.store.clone()
     }
 
-    async fn around<T, F>(
+    async fn around<T: 'static, F>(
         &self,
         limit: Duration,
         call: impl Fn(MemoryBackend, Duration) -> F,
@@ -46,7 +75,15 @@ impl Connection {
         if self.is_cut.load(Ordering::SeqCst) {
             return Err(Failure::new(FailureKind::Unreachable, Effect::None, "the test simulates an outage"));
         }
-        call(self.inner(), limit).await
+
+        if self.has_test_tokens {
+            let least = token_above(HIGHEST_TOKEN.load(Ordering::SeqCst));
+            self.store.with_store(|store, _| store.number_from(least));
+        }
+
+        let reply = call(self.inner(), limit).await?;
+        record_tokens(&reply);
+        Ok(reply)
     }
 }
 
@@ -76,11 +113,12 @@ impl MemoryStore {
             Some(shared) => shared.0.get()?.inner(),
             None => MemoryBackend::new(|| BootClock.now().as_nanos()),
         };
-        Ok(Self(Local::new(Connection { store, is_cut: Arc::default() })))
+        Ok(Self(Local::new(Connection { store, is_cut: Arc::default(), has_test_tokens: false })))
     }
 
-    fn connect(&self, settings: &Settings) -> PyResult<Client> {
-        settings.build(Simba::builder(self.0.get()?.clone()))
+    fn connect(&self, settings: &Settings, has_test_tokens: bool) -> PyResult<Client> {
+        let connection = Connection { has_test_tokens, ..self.0.get()?.clone() };
+        settings.build(Simba::builder(connection))
     }
 
     /// Cuts or restores the connection, and returns whether it was cut before.
@@ -98,7 +136,8 @@ impl MemoryStore {
 
 #[pyfunction]
 pub(crate) fn new_term() -> Term {
-    (&simba::testing::term()).into()
+    let token = token_above(HIGHEST_TOKEN.fetch_add(1, Ordering::SeqCst));
+    (&simba::testing::term_with_token(token)).into()
 }
 
 #[pyfunction]

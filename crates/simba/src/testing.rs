@@ -58,7 +58,7 @@ use crate::{
     wait::lock,
 };
 
-pub use arguments::{lose, partition, retry_of, term, tick, tick_at};
+pub use arguments::{lose, partition, retry_of, term, term_with_token, tick, tick_at};
 
 /// The step in which time passes: short beside any renew interval that is of use.
 const STEP: Duration = Duration::from_millis(50);

@@ -31,7 +31,10 @@ def _is_testing() -> bool:
 def _client_of_store(is_testing: bool) -> Client:
     if is_testing:
         # Not the test database: if no test needs one, the settings still name the real database.
-        return Client("memory:", lease=3600, node=_OPTIONS.get("node"), advertise=_OPTIONS.get("advertise"))
+        own = Client("memory:", lease=3600, node=_OPTIONS.get("node"), advertise=_OPTIONS.get("advertise"))
+        own._test_tokens.set()
+        return own
+
     if _STORE["url"] or _STORE["url_file"]:
         return Client(**_STORE, **_OPTIONS)
     try:

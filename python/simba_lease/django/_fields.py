@@ -11,6 +11,7 @@ from django.db.models.sql import UpdateQuery
 from .._django import table_name
 from .._fence import FencedTable
 from .._models import single_primary_key
+from .._native import raise_test_tokens
 from ..errors import FenceError
 
 ModelT = TypeVar("ModelT", bound=models.Model)
@@ -29,6 +30,15 @@ class TokenField(models.BigIntegerField):
     def deconstruct(self) -> Any:
         name, path, args, options = super().deconstruct()
         return name, path.replace(__name__, "simba_lease.django"), args, options
+
+    def contribute_to_class(self, cls: Any, name: str, private_only: bool = False) -> None:
+        super().contribute_to_class(cls, name, private_only)
+        models.signals.post_save.connect(self._stay_above_fixture, sender=cls)
+
+    def _stay_above_fixture(self, instance: object, raw: bool, **_: object) -> None:
+        token = getattr(instance, self.attname) if raw else None
+        if isinstance(token, int) and token > 0:
+            raise_test_tokens(token)
 
     def get_db_prep_save(self, value: Any, connection: Any) -> Any:
         # Django writes NULL without asking for a placeholder.

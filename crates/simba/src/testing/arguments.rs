@@ -59,8 +59,13 @@ const LEASE: Duration = Duration::from_secs(365 * 24 * 3600);
 pub fn term() -> Term {
     static LAST_TOKEN: AtomicU64 = AtomicU64::new(0);
     let token = LAST_TOKEN.fetch_add(1, Ordering::Relaxed) + 1;
-    let token = FencingToken::new(token).unwrap_or(FencingToken::FIRST);
 
+    term_with_token(FencingToken::new(token).unwrap_or(FencingToken::FIRST))
+}
+
+/// Like [`term`], with this token, for a resource that has accepted tokens before the test.
+#[must_use]
+pub fn term_with_token(token: FencingToken) -> Term {
     let store = MemoryBackend::new(|| BootClock.now().as_nanos());
     let timing = Timing::builder().lease(LEASE).build().unwrap_or_default();
     let (shared, driver) = Driver::new(Parts {
