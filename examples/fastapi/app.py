@@ -16,7 +16,7 @@ import simba_lease as simba
 # The leases are in the application's database. SQLite needs a separate file for them.
 store = f"sqlite:{engine.url.database}.simba" if engine.dialect.name == "sqlite" else engine.url
 client = simba.AsyncClient(store, env=True)
-accounts = simba.FencedTable("account", key="name")
+accounts = simba.FencedTable(Account)
 
 
 @asynccontextmanager
@@ -37,11 +37,14 @@ async def try_again(request: Request, error: simba.SimbaError) -> JSONResponse:
     return JSONResponse({"detail": type(error).__name__}, 409 if isinstance(error, simba.Busy) else 503)
 
 
-async def balance_of(name: str) -> int:
-    async with sessions() as session:
-        if account := await session.get(Account, name):
-            return account.balance
-    raise HTTPException(404, f"there is no account {name}")
+async def balance_of(name: str, term: simba.Term) -> int:
+    """Commits the token with the read, so that no earlier owner can change the balance from now on."""
+    async with sessions.begin() as session:
+        if not await session.scalar(select(Account.name).filter_by(name=name)):
+            raise HTTPException(404, f"there is no account {name}")
+
+        await session.run_sync(accounts.fence, name, term.token)
+        return (await session.get_one(Account, name)).balance
 
 
 async def ask_the_bank() -> None:
@@ -51,12 +54,15 @@ async def ask_the_bank() -> None:
 
 @app.post("/deposit/{name}/{amount}")
 async def deposit(name: str, amount: PositiveInt) -> dict[str, int]:
-    async with client.lock("account", key=name, wait=30) as term:
-        balance = await balance_of(name) + amount
+    # The fence decides whether the deposit counts. A loss must not cancel the commit, or make it look failed.
+    async with client.lock("account", key=name, wait=30, raise_on_loss=False) as term:
+        balance = await balance_of(name, term) + amount
         await ask_the_bank()
-        # If this process was paused and another has written since, this raises Stale.
+
+        # If this process was paused and a later owner has fenced the row, this raises Stale.
         async with sessions.begin() as session:
             await session.run_sync(accounts.write, name, term.token, {"balance": balance})
+
     return {name: balance}
 
 
@@ -64,12 +70,17 @@ async def deposit(name: str, amount: PositiveInt) -> dict[str, int]:
 async def transfer(source: str, target: str, amount: PositiveInt) -> dict[str, int]:
     if source == target:
         raise HTTPException(400, "a transfer needs two accounts")
-    async with client.lock_all("account", [source, target], wait=30) as terms:
-        balances = {source: await balance_of(source) - amount, target: await balance_of(target) + amount}
+
+    async with client.lock_all("account", [source, target], wait=30, raise_on_loss=False) as terms:
+        balances = {name: await balance_of(name, terms[name]) for name in (source, target)}
         await ask_the_bank()
+        balances[source] -= amount
+        balances[target] += amount
+
         async with sessions.begin() as session:
             for name, balance in sorted(balances.items()):
                 await session.run_sync(accounts.write, name, terms[name].token, {"balance": balance})
+
     return balances
 
 

@@ -16,7 +16,9 @@ with client.lock("ledger") as first, db:
     ledger.write(db, "ada", first.token, {"balance": 10})
 
 with client.lock("ledger") as second, db:
-    ledger.write(db, "ada", second.token, {"balance": 20})
+    ledger.fence(db, "ada", second.token)  # before the read, so that no late write can follow it
+    [balance] = db.execute("select balance from ledger where id = 'ada'").fetchone()
+    ledger.write(db, "ada", second.token, {"balance": balance + 10})
 print(f"accepted the tokens {first.token} and {second.token}")
 
 try:

@@ -6,7 +6,7 @@ export LEDGER
 trap 'rm "$LEDGER"' EXIT
 sqlite3 "$LEDGER" 'create table ledger (balance integer, token integer); insert into ledger values (0, 0)'
 
-# The check and the write are one statement, so that no other write can come between them.
+# The check, the read and the write are one statement, so that no other write can come between them.
 write='sqlite3 "$LEDGER" "update ledger set balance = balance + 10, token = $SIMBA_TOKEN where token <= $SIMBA_TOKEN returning token"'
 
 first=$(simba run ledger --wait -c "$write")

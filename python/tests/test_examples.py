@@ -150,3 +150,10 @@ def test_a_rolling_restart_fails_no_request_and_overlaps_no_work(project, enviro
 def test_the_django_example_passes_its_tests_and_lacks_no_migration(environment, spawn):
     for arguments in ["test"], ["makemigrations", "--check"]:
         assert spawn(sys.executable, "manage.py", *arguments, env=environment).wait(PATIENCE) == 0
+
+
+@pytest.mark.parametrize("project", ["fastapi"])
+def test_the_fastapi_example_passes_its_tests(environment, spawn):
+    tests = spawn(BIN / "pytest", "--quiet", env=environment)
+    output = tests.communicate(timeout=PATIENCE)[0]
+    assert tests.returncode == 0, output

@@ -2,19 +2,20 @@ import time
 
 from django.db import transaction
 from django.http import HttpRequest, HttpResponse, JsonResponse
-from django.shortcuts import get_object_or_404
 from django.urls import path
 from django.utils.deprecation import MiddlewareMixin
 from django.views.decorators.http import require_POST
 
 import simba_lease as simba
-from simba_lease.django import admit, client
+from simba_lease.django import admit, client, fence
 
 from .models import Account, Statement
 
 
 class TryAgain(MiddlewareMixin):
     def process_exception(self, request: HttpRequest, error: Exception) -> HttpResponse | None:
+        if isinstance(error, Account.DoesNotExist):
+            return JsonResponse({"detail": "there is no such account"}, status=404)
         if not isinstance(error, simba.SimbaError):
             return None
         status = 409 if isinstance(error, simba.Busy) else 503
@@ -28,15 +29,18 @@ def ask_the_bank(*accounts: Account) -> None:
 
 @require_POST
 def deposit(request: HttpRequest, name: str, amount: int) -> HttpResponse:
-    # The lock is outside the transaction, so that it is released after the commit.
-    with client.lock("account", key=name, wait=30) as term:
-        account = get_object_or_404(Account, pk=name)
+    # The fence decides whether the deposit counts. A loss after the commit must not make it look failed.
+    with client.lock("account", key=name, wait=30, raise_on_loss=False) as term:
+        # Commits the token and reads the row, which no earlier owner can change from now on.
+        account = fence(Account, name, term.token)
         ask_the_bank(account)
         account.balance += amount
+
         with transaction.atomic():
-            # If this process was paused and another has written since, this raises Stale.
+            # If this process was paused and a later owner has fenced the row, this raises Stale.
             admit(Account, name, term.token)
             account.save()
+
     return JsonResponse({name: account.balance})
 
 
@@ -44,15 +48,18 @@ def deposit(request: HttpRequest, name: str, amount: int) -> HttpResponse:
 def transfer(request: HttpRequest, source: str, target: str, amount: int) -> HttpResponse:
     if source == target:
         return JsonResponse({"detail": "a transfer needs two accounts"}, status=400)
-    with client.lock_all("account", [source, target], wait=30) as terms:
-        accounts = {name: get_object_or_404(Account, pk=name) for name in sorted([source, target])}
+
+    with client.lock_all("account", [source, target], wait=30, raise_on_loss=False) as terms:
+        accounts = {name: fence(Account, name, terms[name].token) for name in sorted([source, target])}
         ask_the_bank(*accounts.values())
         accounts[source].balance -= amount
         accounts[target].balance += amount
+
         with transaction.atomic():
             for name, account in accounts.items():
                 admit(Account, name, terms[name].token)
                 account.save()
+
     return JsonResponse({name: account.balance for name, account in accounts.items()})
 
 
