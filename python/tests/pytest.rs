@@ -45,7 +45,7 @@ fn with_sqlite(selection: &[&str]) {
 
 #[test]
 fn without_a_server() {
-    pytest("memory:", &["test_testing.py", "test_arguments.py", "test_lock_api.py"]);
+    pytest("memory:", &["test_testing.py", "test_arguments.py", "test_lock_api.py", "test_schedules.py"]);
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn jobs_and_settings_on_sqlite() {
 
 #[test]
 fn on_sqlite() {
-    with_sqlite(&["test_locks.py", "test_work.py", "test_fencing.py", "test_sqlite.py"]);
+    with_sqlite(&["test_locks.py", "test_work.py", "test_fencing.py", "test_transactions.py", "test_sqlite.py"]);
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn beside_the_sqlite_of_python() {
 
 #[test]
 fn on_postgres() {
-    with_postgres(&["test_fencing.py", "test_settings.py"]);
+    with_postgres(&["test_fencing.py", "test_transactions.py", "test_settings.py"]);
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn recipes_on_redis() {
 
 #[test]
 fn on_mariadb() {
-    with_mariadb(&["test_fencing.py", "test_settings.py"]);
+    with_mariadb(&["test_fencing.py", "test_transactions.py", "test_settings.py"]);
 }
 
 #[test]
@@ -118,6 +118,16 @@ fn examples_on_sqlite() {
 #[test]
 fn thorough_examples_on_postgres() {
     with_postgres(&["test_examples.py"]);
+}
+
+#[test]
+fn bank_on_postgres() {
+    with_postgres(&["test_bank.py"]);
+}
+
+#[test]
+fn thorough_bank_on_postgres() {
+    with_postgres(&["test_bank.py", "-m", "thorough"]);
 }
 
 const KIT: &[&str] = &["test_fencing.py", "-m", "thorough"];

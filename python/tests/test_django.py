@@ -93,7 +93,7 @@ def test_the_tests_of_a_project_pass_and_take_no_real_lease(manage, database, pr
     production.ready(PATIENCE)
     with production.lock(name):
         assert "Destroying test database" in manage(
-            "test", "shop.test_models", "shop.test_store.Store", *parallel
+            "test", "shop.test_models", "shop.test_transactions", "shop.test_store.Store", *parallel
         )
         assert "Creating test database" not in manage("test", "shop.test_store", LOCK_WHEN_READY="1")
         manage(*shell("import django.core.management as m; m.call_command('test', 'shop.test_store.Store')"))
@@ -118,14 +118,15 @@ def test_a_database_that_cannot_be_the_store_fails_at_the_first_use(manage, url)
     manage(*shell("client.ready(60)"), SETTINGS=json.dumps({"URL": url}), **unfit)
 
 
-def test_the_command_lets_a_run_finish_after_sigterm(start, manage, tmp_path):
+@pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGINT])
+def test_the_command_lets_a_run_finish_after_a_signal(start, manage, tmp_path, stop):
     manage("makemigrations", "shop")
     assert "simba_lease.django.TokenField(" in (tmp_path / "shop/migrations/0001_initial.py").read_text()
     manage("makemigrations", "--check")
     manage("migrate")
     jobs = start("simba_jobs")
     assert "started\n" in iter(jobs.stdout.readline, "")
-    jobs.send_signal(signal.SIGTERM)
+    jobs.send_signal(stop)
     # A command that stops too early needs a moment to do so.
     time.sleep(0.5)
     (tmp_path / "go").touch()

@@ -2,7 +2,9 @@
 
 import asyncio
 import enum
+import gc
 import inspect
+import itertools
 import pickle
 import subprocess
 import sys
@@ -11,9 +13,14 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from decimal import Decimal
+from types import SimpleNamespace
 
 import pytest
-from conftest import PATIENCE
+from asgiref.sync import sync_to_async
+from celery import Celery
+from conftest import PATIENCE, until
+from django.utils.decorators import method_decorator
+from django.views import View
 
 import simba_lease as simba
 
@@ -160,6 +167,7 @@ def charge(account: str) -> int:
 @simba.AsyncClient().lock("a")
 async def transfer(client: simba.AsyncClient) -> str:
     old: simba.Lock[simba.Term] = client.lock("a")
+    plain: simba.Lock = old
     assert_type(await client.lock("a").acquire(), simba.Term)
     async with old, client.lock_all("a", ["x", "y"]) as terms:
         return terms["x"].name
@@ -402,3 +410,117 @@ def test_permits_may_be_left_together_in_one_event_loop_after_another(nodes):
 
     for _ in range(5):
         asyncio.run(main())
+
+
+@pytest.mark.parametrize("key", [lambda account: account, lambda self, account: account])
+def test_a_method_decorator_locks_the_key_of_the_named_parameter(cluster, key):
+    lock = cluster.client().lock("account", key=key)
+
+    class Billing:
+        @method_decorator(lock)
+        def bill(self, account, month=1):
+            return lock.term.name
+
+        @method_decorator([lock, cluster.client().lock("inner")])
+        def post(self, request, *args, **kwargs):
+            return lock.term.name
+
+    assert Billing().bill("ada", 5) == Billing().post("request", account="ada") == "~account=ada"
+
+
+def test_an_async_view_shares_its_term_with_its_tasks_and_threads(cluster):
+    lock = cluster.client().lock("account", key=lambda pk: pk)
+
+    def name():
+        return lock.term.name
+
+    class Page(View):
+        async def get(self, request, pk):
+            return await asyncio.gather(asyncio.to_thread(name), sync_to_async(name)())
+
+    async def main():
+        view = lock(Page.as_view())
+        return await asyncio.gather(*(view(SimpleNamespace(method="GET"), pk=pk) for pk in (1, 2)))
+
+    assert asyncio.run(main()) == [["~account=1"] * 2, ["~account=2"] * 2]
+
+
+def test_a_lock_above_a_job_or_task_warns(cluster):
+    client = cluster.client()
+    for register in client.schedule("job", every=1), Celery(broker="memory://").task:
+
+        def job(tick):
+            pass
+
+        with pytest.warns(RuntimeWarning, match="runs without this lock"):
+            client.lock("a")(register(job))
+
+
+def test_an_exception_between_any_two_lines_leaks_no_lock(cluster):
+    """A trace function raises as a signal handler would, each time one line later."""
+    client = cluster.client()
+    client.ready(PATIENCE)
+
+    def interrupt(frame, event, _):
+        nonlocal lines_left
+        if frame.f_globals["__package__"] != "simba_lease" or frame.f_code.co_name == "<genexpr>":
+            return None
+
+        lines_left -= 1
+        if lines_left == 0:
+            raise TimeoutError
+        return interrupt
+
+    for line in itertools.count(1):
+        lock = client.lock("item", key=line)
+        lines_left = line
+        try:
+            sys.settrace(interrupt)
+            with lock:
+                pass
+            break
+        except TimeoutError:
+            pass
+        finally:
+            sys.settrace(None)
+
+    assert line > 50
+    until(lambda: not client.lock_all("item", range(line)).locked())
+
+
+def test_an_abandoned_generator_is_closed_in_an_idle_process(cluster):
+    closed = threading.Event()
+    lock = cluster.client(lease=2).lock("export", raise_on_loss=False)
+
+    def rows():
+        with lock:
+            try:
+                yield
+            finally:
+                closed.set()
+
+    cycle = [rows()]
+    cycle.append(cycle)
+    next(cycle[0])
+    gc.collect()
+    del cycle
+
+    assert closed.wait(PATIENCE)
+    until(lambda: not lock.locked())
+
+
+def test_a_forgotten_lock_is_released_after_its_limit(cluster):
+    term = cluster.client(lease=2).lock("job", hold_at_most=0.05).acquire()
+
+    with cluster.client().lock("job", wait=PATIENCE):
+        assert not term.is_valid
+
+
+def test_a_block_may_ignore_its_loss(cluster):
+    async def main():
+        async with cluster.client().lock("job", raise_on_loss=False) as term:
+            await asyncio.to_thread(cluster.expire, term)
+            await asyncio.sleep(0.05)
+            return term.end_reason
+
+    assert asyncio.run(main()) == "taken_over"

@@ -189,3 +189,8 @@ def test_each_task_has_a_term_of_its_own(url, name):
             assert len({term.token for term in terms}) == 20
 
     asyncio.run(main())
+
+
+def test_a_takeover_is_reported_at_the_release(connect, revoke, name):
+    with pytest.raises(simba.Lost), connect("a", lease=3600, renew=1200).lock(name) as term:
+        revoke(term)

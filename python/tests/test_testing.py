@@ -1,6 +1,7 @@
 import asyncio
 import logging
 from datetime import UTC, datetime
+from unittest.mock import Mock
 
 import pytest
 from conftest import PATIENCE, until
@@ -119,3 +120,30 @@ def test_a_lock_inside_a_django_transaction_warns(recwarn):
             assert not [warning for warning in recwarn if "atomic" in str(warning.message)]
         with pytest.warns(RuntimeWarning, match="outside of atomic"), transaction.atomic(), client.lock("a"):
             pass
+
+
+def test_tokens_rise_from_one_store_of_a_test_to_the_next():
+    own = simba.Client("memory:")
+    tokens = []
+
+    def lock():
+        with own.lock("account", key=1) as term:
+            tokens.append(term.token)
+
+    for _ in range(2):
+        lock()
+        with simba.testing.Cluster() as cluster:
+            cluster.attach(own)
+            lock()
+        tokens.append(simba.testing.term().token)
+
+    tokens.append(tokens[-1] + 1000)
+    simba.testing.raise_tokens(tokens[-1])
+    lock()
+    assert tokens == sorted(set(tokens))
+
+
+@pytest.mark.parametrize("error", [simba.Busy, simba.Lost, simba.Stale])
+def test_a_mock_raises_an_exception_by_its_class(error):
+    with pytest.raises(error):
+        Mock(side_effect=error)()

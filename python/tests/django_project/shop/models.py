@@ -31,3 +31,24 @@ class Document(models.Model):
 class Plain(models.Model):
     balance = models.IntegerField(default=0)
     fencing_token = models.BigIntegerField(default=0)
+
+
+class ReversedField(models.TextField):
+    def get_prep_value(self, value):
+        return value[::-1]
+
+    def from_db_value(self, value, *_):
+        return value[::-1]
+
+
+class Secret(models.Model):
+    owner = models.CharField(primary_key=True, max_length=20)
+    text = ReversedField(default="none")
+    fencing_token = TokenField()
+
+
+class Entry(models.Model):
+    pk = models.CompositePrimaryKey("book", "line")
+    book = models.IntegerField()
+    line = models.IntegerField()
+    fencing_token = TokenField()

@@ -1,0 +1,121 @@
+"""Schedules that change while the client runs, and the event loops of their jobs."""
+
+import asyncio
+import queue
+import sys
+import threading
+import time
+
+import pytest
+from conftest import PATIENCE, TIMING, until
+
+import simba_lease as simba
+
+YEARLY = "0 0 1 1 *"
+
+
+@pytest.fixture
+def client():
+    with simba.Client("memory:", **TIMING) as client:
+        yield client
+
+
+@pytest.mark.parametrize("shared_loop", [False, True])
+def test_a_job_keeps_its_event_loop_but_not_its_tasks_and_threads(client, shared_loop):
+    loops = []
+    tasks = []
+    steps = []
+
+    async def job(tick):
+        loops.append(asyncio.get_running_loop())
+        tasks.append(asyncio.create_task(asyncio.Event().wait()))
+        loops[-1].run_in_executor(None, lambda: steps.append(time.sleep(0.2)))
+
+    for name in "ab":
+        client.schedule(name, cron=YEARLY, shared_loop=shared_loop)(job)
+    for name in "aab":
+        client.trigger(name, wait=True, timeout=PATIENCE)
+        assert tasks[-1].cancelled() and len(steps) == len(tasks)
+
+    assert loops[0] is loops[1] and (loops[1] is loops[2]) == shared_loop
+
+
+def test_a_run_cancels_no_task_of_another_job_on_its_loop(client):
+    tasks = queue.Queue()
+
+    @client.schedule("long", every=0.05, shared_loop=True, graceful=False)
+    async def long(tick):
+        tasks.put(asyncio.create_task(asyncio.Event().wait()))
+        await asyncio.Event().wait()
+
+    task = tasks.get(timeout=PATIENCE)
+    client.schedule("short", cron=YEARLY, shared_loop=True)(lambda _: asyncio.sleep(0))
+    client.trigger("short", wait=True, timeout=PATIENCE)
+    assert not task.done()
+
+
+def test_a_job_replaces_itself_after_its_run_and_is_removed(client):
+    events = []
+
+    @client.schedule("job", every=0.05)
+    def old(tick):
+        client.schedule("job", every=0.02, replace=True)(lambda _: events.append("overtaken"))
+        client.schedule("job", every=0.02, replace=True)(lambda _: events.append("new"))
+        time.sleep(0.1)
+        events.append("old")
+
+    until(lambda: len(events) >= 3)
+    client.unschedule("job")
+    assert events[:3] == ["old", "new", "new"] and client.leader("job") is None
+
+    with pytest.raises(ValueError, match="none of that name"):
+        client.unschedule("job")
+    client.schedule("job", every=0.02)(lambda _: events.append("again"))
+    until(lambda: "again" in events)
+
+
+def test_a_thread_changes_the_schedules_of_an_async_client():
+    client = simba.AsyncClient("memory:", **TIMING)
+
+    def change():
+        threads = queue.Queue()
+
+        @client.schedule("job", every=0.02, replace=True)
+        async def job(tick):
+            threads.put(threading.current_thread())
+
+        assert threads.get(timeout=PATIENCE) is threading.main_thread()
+
+    async def main():
+        async with client:
+            await asyncio.to_thread(change)
+            await asyncio.to_thread(change)
+            await asyncio.to_thread(client.unschedule, "job")
+            await asyncio.to_thread(change)
+
+            await client.unschedule("job")
+            assert await client.leader("job") is None
+
+    asyncio.run(main())
+
+
+def test_a_failed_call_leaves_nothing_registered(client):
+    election = client.lead("job", lambda term: term.wait())
+    with pytest.raises(simba.SimbaError):
+        client.schedule("job", cron=YEARLY)(print)
+    election.stop()
+
+    client.schedule("job", cron=YEARLY)(print)
+    with pytest.raises(TypeError):
+        client.schedule("job", cron=YEARLY, replace=True)(lambda: None)
+    client.trigger("job", wait=True, timeout=PATIENCE)
+
+
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
+def test_the_exit_code_of_a_job_is_its_outcome(client):
+    codes = [1, 0]
+    client.schedule("job", cron=YEARLY)(lambda _: sys.exit(codes.pop()))
+
+    client.trigger("job", wait=True, timeout=PATIENCE)
+    with pytest.raises(simba.RunFailed):
+        client.trigger("job", wait=True, timeout=PATIENCE)

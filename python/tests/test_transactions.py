@@ -1,0 +1,276 @@
+"""A lock outlasts its block while a transaction of SQLAlchemy needs it. Django's are in `django_project`."""
+
+import asyncio
+import enum
+import gc
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+
+import pytest
+import sqlalchemy as sa
+from conftest import PATIENCE, until
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from sqlalchemy.orm import DeclarativeBase, Session, mapped_column
+from test_fencing import create, engine  # noqa: F401
+
+import simba_lease as simba
+
+pytestmark = pytest.mark.filterwarnings("error::RuntimeWarning")
+
+
+class Bank:
+    def __init__(self, database, name, cluster):
+        self.engine = database
+        self.cluster = cluster
+        self.client = cluster.client()
+        self.table = create(database, name, sa.Column("balance", sa.Integer))
+        self.accounts = simba.FencedTable(name)
+
+        with database.begin() as db:
+            db.execute(self.table.insert(), [{"id": key, "balance": 0} for key in "abc"])
+
+    def lock(self, key="a", **options):
+        return self.client.lock("account", key=key, **{"wait": PATIENCE} | options)
+
+    def add(self, db, term, key="a"):
+        """Reads before it fences, so that only the lock protects the read."""
+        balance = db.scalar(sa.select(self.table.c.balance).filter_by(id=key))
+        self.accounts.write(db, key, term.token, {"balance": balance + 1})
+
+    def deposit(self, db, key="a", **options):
+        with self.lock(key, **options) as term:
+            self.add(db, term, key)
+        return term
+
+    def balance(self, key="a"):
+        with self.engine.begin() as db:
+            return db.scalar(sa.select(self.table.c.balance).filter_by(id=key))
+
+
+@pytest.fixture
+def bank(engine, name):  # noqa: F811
+    with simba.testing.Cluster() as cluster:
+        yield Bank(engine, name, cluster)
+
+
+@pytest.fixture(params=["session", "connection"])
+def db(request, bank):
+    with Session(bank.engine) if request.param == "session" else bank.engine.connect() as db:
+        yield db
+
+
+def elsewhere(function, *arguments):
+    with ThreadPoolExecutor(1) as pool:
+        return pool.submit(function, *arguments).result()
+
+
+@pytest.mark.parametrize("end", ["commit", "rollback", "close"])
+def test_a_lock_is_kept_until_its_transaction_ends(bank, db, end):
+    bank.deposit(db)
+    assert bank.lock().locked()
+
+    elsewhere(getattr(db, end))
+    assert not bank.lock().locked() and bank.balance() == (end == "commit")
+
+
+def test_a_commit_inside_the_block_releases_nothing(bank, db):
+    with bank.lock() as term:
+        bank.add(db, term)
+        db.commit()
+        assert term.is_valid
+    assert not bank.lock().locked()
+
+
+def test_a_session_that_has_joined_a_transaction_does_not_end_it(bank):
+    with bank.engine.begin() as outer:
+        with Session(outer) as session, session.begin():
+            term = bank.deposit(session)
+        assert term.is_valid
+    assert not term.is_valid
+
+
+def test_the_transaction_around_a_test_keeps_nothing(bank):
+    with bank.engine.begin() as outer, Session(outer, join_transaction_mode="create_savepoint") as session:
+        assert not bank.deposit(session).is_valid
+
+
+def test_an_abandoned_session_frees_its_lock(bank):
+    term = bank.deposit(Session(bank.engine))
+    gc.collect()
+    until(lambda: not term.is_valid)
+
+
+def test_a_transaction_reuses_its_keys_on_any_thread(bank, db):
+    first = bank.deposit(db)
+    assert elsewhere(bank.deposit, db).token == first.token
+
+    with bank.client.lock_all("account", ["c", "b", "a"], wait=PATIENCE) as terms:
+        bank.add(db, terms["b"], "b")
+    with bank.lock("c") as outer, bank.lock("b") as inner:
+        assert [term.token for term in (first, inner, outer)] == [terms[key].token for key in "abc"]
+
+    db.commit()
+    assert [bank.balance(key) for key in "abc"] == [2, 1, 0]
+    until(lambda: not bank.client.lock_all("account", ["a", "b", "c"]).locked())
+
+
+def test_another_transaction_waits_even_on_the_same_thread(bank, db):
+    bank.deposit(db)
+
+    with Session(bank.engine) as other, pytest.raises(simba.Busy):
+        bank.deposit(other, wait=0.05)
+    with pytest.raises(simba.Busy):
+        elsewhere(bank.lock(wait=0.05).acquire)
+
+
+def test_a_reuse_by_another_transaction_fails_instead_of_waiting_for_the_row(bank, db):
+    def in_new_session():
+        with bank.lock() as term, Session(bank.engine) as other:
+            bank.add(other, term)
+
+    bank.deposit(db)
+    with pytest.raises(simba.FenceError, match="another transaction"):
+        in_new_session()
+
+
+@pytest.mark.parametrize("cause", ["loss", "idle_timeout", "hold_at_most"])
+def test_a_commit_without_the_lease_raises_and_rolls_back(bank, db, cause):
+    with suppress(simba.Lost), bank.lock(**{} if cause == "loss" else {cause: 0.3}) as term:
+        bank.add(db, term)
+    if cause == "loss":
+        bank.cluster.expire(term)
+    assert term.wait(PATIENCE)
+
+    with pytest.raises(simba.Lost, match="rolled back"):
+        db.commit()
+    db.close()
+    assert bank.balance() == 0
+    until(lambda: not bank.lock().locked())
+
+
+def test_a_transaction_that_works_is_not_idle(bank):
+    with bank.engine.begin() as db:
+        bank.deposit(db, idle_timeout=2)
+        for _ in range(25):
+            time.sleep(0.1)
+            db.execute(sa.select(1))
+    assert bank.balance() == 1
+
+
+def test_a_savepoint_releases_nothing_and_its_rollback_undoes_a_loss(bank, db):
+    # SQLite's driver begins a transaction only for a write.
+    bank.deposit(db, "c")
+    with db.begin_nested():
+        kept = bank.deposit(db)
+
+    with pytest.raises(simba.Lost), db.begin_nested(), bank.lock("b") as lost:
+        bank.add(db, lost, "b")
+        bank.cluster.expire(lost)
+
+    assert kept.is_valid
+    db.commit()
+    assert [bank.balance(key) for key in "ab"] == [1, 0]
+
+
+def test_a_lock_without_a_fence_is_kept_on_request(bank, db):
+    with bank.lock() as term:
+        term.keep_until_commit(db)
+    assert term.is_valid
+
+    db.close()
+    assert not bank.lock().locked()
+
+
+def test_a_lock_of_another_context_is_found_by_its_token(bank, db):
+    lock = bank.lock()
+    term = elsewhere(lock.acquire)
+    bank.add(db, term)
+    lock.release()
+    assert term.is_valid
+
+
+def test_a_bare_driver_warns_unless_it_has_committed(bank):
+    with closing(bank.engine.raw_connection()) as pooled:
+        db = pooled.driver_connection
+        with bank.lock() as term:
+            bank.accounts.fence(db, "a", term.token)
+            db.commit()
+            db.cursor().execute("select 1")
+
+        with pytest.warns(RuntimeWarning, match="commit inside"), bank.lock() as term:
+            bank.accounts.fence(db, "a", term.token)
+
+
+def test_no_deposit_is_lost_if_async_requests_commit_after_their_blocks(tmp_path, name):
+    async def request(bank, database):
+        async with AsyncSession(database) as session, session.begin():
+            for _ in range(2):
+                async with bank.lock() as term:
+                    await session.run_sync(bank.add, term)
+            await asyncio.sleep(0.01)
+
+    async def main(bank):
+        database = create_async_engine(f"sqlite+aiosqlite:///{tmp_path}/a.db?timeout={PATIENCE}")
+        await asyncio.gather(*(request(bank, database) for _ in range(10)))
+        await database.dispose()
+
+    with simba.testing.Cluster() as cluster:
+        bank = Bank(sa.create_engine(f"sqlite:///{tmp_path}/a.db"), name, cluster)
+        asyncio.run(main(bank))
+        assert bank.balance() == 20
+
+
+State = enum.StrEnum("State", {"OPEN": "open", "PAID": "paid"})
+
+
+class Reversed(sa.TypeDecorator):
+    impl = sa.String(64)
+    cache_ok = True
+
+    def process_bind_param(self, value, dialect):
+        return value and value[::-1]
+
+    process_result_value = process_bind_param
+
+
+class Shouted(sa.TypeDecorator):
+    impl = sa.String(64)
+    cache_ok = True
+
+    def bind_expression(self, value):
+        return sa.func.upper(value)
+
+
+@pytest.mark.parametrize("is_table", [False, True])
+def test_the_types_of_a_model_convert_the_key_and_the_values(engine, name, is_table):  # noqa: F811
+    class Base(DeclarativeBase):
+        pass
+
+    class Invoice(Base):
+        __tablename__ = name
+        number = mapped_column(sa.Uuid, primary_key=True)
+        state = mapped_column(sa.Enum(State, name=f"{name}_state"), default=State.OPEN, nullable=False)
+        iban = mapped_column("secret", Reversed)
+        note = mapped_column(Shouted)
+        fencing_token = mapped_column(sa.BigInteger)
+
+    Base.metadata.create_all(engine)
+    invoices = simba.FencedTable(Invoice.__table__ if is_table else Invoice)
+    key = uuid.uuid4()
+    values = {"state": State.PAID, "secret" if is_table else "iban": "DE02", "note": "due"}
+
+    with Session(engine) as session:
+        for _ in range(2):
+            invoices.ensure(session, key)
+            invoice = session.get(Invoice, key)
+            invoices.write(session, key, 7, values)
+        assert (invoice.state, invoice.iban, invoice.note) == (State.PAID, "DE02", "DUE")
+
+        with pytest.raises(simba.Stale):
+            invoices.write(session, key, 6, values)
+        with pytest.raises(simba.FenceError, match="fencing_token"):
+            invoices.write(session, key, 7, {"fencing_token": 1})
+        with pytest.raises(RuntimeWarning, match=r"FencedTable\(Invoice\)"):
+            simba.FencedTable(name, "number").write(session, key, 7, {"secret": "plain"})
