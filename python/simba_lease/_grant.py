@@ -75,7 +75,9 @@ class Grant:
             if any(lease in other.leases for other in others):
                 return False
 
-            if not (any(other.is_own() for other in others) or self._is_kept_for(block)):
+            # If the transaction has ended inside a block, the other keys stay held with that block's.
+            is_callers = self._is_kept_for(block) if self.keepers else any(other.is_own() for other in others)
+            if not is_callers:
                 return False
 
             if not self.held.term.is_valid:

@@ -273,7 +273,7 @@ def _belongs_to_test(database: Database, hold: Hold) -> bool:
 
 def check_reuse(database: Database, holds: list[Hold], row: object) -> None:
     """Refuses a fenced write if its block has reused the lease of what proves to be another transaction."""
-    own = getattr(database.connection, "_simba_transaction", None)
+    own: Any = getattr(database.connection, "_simba_transaction", None)
 
     for grant in (grant for hold in holds for grant in hold.grants if grant.left_by):
         earlier = grant.fenced_rows.get(row, own)

@@ -88,7 +88,7 @@ def bank(project, environment, spawn):  # noqa: F811
 
 @pytest.mark.parametrize("project", TABLES)
 def test_a_paused_owner_cannot_write_after_the_next_one_has_read(bank):
-    assert bank.pause("/deposit/ada/1", AFTER_READ) == "503"
+    assert bank.pause("/transfer/ada/bob/10", AFTER_READ) == "503"
 
 
 @pytest.mark.thorough
