@@ -69,7 +69,7 @@ class Session:
     def close(self) -> _native.Operation[None]:
         """Starts the close. Runs in progress may finish first, with their locks."""
         self.is_stopping = True
-        return self.native.close(list(self.runs.copy().values()))
+        return _native.close_after(self.native, list(self.runs.copy().values()))
 
     def thread_holds_lock(self) -> bool:
         """A close waits until the locks are released. So their holder must not wait for the close."""

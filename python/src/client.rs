@@ -20,7 +20,6 @@ use crate::{
     operation::Operation,
     password::PasswordRequests,
     seconds::Seconds,
-    work::Worker,
 };
 
 /// The keyword arguments of `simba_lease.Client`.
@@ -248,6 +247,11 @@ impl Client {
         self.simba.get()
     }
 
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> PyResult<()> {
+        self.executor.get()?.spawn(task);
+        Ok(())
+    }
+
     pub(crate) fn inspect(&self) -> PyResult<Inspector> {
         let simba = self.get()?;
         Ok(simba.inspect().limit(self.connect_timeout.map_or(simba.timing().renew(), |limit| limit.0)))
@@ -280,23 +284,9 @@ impl Client {
         Ok(Operation::until(self.get()?.begin_shutdown()))
     }
 
-    /// The close starts with the call. Until the workers in `after` have stopped, it only hands over, so that
-    /// their work keeps its locks.
-    #[pyo3(signature = (after = Vec::new()))]
-    fn close(&self, after: Vec<PyRef<'_, Worker>>) -> PyResult<Operation> {
-        let simba = self.get()?.clone();
-        if after.is_empty() {
-            return Ok(Operation::until(simba.close()));
-        }
-        drop(simba.begin_shutdown());
-        let stops = after.into_iter().map(|worker| worker.begin_stop()).collect::<PyResult<Vec<_>>>()?;
-        self.executor.get()?.spawn(async move {
-            for stop in stops {
-                stop.await;
-            }
-            drop(simba.close());
-        });
-        self.closed()
+    /// The close starts with the call.
+    pub(crate) fn close(&self) -> PyResult<Operation> {
+        Ok(Operation::until(self.get()?.close()))
     }
 
     /// Whether a close has completed.

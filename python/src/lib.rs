@@ -14,6 +14,7 @@ mod log;
 mod operation;
 mod password;
 mod seconds;
+mod shutdown;
 mod term;
 mod testing;
 mod work;
@@ -29,6 +30,7 @@ mod _native {
         log::Log,
         operation::{Notifier, Operation},
         password::{PasswordRequest, PasswordRequests},
+        shutdown::close_after,
         term::{Term, partition_of},
         testing::{MemoryStore, lose, new_term, raise_test_tokens},
         work::{Call, Schedule, Worker},

@@ -60,7 +60,13 @@ fn jobs_and_settings_on_sqlite() {
 
 #[test]
 fn on_sqlite() {
-    with_sqlite(&["test_locks.py", "test_work.py", "test_fencing.py", "test_transactions.py", "test_sqlite.py"]);
+    with_sqlite(&[
+        "test_locks.py",
+        "test_work.py",
+        "test_fencing.py",
+        "test_transactions.py",
+        "test_sqlite.py",
+    ]);
 }
 
 #[test]
