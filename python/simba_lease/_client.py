@@ -77,7 +77,8 @@ class BaseClient:
             spread: Staggers the attempts after a release. The default is 4 ms.
             connect_timeout: How long `ready`, `leader`, `wait=0` and the calls about jobs wait for the store.
             node: The name that operators see. The default is the host name.
-            namespace: Separates these leases from others in the same store.
+            namespace: Separates these leases from others in the same store. Without `env`, `""` says that
+                you want none, although `SIMBA_NAMESPACE` is set.
             advertise: The address that `leader` returns while this client leads.
             store_id: Rejects every store with another ID than this, which `simba status` prints.
             drainable: Whether `simba drain` reaches this process. The default is `SIMBA_DRAINABLE`.

@@ -45,6 +45,11 @@ def read_settings(url: StoreUrl | None, env: bool, arguments: dict[str, Any]) ->
             raise TypeError("password= takes a plain function that returns the password")
         if arguments["password_command"] is not None:
             raise ValueError("both password= and password_command= are given; remove one of them")
+
+    ignores_namespace = not env and arguments["namespace"] is None
+    if not env and arguments["namespace"] == "":
+        arguments["namespace"] = None
+
     try:
         settings = _native.Settings(_text(url), arguments, env)
     except TypeError as error:
@@ -62,7 +67,22 @@ def read_settings(url: StoreUrl | None, env: bool, arguments: dict[str, Any]) ->
                 RuntimeWarning,
                 stacklevel=3,
             )
+
+    if ignores_namespace and not settings.is_memory:
+        _warn_of_ignored_namespace()
     return settings
+
+
+def _warn_of_ignored_namespace() -> None:
+    """Reading it instead would separate this process from those of an earlier version."""
+    namespace = os.environ.get("SIMBA_NAMESPACE")
+    if namespace:
+        warnings.warn(
+            f"this client ignores SIMBA_NAMESPACE={namespace}, so it does not share its leases with the CLI; "
+            "pass namespace='' to keep that, or stop all such processes and pass env=True",
+            RuntimeWarning,
+            stacklevel=4,
+        )
 
 
 def _text(url: Any) -> str:

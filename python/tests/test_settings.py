@@ -114,3 +114,13 @@ def test_a_new_file_in_the_root_directory_warns_before_it_exists(form, name, tmp
     assert caught[0].filename == __file__ and not os.path.exists(f"/{name}")
     with warnings.catch_warnings(action="error"):
         simba.Client(f"sqlite:///{tmp_path}/{name}")
+
+
+@pytest.mark.filterwarnings("error::RuntimeWarning")
+def test_a_namespace_that_is_ignored_warns(url, monkeypatch):
+    monkeypatch.setenv("SIMBA_NAMESPACE", "production")
+    simba.Client(url, env=True)
+    simba.Client(url, namespace="")
+
+    with pytest.warns(RuntimeWarning, match="SIMBA_NAMESPACE=production"):
+        simba.Client(url)
