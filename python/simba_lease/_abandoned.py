@@ -60,7 +60,8 @@ def watch_generators(locks: Locks) -> None:
 
     An idle server never runs that. So while a generator holds a lock for long, a thread does.
     """
-    if not locks.collector.acquire(blocking=False):
+    is_first = locks.collector.acquire(blocking=False)
+    if not is_first:
         return
 
     try:

@@ -15,7 +15,7 @@ import re
 import sys
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import _AsyncGeneratorContextManager, _GeneratorContextManager, suppress
 from contextvars import ContextVar
 from functools import cached_property, lru_cache
@@ -30,7 +30,7 @@ from .errors import Deadlock, SimbaError
 
 _held: dict[Lease, list[Hold]] = {}
 
-_entered: ContextVar[tuple[ref[Hold], ...]] = ContextVar("simba_lease.holds", default=())
+_entered: ContextVar[Sequence[ref[Hold]]] = ContextVar("simba_lease.holds", default=())
 """The newest holds of this context, which its subtasks and the threads of `to_thread` inherit."""
 _MOST_ENTERED = 16
 """Keeps an acquire cheap for a caller that holds thousands of locks."""
@@ -136,7 +136,12 @@ class Hold:
         self.siblings.append(self)
         for lease in self.leases:
             _held.setdefault(lease, []).append(self)
-        _entered.set((ref(self), *map(ref, inherited_holds()[:_MOST_ENTERED])))
+
+        entered = [ref(self)]
+        for earlier in _entered.get()[:_MOST_ENTERED]:
+            if (hold := earlier()) and hold.is_active:
+                entered.append(earlier)
+        _entered.set(entered)
 
         if self.block.f_code.co_flags & _GENERATOR:
             self.in_generator_since = time.monotonic()
@@ -154,8 +159,12 @@ class Hold:
             if not holds:
                 _held.pop(lease, None)
 
-        releases = [grant.leave(self) for grant in self.grants]
-        return [release for release in releases if release]
+        releases = []
+        for grant in self.grants:
+            release = grant.leave(self)
+            if release:
+                releases.append(release)
+        return releases
 
     def forget(self) -> None:
         """Follows `end`, once the releases are over or continue by themselves."""

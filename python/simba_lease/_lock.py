@@ -49,6 +49,8 @@ class LockOptions(NamedTuple):
     raise_on_loss: bool
 
 
+# Each request asks for its lock again.
+@functools.lru_cache(maxsize=64, typed=True)
 def lock_options(
     wait: Duration | None, hold_at_most: Duration | None, idle_timeout: Duration | None, raise_on_loss: bool
 ) -> LockOptions:
@@ -313,7 +315,7 @@ class Lock(Generic[TermT]):
         finally:
             hold.forget()
 
-        if error is None:
+        if error is None and hold.bare_transactions:
             _warn_of_bare_transaction(hold)
 
     def _release_after_threads(self, hold: Hold, threads: Threads, error: BaseException | None) -> None:

@@ -129,7 +129,8 @@ class _Transaction(ABC):
         releases = []
         while self._grants:
             with suppress(SimbaError):
-                if release := self._grants.pop().remove_keeper(self):
+                release = self._grants.pop().remove_keeper(self)
+                if release:
                     releases.append(release)
 
         # A cancelled release continues. So all are sent together, and the last one is awaited.
