@@ -117,6 +117,8 @@ class Tick:
     """Whether `simba trigger` started the run."""
     retry: int = 0
     """0 in the first attempt, 1 in the first retry, and so on."""
+    lock: Term | None = None
+    """The term of the schedule's `lock`. Fence a row that several jobs share with its token."""
 
     @property
     def token(self) -> int:

@@ -19,9 +19,9 @@ from ._hold import work_token
 from ._jobs import utc
 from ._loops import OwnLoops, SharedLoop
 from ._process import Session, logger
+from ._run_term import TIMED_OUT, RunTerm
 from ._term import Duration, Partition, Term, Tick
 from ._threads import Threads
-from ._time_limit import TIMED_OUT, LimitedTerm
 from ._wait import wait, wait_async, warn_if_loop_runs
 from .errors import Closed, Lost
 
@@ -29,6 +29,9 @@ Work: TypeAlias = Callable[[Any], object]
 
 working_for: ContextVar[object] = ContextVar("simba_lease.working_for", default=None)
 """The client whose work is running. That work must not wait for the client, which waits for it."""
+
+_DEADLINE_INTERVAL = 0.25
+"""Seconds between two readings of a graceful task's deadline: short, so that it rarely misses a renewal."""
 
 # An event loop keeps only weak references to its tasks.
 _tasks: set[asyncio.Task[None]] = set()
@@ -67,16 +70,17 @@ class _Call:
     """One call of the function. The library keeps the lease until it is reported, or until the deadline."""
 
     def __init__(self, runner: Runner, call: _native.Call) -> None:
-        self.runner, self.call = runner, call
+        self.runner = runner
+        self.call = call
         self.lease = call.term
         self.threads = Threads()
         self.has_started = False
-        self.timer: threading.Timer | None = None
         self.term = Term(self.lease)
-        if runner.timeout:
-            self.term = LimitedTerm(self.lease)
-            self.term._start(runner.timeout)
+
         if call.tick:
+            self.term = RunTerm(self.lease)
+            self.term._call = call
+            self.term._time_limit = runner.timeout
             runner.session.runs[call] = runner.native
 
     def start_thread(self, loop: asyncio.AbstractEventLoop | None) -> None:
@@ -110,7 +114,9 @@ class _Call:
 
     def _work(self) -> object:
         if tick := self.call.tick:
-            return self.runner.work(Tick(self.term, utc(tick[0]), *tick[1:]))
+            lock = self.call.lock
+            return self.runner.work(Tick(self.term, utc(tick[0]), *tick[1:], lock=lock and Term(lock)))
+
         partition = self.call.partition
         return self.runner.work(Partition(self.term, *partition) if partition else self.term)
 
@@ -121,15 +127,14 @@ class _Call:
         working_for.set(self.runner.client)
         work_token.set(self.term.token)
         # A cancellation leaves threads behind. Those of an ended term must not meet the next term's work.
-        patience, text = 0.0, None
+        patience = 0.0
+        text = None
+
         try:
-            if self.runner.timeout:
-                self.timer = threading.Timer(self.runner.timeout + self.lease.remaining, self._give_up)
-                self.timer.daemon = True
-                self.timer.start()
             yield
-            if isinstance(self.term, LimitedTerm) and not self.term._left():
-                raise self.term._timed_out()
+            # A loop over `is_valid` returns, although its work is not done.
+            if isinstance(self.term, RunTerm) and (reason := self.call.stop_reason):
+                raise self.term._stopped(reason)
         except BaseException as error:
             # As from the `main` of a script.
             if isinstance(error, SystemExit) and error.code in (0, None) and self.call.tick:
@@ -137,11 +142,15 @@ class _Call:
 
             text = traceback.format_exception_only(error)[0].strip()
             text = text.encode(errors="backslashreplace").decode()
-            if TIMED_OUT in (self.term.end_reason, isinstance(error, Lost) and error.reason):
+
+            # `ensure_valid` gives up before the limit.
+            if isinstance(error, Lost) and error.reason == TIMED_OUT:
                 self.call.set_timed_out()
             if isinstance(error, asyncio.CancelledError | TimeoutError):
                 patience = self.lease.remaining
-            if self.lease.is_valid or not isinstance(error, Lost | Closed | asyncio.CancelledError):
+
+            was_ended = not self.lease.is_valid or self.term.end_reason == "cancelled"
+            if not was_ended or not isinstance(error, Lost | Closed | asyncio.CancelledError):
                 logger.error("the work of %r failed", self.term.name, exc_info=error)
             if not isinstance(error, Exception):
                 raise
@@ -153,14 +162,8 @@ class _Call:
                 self._finish(text)
 
     def _finish(self, error: str | None) -> None:
-        if self.timer:
-            self.timer.cancel()
         self.runner.session.runs.pop(self.call, None)
         self.call.finish(error)
-
-    def _give_up(self) -> None:
-        logger.error("the run of %r ignores its time limit; stepping down for another node", self.term.name)
-        self.runner.native.step_down(0)
 
     async def _cancelled_at_end(self, start: Callable[[], object]) -> None:
         loop = self.term._loop = asyncio.get_running_loop()
@@ -178,22 +181,23 @@ class _Call:
                 watch.cancel()
 
     async def _cancel(self, task: Any, deadline: float) -> None:
-        """Cancels the task at its time limit, after a loss, or when the handover is over."""
-        loop, lease, term = asyncio.get_running_loop(), self.lease, self.term
-        try:
-            async with asyncio.timeout(term._left() if isinstance(term, LimitedTerm) else None):
-                # An ended term no longer tells its deadline.
-                while self.runner.graceful and (remaining := lease.remaining):
-                    deadline = loop.time() + remaining
-                    with suppress(Lost):
-                        await wait_async(lease._sleep(0.25))
-                await wait_async(lease._revoked())
-                if self.runner.graceful and self.call.is_handed_over:
-                    await asyncio.sleep(deadline - loop.time())
-        except TimeoutError:
-            # The loop's clock may be coarser than the term's.
-            if isinstance(term, LimitedTerm):
-                term._end = 0
+        """Cancels the task when the library stops its run, after a loss, or when the handover is over."""
+        loop = asyncio.get_running_loop()
+
+        # An ended term no longer tells its deadline.
+        while (remaining := self.lease.remaining) and not self.call.stop_reason:
+            deadline = loop.time() + remaining
+            with suppress(Lost):
+                await wait_async(self.call.sleep(_DEADLINE_INTERVAL if self.runner.graceful else math.inf))
+
+        if not self.call.stop_reason:
+            await wait_async(self.lease._revoked())
+
+        if self.runner.graceful and self.call.is_handed_over:
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(deadline):
+                    await wait_async(self.call.stopped())
+
         self.threads.before_cancel()
         task.cancel()
 

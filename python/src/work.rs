@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::{
     client::Client,
-    errors::{invalid, of_client},
+    errors::{invalid, of_client, of_term},
     local::Local,
     operation::{Operation, lock},
     seconds::Seconds,
@@ -81,12 +81,27 @@ impl Call {
     /// The operation returns that reason once there is one.
     fn stopped(&self) -> PyResult<Operation> {
         let tick = self.tick.get()?.clone();
+        Ok(Operation::new(async move { Ok(stopped(tick).await.as_str()) }))
+    }
+
+    /// Like the term's sleep, but it returns early if a scheduled run must stop.
+    fn sleep(&self, duration: Seconds) -> PyResult<Operation> {
+        let term = self.term.get()?.clone();
+        let tick = self.tick.get()?.clone();
+
         Ok(Operation::new(async move {
-            match tick {
-                Some(tick) => Ok(tick.stopped().await.as_str()),
-                None => pending().await,
+            tokio::select! {
+                biased;
+                slept = term.sleep(duration.0) => slept.map_err(of_term),
+                _ = stopped(tick) => Ok(()),
             }
         }))
+    }
+
+    /// The term of the lock that a scheduled run holds.
+    #[getter]
+    fn lock(&self) -> PyResult<Option<Term>> {
+        Ok(self.tick.get()?.as_ref().and_then(Tick::lock).map(Term::from))
     }
 
     fn set_timed_out(&self) {
@@ -101,6 +116,13 @@ impl Call {
             // Nobody waits if the client is gone.
             drop(result.send(error));
         }
+    }
+}
+
+async fn stopped(tick: Option<Tick>) -> StopReason {
+    match tick {
+        Some(tick) => tick.stopped().await,
+        None => pending().await,
     }
 }
 

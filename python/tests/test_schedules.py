@@ -119,3 +119,32 @@ def test_the_exit_code_of_a_job_is_its_outcome(client):
     client.trigger("job", wait=True, timeout=PATIENCE)
     with pytest.raises(simba.RunFailed):
         client.trigger("job", wait=True, timeout=PATIENCE)
+
+
+async def awaits(tick):
+    await asyncio.Event().wait()
+
+
+@pytest.mark.parametrize("work", [awaits, lambda tick: tick.term.sleep(3600), lambda tick: tick.term.wait()])
+@pytest.mark.parametrize("reason", ["cancelled", "lock_lost"])
+def test_a_run_stops_when_it_is_cancelled_or_loses_its_lock(work, reason):
+    ticks = queue.Queue()
+
+    def job(tick):
+        ticks.put(tick)
+        return work(tick)
+
+    with simba.testing.Cluster() as cluster:
+        client = cluster.client()
+        client.start()
+        client.schedule("job", after=0.01, lock="stock", graceful=False)(job)
+        first = ticks.get(timeout=PATIENCE)
+        assert client.lock("stock").holder().token == first.lock.token
+
+        if reason == "cancelled":
+            until(lambda: client.cancel("job", timeout=PATIENCE))
+        else:
+            cluster.expire(first.lock)
+
+        assert ticks.get(timeout=PATIENCE).token == first.token
+        assert first.term.end_reason == reason
