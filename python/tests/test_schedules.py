@@ -146,5 +146,6 @@ def test_a_run_stops_when_it_is_cancelled_or_loses_its_lock(work, reason):
         else:
             cluster.expire(first.lock)
 
-        assert ticks.get(timeout=PATIENCE).token == first.token
-        assert first.term.end_reason == reason
+        # The next run begins only when this one has returned. Without its lock, the node also steps down.
+        has_kept_lease = ticks.get(timeout=PATIENCE).token == first.token
+        assert not first.term.is_valid and has_kept_lease == (reason == "cancelled")

@@ -82,7 +82,9 @@ impl Supervisor {
         // As long as a handover would wait for the work.
         let patience = shared.timing.lease();
         shared.rest(patience).await;
-        format!("the run {}, but has not stopped within {}", reason.error(), Roughly(patience))
+
+        let ignored = if reason == StopReason::TimedOut { "time limit" } else { "cancellation" };
+        format!("the run ignores its {ignored}, and has not stopped within {}", Roughly(patience))
     }
 
     async fn time_limit(&self) {
