@@ -234,7 +234,8 @@ impl<'a> Writer<'a> {
             ));
         } else if command::starts_background_work(&command) {
             warn(
-                "the next run waits for this one's background processes; if runs must overlap, or this starts a daemon, use `simba lead`",
+                "background processes belong to the run: their output is mailed, and the next run waits for them; \
+                 if runs must overlap, or this starts a daemon, use `simba lead`",
             );
         }
         if command::calls_simba(&command) {
