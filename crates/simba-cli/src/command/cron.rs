@@ -59,7 +59,7 @@ pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, 
         let node = Node::for_service(settings, &start, &mut signals).await?;
         outages.connected(&node.client);
 
-        let mut roster = Roster::new(Rc::clone(&node), outages);
+        let mut roster = Roster::new(Rc::clone(&node), Rc::clone(&outages));
         let (signal, exit) = tokio::select! {
             biased;
             signal = signals.ending() => (signal, Exit::by_signal(signal)),
@@ -68,6 +68,7 @@ pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, 
         };
 
         let stopped = stop(roster, signal, args.grace, &mut signals).await;
+        outages.finish(&mut signals).await;
         node.client.close().await;
         stopped.and(Err(exit))
     }))

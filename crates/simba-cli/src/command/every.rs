@@ -46,6 +46,7 @@ pub(crate) fn every(settings: Settings, args: &EveryArgs, format: Format) -> Res
         outages.connected(&node.client);
 
         let result = serve(&node, &outages, &job, &mut signals).await;
+        outages.finish(&mut signals).await;
         node.client.close().await;
         result
     }))

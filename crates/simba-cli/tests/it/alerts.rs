@@ -133,3 +133,28 @@ fn an_outage_of_redis_that_kills_all_jobs_sends_two_alerts() {
         ["To: dev, ops"; 2]
     );
 }
+
+#[cfg(feature = "server-tests")]
+#[test]
+fn a_process_that_starts_during_an_outage_of_redis_and_stops_after_it_reports_both_ends() {
+    let server = simba_services::Redis::start();
+    let stage = Stage::new();
+    server.process().freeze();
+
+    let mut every = stage.simba(&[
+        "every",
+        "a",
+        "--every=1s",
+        "--lease=9s",
+        "--connect-timeout=1s",
+        "--url",
+        &server.url(),
+    ]);
+    let every = Running::of(every.args(["--on-alert=echo $SIMBA_ALERT >>alerts", "-c", "echo run >>ran"]));
+    until_in(&stage, "alerts", "store_down");
+
+    server.process().thaw();
+    until_in(&stage, "ran", "run\nrun\n");
+    every.end();
+    assert_eq!(stage.read("alerts"), "store_down\nstore_up\n");
+}

@@ -12,10 +12,10 @@ use std::{
 
 use simba::{
     Inspector, PlannedInstant, SessionStatus, Simba,
-    schedule::{Calendar, Run},
+    schedule::{Calendar, Run, ScheduleRecord},
 };
 use simba_axum::overview::JobState;
-use tokio::task::spawn_local;
+use tokio::{sync::Mutex, task::spawn_local};
 
 use super::{OVERDUE_AFTER, message::Alert};
 use crate::{
@@ -24,6 +24,7 @@ use crate::{
     output, sd_notify,
     secret::hide_in_text,
     settings::Settings,
+    signals::Signals,
 };
 
 /// How often the session's status is read. That needs no call, and a shorter outage harms no run.
@@ -58,6 +59,8 @@ pub(crate) struct Outages {
     latest: Cell<Option<Outage>>,
     /// The end of the last outage that was reported.
     reported_end: Cell<Option<PlannedInstant>>,
+    /// Held while an alert is on its way.
+    sending: Mutex<()>,
 }
 
 impl Outages {
@@ -70,6 +73,7 @@ impl Outages {
             jobs: RefCell::default(),
             latest: Cell::default(),
             reported_end: Cell::default(),
+            sending: Mutex::default(),
         });
         outages.set_jobs(jobs);
 
@@ -149,32 +153,46 @@ impl Outages {
     }
 
     async fn send_alerts(self: Rc<Self>) {
-        let timing = self.settings.timing;
-        let patience = LONGEST_UNREPORTED.min(timing.lease() / 3);
-
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let Some(outage) = self.latest.get().filter(|_| !self.jobs.borrow().is_empty()) else { continue };
+            // The jobs catch up within a renew interval.
+            self.send_due(self.settings.timing.renew()).await;
+        }
+    }
 
-            let alert = match (outage.progress, outage.ended) {
-                (Progress::Unreported, None) if between(outage.began, now()) >= patience => {
-                    self.latest.set(Some(Outage { progress: Progress::EndIsOwed, ..outage }));
-                    self.beginning(outage.began)
-                }
-                // By then the jobs have caught up.
-                (Progress::EndIsOwed, Some(ended)) if between(ended, now()) >= timing.renew() => {
-                    self.latest.set(Some(Outage { progress: Progress::Reported, ..outage }));
-                    self.reported_end.set(Some(ended));
-                    self.end(between(outage.began, ended)).await
-                }
-                _ => continue,
-            };
+    /// Sends what is still owed before this process exits, unless another signal asks it to end. Operators
+    /// often restart services right after an outage.
+    pub(crate) async fn finish(&self, signals: &mut Signals) {
+        tokio::select! {
+            biased;
+            () = self.send_due(Duration::ZERO) => {}
+            _ = signals.ending() => {}
+        }
+    }
 
-            let calls = alert.calls_for_all(&self.jobs.borrow());
-            for (sender, call) in calls {
-                // It has logged its failure.
-                call.run(&sender, &self.settings).await.ok();
+    /// The end of an outage is due once the store has been back for `settling`.
+    async fn send_due(&self, settling: Duration) {
+        let _turn = self.sending.lock().await;
+        let Some(outage) = self.latest.get().filter(|_| !self.jobs.borrow().is_empty()) else { return };
+        let patience = LONGEST_UNREPORTED.min(self.settings.timing.lease() / 3);
+
+        let alert = match (outage.progress, outage.ended) {
+            (Progress::Unreported, None) if between(outage.began, now()) >= patience => {
+                self.latest.set(Some(Outage { progress: Progress::EndIsOwed, ..outage }));
+                self.beginning(outage.began)
             }
+            (Progress::EndIsOwed, Some(ended)) if between(ended, now()) >= settling => {
+                self.latest.set(Some(Outage { progress: Progress::Reported, ..outage }));
+                self.reported_end.set(Some(ended));
+                self.end(between(outage.began, ended)).await
+            }
+            _ => return,
+        };
+
+        let calls = alert.calls_for_all(&self.jobs.borrow());
+        for (sender, call) in calls {
+            // It has logged its failure.
+            call.run(&sender, &self.settings).await.ok();
         }
     }
 
@@ -211,31 +229,29 @@ impl Outages {
         let records = self.store()?.schedules("").await.ok()?;
         let jobs = self.jobs.borrow();
 
-        let mut lines = Vec::new();
-        for record in records.iter().filter(|record| jobs.iter().any(|job| job.name == record.name)) {
-            let JobState { name, status, last, .. } = JobState::new(record, now());
-            match last {
-                Some(last) if status.failures > 0 && !status.is_running => {
-                    lines.push(format!("{name}: {}", last.result))
-                }
-                _ if status.failures > 0 => {
-                    lines.push(format!("{name}: running again, after a failed or interrupted run"))
-                }
-                // With its leader gone, a run is still listed as running until the old session expires.
-                _ if status.is_running
-                    && record.leader.as_ref().is_some_and(|leader| !self.is_own_lost_session(leader)) => {}
-                _ if status.is_running => lines.push(format!("{name}: interrupted")),
-                _ if status.overdue > self.settings.timing.renew() => {
-                    lines.push(format!("{name}: overdue by {}", show(status.overdue)))
-                }
-                _ => {}
-            }
-        }
-        Some(lines)
+        let own = records.iter().filter(|record| jobs.iter().any(|job| job.name == record.name));
+        Some(own.filter_map(|record| Some(format!("{}: {}", record.name, self.problem(record)?))).collect())
     }
 
-    fn is_own_lost_session(&self, leader: &simba::backend::HeldRecord) -> bool {
+    fn problem(&self, record: &ScheduleRecord) -> Option<String> {
+        let JobState { status, last, .. } = JobState::new(record, now());
+
+        // A run is listed as running until the store expires the session that this node has given up.
         let session = self.client.get().and_then(|client| client.session().id);
-        leader.owner.node == self.settings.node && Some(leader.session) != session
+        let own_lease = record.leader.as_ref().filter(|leader| {
+            leader.owner.node == self.settings.node && leader.owner.pid == std::process::id()
+        });
+        if status.is_running && own_lease.is_some_and(|lease| Some(lease.session) != session) {
+            return Some("interrupted".to_owned());
+        }
+
+        match (status.failures, status.is_running) {
+            (1.., true) => Some("running again, after a failed or interrupted run".to_owned()),
+            (1.., false) => Some(last?.result),
+            (0, false) if status.overdue > self.settings.timing.renew() => {
+                Some(format!("overdue by {}", show(status.overdue)))
+            }
+            (0, _) => None,
+        }
     }
 }
