@@ -25,16 +25,17 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: git config --system --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
-      - run: cargo xtask ci
+      - run: .ci/run
 
   experimental:
+    continue-on-error: true
     strategy:
       fail-fast: false
       matrix:
         system: [macos-latest, windows-latest]
     runs-on: ${{ matrix.system }}
-    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
       - run: rustup default 1.95
       - run: cargo xtask test
+        timeout-minutes: 60
