@@ -7,7 +7,17 @@ on:
 permissions:
   contents: read
 
+env:
+  DEBFULLNAME: ${{ vars.DEBFULLNAME }}
+  DEBEMAIL: ${{ vars.DEBEMAIL }}
+
 jobs:
+  tag:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v5
+      - run: packaging/publish "$GITHUB_REF_NAME"
+
   test:
     uses: ./.github/workflows/test.yml
 
@@ -17,9 +27,6 @@ jobs:
     container:
       image: rust:1.95-bookworm
       options: --init --privileged
-    env:
-      DEBFULLNAME: ${{ vars.DEBFULLNAME }}
-      DEBEMAIL: ${{ vars.DEBEMAIL }}
     steps:
       - uses: actions/checkout@v5
       - run: git config --system --add safe.directory "$PWD"
@@ -33,20 +40,56 @@ jobs:
             target/dist
             target/dist-static
 
+  # The next three are experimental. If one fails, the release lacks its files, and pip compiles the source distribution.
+  arm:
+    continue-on-error: true
+    runs-on: ubuntu-24.04-arm
+    container:
+      image: rust:1.95-bookworm
+      options: --init
+    steps:
+      - uses: actions/checkout@v5
+      - run: git config --system --add safe.directory "$PWD"
+      - run: cargo xtask dist
+        timeout-minutes: 90
+      - uses: actions/upload-artifact@v4
+        with:
+          name: arm
+          path: target/dist
+
+  musl:
+    continue-on-error: true
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.system }}
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup default 1.95 && rustup target add "$(uname -m)-unknown-linux-musl"
+      - run: cargo xtask dist --musl
+        timeout-minutes: 90
+      - uses: actions/upload-artifact@v4
+        with:
+          name: musl-${{ runner.arch }}
+          path: target/dist-musl
+
   macos:
+    continue-on-error: true
     runs-on: macos-latest
     steps:
       - uses: actions/checkout@v5
       - run: brew install bash coreutils gnu-sed gnu-tar
       - run: rustup default 1.95
       - run: cargo xtask dist
+        timeout-minutes: 90
       - uses: actions/upload-artifact@v4
         with:
           name: macos
           path: target/dist
 
   publish:
-    needs: [test, linux, macos]
+    needs: [tag, test, linux, arm, musl, macos]
     runs-on: ubuntu-latest
     environment: release
     permissions:
@@ -57,8 +100,12 @@ jobs:
         with:
           path: target/files
       - run: rustup default 1.95
+      - uses: docker/setup-buildx-action@v3
       - run: cargo xtask publish "$GITHUB_REF_NAME" target/files
         env:
           GH_TOKEN: ${{ github.token }}
           TWINE_PASSWORD: ${{ secrets.PYPI_TOKEN }}
           CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
+          IMAGE: ${{ vars.IMAGE }}
+          IMAGE_USER: ${{ vars.IMAGE_USER }}
+          IMAGE_TOKEN: ${{ secrets.IMAGE_TOKEN }}

@@ -29,13 +29,25 @@ pub(crate) fn static_binaries(report: &mut Report, build: &[String]) {
     }
 }
 
+pub(crate) fn musl_wheels(report: &mut Report) {
+    let mut script = Command::new("packaging/musl");
+    script.arg("target/dist-musl");
+    report.run("wheels for musl", script);
+}
+
+pub(crate) fn rehearse_publication(report: &mut Report) {
+    let mut script = Command::new("python3");
+    script.arg("packaging/crates/rehearse.py");
+    report.run("publication on loopback", script);
+}
+
 pub(crate) fn publish(report: &mut Report, args: &[String]) {
     let mut script = Command::new("packaging/publish");
     script.args(args);
     report.run("publication", script);
 }
 
-/// Packs the programs of the test build instead, which compiles nothing.
+/// Packs the programs of the test build instead. Only the source distribution is compiled.
 pub(crate) fn rehearse(report: &mut Report) {
     let build = ["test", "--no-run", "--quiet", "--workspace", "--all-features", "--exclude=simba-sqlx"];
     pack_and_check(report, "target/dist-test", &build, |command| {

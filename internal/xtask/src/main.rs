@@ -19,6 +19,7 @@ mod suites;
 mod tests;
 mod tidy;
 mod tiers;
+mod version;
 
 use std::{
     collections::BTreeSet,
@@ -45,8 +46,11 @@ const HELP: &str = "cargo xtask COMMAND
   size [REV] count the lines of product code per crate, and the change since REV
   sqlx       test the fenced writers for sqlx, which `test` skips
   package    test the packaged crates in standalone programs, with the latest dependencies
-  dist       build the release files in target/dist, install them, and run a job with each; --static builds static binaries instead
-  publish    TAG DIRECTORY: upload the release files below DIRECTORY, and the crates
+  dist       build the release files in target/dist, install them, and run a job with each;
+             --static builds static binaries instead, and --musl the wheels for Alpine
+  set-version VERSION [URL]: write the version, and the address of the repository, into all files
+  publish    TAG DIRECTORY: upload the release files below DIRECTORY, the image and the crates;
+             --rehearse uploads the crates to a stand-in on loopback instead
   mutants    check that the tests catch planted bugs; pass names or suites to select some
   sim ARGS   run the simulator; by default for at least 10,000 simulated hours
   chaos      STORE --seed N --seconds S: run five nodes on real servers, inject faults, and check the history
@@ -140,6 +144,9 @@ fn main() -> ExitCode {
         "package" => package::run(&mut report, &root),
         "dist" if rest.is_empty() => dist::release(&mut report),
         "dist" if rest[0] == "--static" => dist::static_binaries(&mut report, &rest[1..]),
+        "dist" if rest == ["--musl"] => dist::musl_wheels(&mut report),
+        "set-version" => version::set(&mut report, &rest),
+        "publish" if rest == ["--rehearse"] => dist::rehearse_publication(&mut report),
         "publish" => dist::publish(&mut report, &rest),
         "mutants" => report.check("mutants", || mutants::run(&root, &rest)),
         "bench" => {
@@ -210,6 +217,7 @@ fn everything(report: &mut Report, root: &Path) {
     thorough(report, root);
     book::check(report);
     dist::rehearse(report);
+    dist::rehearse_publication(report);
     portable(report, root);
     platforms::check(report);
     report.check("mutants", || mutants::run(root, &[]));

@@ -3,21 +3,28 @@
 use std::path::{Component, Path, PathBuf};
 
 use super::Source;
+use crate::version::Release;
 
 pub(crate) fn check(sources: &[Source]) -> Vec<String> {
     let pages = sources.iter().filter(|source| source.path.ends_with(".md"));
-    pages.flat_map(|page| links(&page.text).filter_map(|link| fault(sources, page, link))).collect()
+    pages.flat_map(|page| targets(&page.text).filter_map(|link| fault(sources, page, link))).collect()
 }
 
-/// The targets of a page's links, without those that lead out of the repository.
-fn links(text: &str) -> impl Iterator<Item = &str> {
+/// The targets of a page's links.
+pub(super) fn targets(text: &str) -> impl Iterator<Item = &str> {
     let targets = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
-    targets.filter(|target| !target.contains("://") && !target.contains(char::is_whitespace))
+    targets.filter(|target| !target.contains(char::is_whitespace))
 }
 
 fn fault(sources: &[Source], page: &Source, link: &str) -> Option<String> {
     let (file, heading) = link.split_once('#').unwrap_or((link, ""));
-    let path = if file.is_empty() { PathBuf::from(&page.path) } else { resolve(&page.path, file) };
+    let path = match file.strip_prefix(&Release::current().files_url()) {
+        Some(ours) => PathBuf::from(ours),
+        None if file.contains("://") => return None,
+        None if file.is_empty() => PathBuf::from(&page.path),
+        None => resolve(&page.path, file),
+    };
+
     let is_there = |source: &&Source| Path::new(&source.path) == path;
     let Some(target) = sources.iter().find(is_there) else {
         let is_directory = sources.iter().any(|source| Path::new(&source.path).starts_with(&path));
@@ -64,6 +71,7 @@ mod tests {
             assert_eq!(faults(sound), "");
         }
         assert!(faults("b.md").contains("leads nowhere"));
+        assert!(faults(&(Release::current().files_url() + "b.md")).contains("leads nowhere"));
         assert!(faults("a/b.md#three").contains("heading"));
     }
 }

@@ -4,6 +4,8 @@
 mod crates;
 mod guarantees;
 mod links;
+mod release;
+mod shell;
 mod text;
 
 use std::fs;
@@ -30,6 +32,8 @@ pub(crate) fn run() -> Vec<String> {
     };
     let mut faults = crates::check();
     faults.extend(sources.iter().flat_map(text::check));
+    faults.extend(sources.iter().flat_map(release::check));
+    faults.extend(sources.iter().flat_map(shell::check));
     faults.extend(guarantees::check(&sources));
     faults.extend(links::check(&sources));
     let words = guarantees::words(&sources);
