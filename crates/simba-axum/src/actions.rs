@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// How long "run now" waits for the leader, which looks for requests once per renew interval.
-const START: Duration = Duration::from_secs(30);
+const RUN_NOW_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Lets a request run, pause and resume jobs. Without this extension those endpoints return 403, and the web
 /// UI has no buttons.
@@ -166,5 +166,9 @@ async fn run(app: &App, name: &str) -> Result<(), Refusal> {
         }
         Some(_) => {}
     }
-    app.store.inspector().trigger_schedule(name, START).await.map_err(|error| conflict(error.to_string()))
+    app.store
+        .inspector()
+        .trigger_schedule(name, RUN_NOW_TIMEOUT)
+        .await
+        .map_err(|error| conflict(error.to_string()))
 }

@@ -31,7 +31,7 @@ use crate::{
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 
 /// How long a stream of events lasts. A server that stops in order waits for its end.
-const STREAM: Duration = Duration::from_secs(15);
+const STREAM_DURATION: Duration = Duration::from_secs(15);
 
 pub(crate) fn answer(status: StatusCode, value: &impl Serialize) -> Response {
     match serde_json::to_string(value) {
@@ -141,7 +141,7 @@ pub(crate) async fn events(State(app): State<App>, headers: HeaderMap) -> Respon
     let (to, lines) = mpsc::channel(16);
     tokio::spawn(async move {
         // Neither the end of the time nor a reader that has gone is a fault.
-        timeout(STREAM, feed(&app.journal, from, &to)).await.ok();
+        timeout(STREAM_DURATION, feed(&app.journal, from, &to)).await.ok();
     });
     // Without this a proxy may keep the events back until it has many.
     ([("x-accel-buffering", "no")], Sse::new(Lines(lines))).into_response()

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::{App, url_name};
 
 /// How long the engine may take for an answer: less than a usual probe waits.
-const PATIENCE: Duration = Duration::from_millis(900);
+const ENGINE_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// Load balancers send GET, HEAD or OPTIONS. The default check of HAProxy is `OPTIONS /`.
 pub(crate) fn routes() -> Router<App> {
@@ -29,7 +29,7 @@ pub(crate) fn routes() -> Router<App> {
 /// Whether the process works. A store that is down is no reason to restart it.
 async fn health(State(app): State<App>) -> Response {
     let Some(simba) = &app.node else { return "ok\n".into_response() };
-    match timeout(PATIENCE, simba.ping()).await {
+    match timeout(ENGINE_TIMEOUT, simba.ping()).await {
         Ok(Ok(())) => "ok\n".into_response(),
         Ok(Err(error)) => no(error),
         Err(_) => no("the client's engine is not responding"),
@@ -43,7 +43,7 @@ async fn readiness(State(app): State<App>) -> Response {
         Some(node) if !has_session(&node) => Some("no session with the store"),
         Some(node) => (node.session.status != SessionStatus::Live).then_some("the last renewal failed"),
         None => {
-            let seen = app.store.seen(PATIENCE).await;
+            let seen = app.store.seen(ENGINE_TIMEOUT).await;
             (seen.scan.is_none() || seen.failure.is_some()).then_some("the store is not responding")
         }
     };

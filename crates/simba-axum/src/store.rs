@@ -21,14 +21,14 @@ use crate::{
     scan::Scan,
 };
 
-/// The shortest time between two scans.
-const REST: Duration = Duration::from_secs(1);
+/// The shortest time between two scans. It bounds the load on the store, however many browsers ask.
+const MIN_SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The longest time that a slow store or one that is down is left alone.
-const LONGEST_REST: Duration = Duration::from_secs(30);
+const MAX_SCAN_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The time between two scans while nobody asks.
-const WATCH: Duration = Duration::from_secs(5);
+/// The time between two scans while nobody asks. That is the default renew interval.
+const IDLE_SCAN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// After a longer time without a scan, nobody can say when the changes happened, and they are no events.
 const LONGEST_GAP: Duration = Duration::from_secs(15);
@@ -77,9 +77,9 @@ impl Store {
         let store = Arc::downgrade(self);
         tokio::spawn(async move {
             while let Some(store) = store.upgrade() {
-                store.seen(WATCH).await;
+                store.seen(IDLE_SCAN_INTERVAL).await;
                 drop(store);
-                sleep(WATCH).await;
+                sleep(IDLE_SCAN_INTERVAL).await;
             }
         });
     }
@@ -114,7 +114,8 @@ impl Store {
         let at = BootClock.now();
         let read = Scan::read(&self.inspector, at).await;
         let took = BootClock.now().saturating_since(at);
-        let next = Some(BootClock.now().saturating_add((took * 4).clamp(REST, LONGEST_REST)));
+        let next =
+            Some(BootClock.now().saturating_add((took * 4).clamp(MIN_SCAN_INTERVAL, MAX_SCAN_INTERVAL)));
         match read {
             Ok(scan) => {
                 if before.failure.is_some() {

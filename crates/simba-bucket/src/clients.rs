@@ -10,7 +10,7 @@ use simba_store::credentials::{Credentials, Fetched, on_thread, unavailable};
 use crate::http::Http;
 
 /// How often a provider is asked. It answers from its cache until minutes before the expiry.
-const POLL: Duration = Duration::from_secs(10);
+const CREDENTIALS_POLL: Duration = Duration::from_secs(10);
 
 pub(crate) trait Client: ObjectStore + PaginatedListStore {}
 
@@ -57,7 +57,7 @@ pub(crate) fn refreshed<C: Debug + Send + Sync + 'static, S: Client>(
             };
             let value: Box<dyn Client> = Box::new(client.map_err(|error| http.explain(&error))?);
             *last() = Some(provider);
-            Ok(Fetched { value, refresh_in: POLL })
+            Ok(Fetched { value, refresh_in: CREDENTIALS_POLL })
         }
     })
 }

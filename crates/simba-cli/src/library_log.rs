@@ -19,7 +19,7 @@ use tracing::{
 use crate::{events::REPORTED, log};
 
 /// How long the exit waits for the last events of a client. One that was not closed has no last event.
-const PATIENCE: Duration = Duration::from_millis(200);
+const EXIT_WAIT: Duration = Duration::from_millis(200);
 
 /// Each is disconnected when the events of its client have been logged.
 static CLIENTS: Mutex<Vec<Receiver<()>>> = Mutex::new(Vec::new());
@@ -41,7 +41,7 @@ pub(crate) fn follow<T>(build: impl FnOnce() -> T) -> T {
 /// warning.
 pub(crate) fn finish() {
     for finished in CLIENTS.lock().drain(..) {
-        finished.recv_timeout(PATIENCE).ok();
+        finished.recv_timeout(EXIT_WAIT).ok();
     }
 }
 

@@ -32,8 +32,8 @@ use crate::{duration::millis, output::instant, secret::hide_in_text, shorten::sh
 /// Messages that wait for the reader.
 const QUEUE: usize = 1_024;
 
-/// How long the end of this process waits for the reader.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// How long the end of this process waits for the reader. A full pipe must not prevent the exit.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What this process prints on standard error, and how.
 #[derive(Clone, Copy, Debug, Default)]
@@ -254,7 +254,7 @@ pub(crate) fn flush() {
     let (written, done) = sync_channel(1);
     if log.try_send(Entry::Mark(written)).is_ok() {
         // Nobody reads if it takes this long.
-        done.recv_timeout(PATIENCE).ok();
+        done.recv_timeout(FLUSH_TIMEOUT).ok();
     }
 }
 

@@ -27,7 +27,7 @@ pub(crate) fn parse(args: Vec<OsString>, version: &'static str) -> Result<Cli, c
             match try_parse(&args) {
                 Ok(cli) => return Ok(cli),
                 // A missing -- is the greater fault.
-                Err(other) if own(&args).len() == args.len() => error = other,
+                Err(other) if before_command(&args).len() == args.len() => error = other,
                 Err(_) => {}
             }
         }
@@ -63,7 +63,7 @@ fn as_option(args: &[OsString]) -> Option<Vec<OsString>> {
 
 /// `run --wait job` as `run --wait=forever job`: the time is optional, so the parser takes the name for it.
 fn with_endless_wait(args: &[OsString]) -> Option<Vec<OsString>> {
-    let options = own(args);
+    let options = before_command(args);
     let run = options.iter().position(|arg| arg == "run")?;
     let wait = run + options[run..].iter().position(|arg| arg == "--wait")?;
     let name = options.get(wait + 1)?.to_str()?;
@@ -73,7 +73,7 @@ fn with_endless_wait(args: &[OsString]) -> Option<Vec<OsString>> {
 }
 
 /// The arguments before the command.
-fn own(args: &[OsString]) -> &[OsString] {
+fn before_command(args: &[OsString]) -> &[OsString] {
     let end = args.iter().position(|arg| arg == "--").unwrap_or(args.len());
     &args[..end]
 }
@@ -84,7 +84,7 @@ fn takes_command(verb: &str) -> bool {
 
 /// Advice where the parser has none, or a misleading one.
 fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
-    let has_command = own(args).len() < args.len();
+    let has_command = before_command(args).len() < args.len();
     let verb = args.get(1).and_then(|verb| verb.to_str()).unwrap_or_default();
     let runs = takes_command(verb);
     let wrong = |kind| match error.get(kind) {

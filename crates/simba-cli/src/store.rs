@@ -117,12 +117,12 @@ pub(crate) async fn has_unknown_servers(url: &str) -> bool {
 
 /// Tolerates failures of a store that is read again and again, once it has answered.
 #[derive(Debug, Default)]
-pub(crate) struct Retries {
+pub(crate) struct StoreRetries {
     answered: bool,
     failing: bool,
 }
 
-impl Retries {
+impl StoreRetries {
     /// Returns the answer; `None` for a failure that may pass.
     pub(crate) fn take<T>(&mut self, answer: Result<T, simba::Error>) -> Result<Option<T>, Exit> {
         let is_other = matches!(&answer, Err(simba::Error::Store(failure)) if failure.is_other_store());

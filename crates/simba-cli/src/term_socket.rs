@@ -43,7 +43,7 @@ pub(crate) const VARIABLE: &str = "SIMBA_TERM_SOCK";
 pub(crate) const PROGRESS_VARIABLE: &str = "SIMBA_PROGRESS_SOCK";
 
 /// How long to wait for the keeper, which answers at once.
-const PATIENCE: Duration = Duration::from_secs(1);
+const KEEPER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The sockets. Dropping them removes the file and its directory.
 #[derive(Debug)]
@@ -156,7 +156,7 @@ pub(crate) fn clear() {
 /// Asks how long the term is still valid.
 pub(crate) fn ask(path: &Path) -> io::Result<Duration> {
     let mut stream = UnixStream::connect(path).or_else(|error| in_kernel(path).map_err(|_| error))?;
-    match stream.set_read_timeout(Some(PATIENCE)) {
+    match stream.set_read_timeout(Some(KEEPER_TIMEOUT)) {
         // macOS refuses the option once the keeper has answered and closed its end.
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
         set => set?,

@@ -200,7 +200,7 @@ impl Batches {
         let finish = |lane: &mut Lane| lane.finish(now, id, result.is_ok(), self.depth.as_mut());
         let parts = [&mut self.releases, &mut self.acquires].into_iter().find_map(finish);
         match parts {
-            Some(parts) if parts.len() > 1 => answers.extend(split(&parts, result)),
+            Some(parts) if parts.len() > 1 => answers.extend(split_reply(&parts, result)),
             Some(_) | None => answers.push((id, result)),
         }
 
@@ -444,7 +444,7 @@ impl Request {
 
 /// Gives each part its own outcomes. The first one also gets the change of the session's version. The others
 /// see no change, as if they had come right after it.
-fn split(parts: &[Part], result: Result<Reply, Failure>) -> Vec<Answer> {
+fn split_reply(parts: &[Part], result: Result<Reply, Failure>) -> Vec<Answer> {
     let total: usize = parts.iter().map(|part| part.leases).sum();
     let steps = |step: VersionStep| {
         core::iter::once(step)

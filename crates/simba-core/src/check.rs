@@ -17,7 +17,8 @@ impl Engine {
         self.elections.check()?;
         for index in self.elections.in_any_order() {
             let Some(election) = self.elections.get(index) else { continue };
-            let (name, phase) = (&election.name, election.phase());
+            let name = &election.name;
+            let phase = election.phase();
             let needs_session = match phase {
                 Phase::Waiting { .. } | Phase::Attempting(_) | Phase::Holding(_) | Phase::HandingOver(_) => {
                     true

@@ -145,6 +145,7 @@ impl Engine {
             self.settle();
             return Err(StartError::Closed);
         }
+
         let id = self.elections.start(name, options)?;
         self.contend(id.index);
         self.settle();
@@ -159,10 +160,12 @@ impl Engine {
     pub fn stop(&mut self, now: Instant, election: ElectionId) -> Ticket {
         self.advance(now);
         let ticket = self.new_ticket();
+
         match self.elections.find(election) {
             Some(index) => self.stop_election(index, Some(ticket)),
             None => self.push(Output::Finished { ticket }),
         }
+
         self.settle();
         ticket
     }
@@ -172,10 +175,12 @@ impl Engine {
     pub fn step_down(&mut self, now: Instant, election: ElectionId, cooldown: Duration) -> Ticket {
         self.advance(now);
         let ticket = self.new_ticket();
+
         match self.elections.find(election) {
             Some(index) => self.step_down_election(index, self.now.saturating_add(cooldown), Some(ticket)),
             None => self.push(Output::Finished { ticket }),
         }
+
         self.settle();
         ticket
     }
@@ -195,6 +200,7 @@ impl Engine {
     pub fn close(&mut self, now: Instant) -> Ticket {
         self.advance(now);
         let ticket = self.new_ticket();
+
         match &mut self.closing {
             _ if matches!(self.session, Session::Closed) => self.push(Output::Finished { ticket }),
             Some(tickets) => tickets.push(ticket),
@@ -205,6 +211,7 @@ impl Engine {
                 }
             }
         }
+
         self.settle();
         ticket
     }
@@ -215,11 +222,13 @@ impl Engine {
     /// Takes the store's reply to a call, or the call's failure. Ignores a reply to an unknown call.
     pub fn handle_reply(&mut self, now: Instant, id: CallId, result: Result<Reply, Failure>) {
         self.advance(now);
+
         let Some(pending) = self.calls.finish(id, result.is_ok()) else {
             self.mark(Mark::ForeignReply);
             self.settle();
             return;
         };
+
         if result.is_ok() {
             let is_keep_alive = matches!(pending.kind, CallKind::KeepAlive { .. });
             self.flow.replied(self.now.saturating_since(pending.sent_at), is_keep_alive);
@@ -227,6 +236,7 @@ impl Engine {
         if pending.is_in_window() && !pending.abandoned {
             self.resize_window(pending.sent_at, pending.before, result.is_ok());
         }
+
         match pending.kind {
             CallKind::Open => self.on_opened(id, &pending, result),
             CallKind::KeepAlive { session } => self.on_kept_alive(id, session, pending.sent_at, result),
@@ -238,6 +248,7 @@ impl Engine {
             }
             CallKind::Close => self.on_closed(id),
         }
+
         self.floors.prune(self.calls.oldest());
         self.settle();
     }
@@ -285,12 +296,15 @@ impl Engine {
     /// Does everything that is due.
     pub fn handle_wakeup(&mut self, now: Instant) {
         self.advance(now);
+
         while let Some(id) = self.calls.next_due(self.now) {
             self.give_up(id);
         }
+
         self.check_progress();
         self.handle_due_elections();
         self.handle_session_timers();
+
         self.queue_blocked_releases();
         self.flush_releases();
         self.send_attempts();
@@ -303,6 +317,7 @@ impl Engine {
     /// Takes the next output.
     pub fn poll_output(&mut self) -> Option<Output> {
         let output = self.outputs.pop_front();
+
         // Frees the memory of a burst, such as ten thousand wins in one reply.
         if output.is_none() && self.outputs.capacity() > ROOM_KEPT {
             self.outputs.shrink_to(ROOM_KEPT);
@@ -317,6 +332,7 @@ impl Engine {
         let can_release = !self.queued.is_empty() && self.room_for_releases() > 0;
         let queued = (can_release || !self.waiting.actions.is_empty()).then_some(self.now);
         let retry = self.elections.next_retry().filter(|_| self.room_for_attempts() > 0);
+
         [queued, retry, self.elections.next_wakeup(), self.calls.next_give_up(), self.session_wakeup()]
             .into_iter()
             .flatten()
@@ -381,6 +397,7 @@ impl Engine {
             period: None,
             deadline: None,
         };
+
         match &self.session {
             Session::Opening(_) => blank,
             Session::Live(live) => SessionView {
@@ -405,6 +422,7 @@ fn view_election(election: &Election) -> ElectionView {
         Phase::Draining(_) => Role::Draining,
         Phase::CoolingDown { .. } => Role::CoolingDown,
     };
+
     ElectionView {
         name: election.name.clone(),
         role,
@@ -441,7 +459,9 @@ impl Engine {
         if let Some(pending) = self.calls.get(id).filter(|pending| pending.is_in_window()) {
             self.resize_window(pending.sent_at, pending.before, false);
         }
+
         let Some(pending) = self.calls.get(id) else { return };
+
         match pending.kind {
             CallKind::Open => self.open_gave_up(id),
             CallKind::KeepAlive { session } => self.keep_alive_gave_up(id, session),
@@ -454,6 +474,7 @@ impl Engine {
     /// Runs after each input, and finishes a close that has nothing left to wait for.
     pub(crate) fn settle(&mut self) {
         self.go_on_closing();
+
         #[cfg(debug_assertions)]
         if self.elections.len() <= 16 {
             let fault = self.check().err();

@@ -96,7 +96,8 @@ impl Calls {
     pub(crate) fn abandon(&mut self, id: CallId) {
         if let Some(pending) = self.pending.get_mut(&id) {
             pending.abandoned = true;
-            let (give_up_at, leases) = (pending.give_up_at, pending.kind.leases());
+            let give_up_at = pending.give_up_at;
+            let leases = pending.kind.leases();
             self.stop_waiting(id, give_up_at, leases);
         }
     }

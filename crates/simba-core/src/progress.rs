@@ -24,14 +24,14 @@ use crate::{
 };
 
 /// The engine wakes once per timeout, so a shorter one would keep it busy.
-const SHORTEST: Duration = Duration::from_millis(10);
+const MIN_TIMEOUT: Duration = Duration::from_millis(10);
 
 impl Engine {
     /// Makes an election step down whenever its term has had no [progress](crate::Term::progress) for
     /// `timeout`, which is at least 10 ms. The cooldown ends two renew intervals after the deadline as of the
     /// step-down. Of several timeouts the shortest counts.
     pub fn set_progress_timeout(&mut self, election: ElectionId, timeout: Duration) {
-        self.plan_progress_check(self.now, election, timeout.max(SHORTEST));
+        self.plan_progress_check(self.now, election, timeout.max(MIN_TIMEOUT));
     }
 
     /// Removes the progress timeouts of an election.

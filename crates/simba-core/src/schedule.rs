@@ -518,7 +518,8 @@ impl<C: Calendar> Agenda<C> {
 
     /// The number of instants from `first` on, before `planned`.
     fn between(&self, first: PlannedInstant, planned: PlannedInstant) -> u32 {
-        let (mut at, mut count) = (first, 0);
+        let mut at = first;
+        let mut count = 0;
         while at < planned && count < Self::COUNTED {
             count += 1;
             match self.calendar.next_after(at) {

@@ -123,7 +123,8 @@ impl Search {
     /// Creates a search. `drained` is the result of [`drained`](Self::drained) from an earlier one.
     #[must_use]
     pub fn new(slots: u32, waits: bool, drained: Option<Count>, seed: u64) -> Self {
-        let (untried, count) = ((0..slots).collect(), Count::default());
+        let untried = (0..slots).collect();
+        let count = Count::default();
         Self {
             slots,
             waits,
@@ -140,7 +141,8 @@ impl Search {
 
     /// Begins again with [`Step::Read`], as a part of the same wait.
     pub fn restart(&mut self) {
-        (self.untried, self.won) = ((0..self.slots).collect(), None);
+        self.untried = (0..self.slots).collect();
+        self.won = None;
     }
 
     /// Begins with a try, because the count was the task's own when its client last read it. A read follows,
@@ -184,7 +186,8 @@ impl Search {
 
     /// Takes the recorded count.
     pub fn read(&mut self, count: Count) -> Step {
-        (self.count, self.must_read) = (count, false);
+        self.count = count;
+        self.must_read = false;
         if !self.accepts(count) {
             return Step::Refuse(count.value);
         }

@@ -11,7 +11,7 @@ use crate::{
     connection::{Connection, call, reach},
     context::Context,
     failure::FULL,
-    identity::split,
+    identity::compare_hosts,
     relay::is_relayed,
     rpc::{
         AlarmRequest, AlarmResponse, AlarmType, MemberListRequest, MemberListResponse, RangeRequest,

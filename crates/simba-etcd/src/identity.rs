@@ -25,7 +25,7 @@ pub(crate) async fn identify(
 ) -> Result<Identity, Failure> {
     let (config, deadline) = (&context.config, Deadline::after(limit));
     let state = call(connection, limit, |client| find(&context.layout, client, new)).await?;
-    let split = split(connection, Need::Most { own: state.id() }, deadline.left() / 2).await;
+    let split = compare_hosts(connection, Need::Most { own: state.id() }, deadline.left() / 2).await;
     let hosts: Vec<_> = config.addresses.iter().map(ToString::to_string).collect();
     let place = format!("etcd://{}, keys {}*", hosts.join(","), config.prefix());
     Ok(identity(place, state, split))
@@ -75,7 +75,7 @@ fn parse(kv: &KeyValue) -> Result<StoreId, &'static str> {
 }
 
 /// Compares the members of the URL.
-pub(crate) async fn split(connection: &Connection, need: Need, limit: Duration) -> Option<Finding> {
+pub(crate) async fn compare_hosts(connection: &Connection, need: Need, limit: Duration) -> Option<Finding> {
     let demand = Demand::new(Purpose::Survey, limit);
     let ask = |at: Address| {
         let connector = Arc::clone(connection.connector());

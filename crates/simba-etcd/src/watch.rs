@@ -22,10 +22,11 @@ use crate::{
     watches::{Deletions, Watches},
 };
 
-/// The longest time for a step of the watch.
-const STEP: Duration = Duration::from_secs(5);
-/// The silence after which the watch asks the member for a sign of life.
-const QUIET: Duration = Duration::from_secs(3);
+/// The longest time for a step of the watch. That is the default limit of a call.
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The silence after which the watch asks the member for a sign of life. It is below the default renew
+/// interval, after which waiters try anyway.
+const PING_AFTER: Duration = Duration::from_secs(3);
 /// A member forgets a login that was not used for a while, and then opens no more watches. A login that was
 /// refused earlier is wrong.
 const LOGIN: Duration = Duration::from_secs(60);
@@ -36,14 +37,15 @@ pub(crate) async fn watch(context: &Context, connector: &EtcdConnector, sink: Hi
     let mut last = timed_out(config, Effect::None);
     let (hosts, count) = (Hosts::default(), config.addresses.len());
     let attempt = |index: usize| async move {
-        let open =
-            connector.log_in(&config.addresses[index], Demand::new(Purpose::Watch, STEP), connect).await?;
+        let open = connector
+            .log_in(&config.addresses[index], Demand::new(Purpose::Watch, STEP_TIMEOUT), connect)
+            .await?;
         Ok((index, open))
     };
     for _ in 0..count {
         loop {
             let login = Deadline::after(LOGIN);
-            last = match tokio::time::timeout(STEP, hosts.dial(count, attempt)).await {
+            last = match tokio::time::timeout(STEP_TIMEOUT, hosts.dial(count, attempt)).await {
                 Ok(Ok((index, open))) => {
                     let (client, is_relayed) = (*open).clone();
                     hosts.demote(index, count);
@@ -105,12 +107,12 @@ async fn receive(
     is_relayed: bool,
 ) -> Result<(), Failure> {
     let config = &context.config;
-    let opened = tokio::time::timeout(STEP, client.stream(requests)).await;
+    let opened = tokio::time::timeout(STEP_TIMEOUT, client.stream(requests)).await;
     let opened = opened.map_err(|_| timed_out(config, Effect::None))?;
     let mut responses = opened.map_err(|error| before(config, &error))?;
     let mut has_asked = false;
     loop {
-        let patience = if has_asked { STEP } else { QUIET };
+        let patience = if has_asked { STEP_TIMEOUT } else { PING_AFTER };
         match tokio::time::timeout(patience, responses.message()).await {
             Ok(Ok(Some(response))) => {
                 has_asked = false;

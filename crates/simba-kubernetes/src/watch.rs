@@ -13,13 +13,14 @@ use tokio::time::timeout;
 use crate::{connection::Connector, layout::Layout};
 
 /// The server sends a bookmark about once a minute. A watch that is silent for longer than this is half-open.
-const SILENCE: Duration = Duration::from_secs(150);
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// The server ends each watch after this many seconds, before it could look silent. The next one continues
 /// there.
 const SECONDS: u32 = 120;
 
-const START: Duration = Duration::from_secs(10);
+/// The limit for starting a watch: two default call limits, because it may need a new connection.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) async fn run(
     connector: &Connector,
@@ -30,7 +31,7 @@ pub(crate) async fn run(
     let silent = |_| no_answer(connector.place(), Effect::None);
     // An empty list, for the present resource version.
     let list = connector.request(Method::GET, "?fieldSelector=metadata.name%3Dsimba", None);
-    let list: Value = timeout(START, list).await.map_err(silent)??.json;
+    let list: Value = timeout(START_TIMEOUT, list).await.map_err(silent)??.json;
     let mut version: String = list["metadata"]["resourceVersion"].as_str().unwrap_or_default().to_owned();
     let selector: String = layout.select_directories(directories, "");
     report(Change::Began);
@@ -43,14 +44,13 @@ pub(crate) async fn run(
             "?{selector}&watch=true&allowWatchBookmarks=true&timeoutSeconds={SECONDS}&resourceVersion={version}"
         );
         let (connection, response) =
-            timeout(START, connector.send(&Method::GET, &path, None)).await.map_err(silent)??;
+            timeout(START_TIMEOUT, connector.send(&Method::GET, &path, None)).await.map_err(silent)??;
         if !response.status().is_success() {
-            return Err(
-                connection.failure(&timeout(START, connection.read(response)).await.map_err(silent)??)
-            );
+            return Err(connection
+                .failure(&timeout(START_TIMEOUT, connection.read(response)).await.map_err(silent)??));
         }
         let (mut body, mut buffer, mut has_events) = (response.into_body(), Vec::new(), false);
-        while let Some(frame) = timeout(SILENCE, body.frame()).await.map_err(silent)? {
+        while let Some(frame) = timeout(SILENCE_TIMEOUT, body.frame()).await.map_err(silent)? {
             buffer.extend_from_slice(
                 &frame.map_err(|error| connection.broken(&error))?.into_data().unwrap_or_default(),
             );

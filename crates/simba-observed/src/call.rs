@@ -28,7 +28,7 @@ const BACKOFF: Duration = Duration::from_millis(200);
 const UNSETTLED: Duration = Duration::from_millis(25);
 
 /// Far beyond any call, and no overflow.
-const LONGEST: Duration = Duration::from_secs(24 * 3_600);
+const MAX_CALL_LIMIT: Duration = Duration::from_secs(24 * 3_600);
 
 /// The result of a conditional write.
 pub(crate) enum Write<T> {
@@ -52,7 +52,7 @@ pub(crate) struct Call<'a, S> {
 
 impl<'a, S: ObjectStore> Call<'a, S> {
     pub(crate) fn new(store: &'a S, host: &'a dyn Host, limit: Duration) -> Self {
-        let deadline: Instant = runtime_now() + limit.min(LONGEST);
+        let deadline: Instant = runtime_now() + limit.min(MAX_CALL_LIMIT);
         let (wrote, unsure) = (AtomicBool::new(false), AtomicBool::new(false));
         Self { store, host, limit, deadline, retries_until: deadline, hedges: false, wrote, unsure }
     }

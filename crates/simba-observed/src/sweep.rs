@@ -17,10 +17,10 @@ use crate::{
 const KEPT: u32 = 40;
 
 /// No session object is removed sooner.
-const LEAST: Duration = Duration::from_secs(60);
+const MIN_SESSION_AGE: Duration = Duration::from_secs(60);
 
 fn kept(lease: Duration) -> Duration {
-    lease.saturating_mul(KEPT).max(LEAST)
+    lease.saturating_mul(KEPT).max(MIN_SESSION_AGE)
 }
 
 /// Whether `next` has come. Then it moves on by `period`.
@@ -50,7 +50,7 @@ impl<S: ObjectStore> Protocol<S> {
     async fn sweep_sessions(&self, call: &Call<'_, S>) -> Result<(), Failure> {
         let sent: Duration = self.now();
         let mut listed = call.list(SESSIONS, "").await?;
-        listed.retain(|entry| entry.age.is_none_or(|age| age >= LEAST));
+        listed.retain(|entry| entry.age.is_none_or(|age| age >= MIN_SESSION_AGE));
         let is_old = |(key, stored): &(String, Stored<Session>)| {
             // Not by the writer's clock, which may be far behind.
             let observed = || Some(self.observe(name_in(key).parse().ok()?, stored.clone(), sent).unchanged);

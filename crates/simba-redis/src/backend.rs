@@ -459,7 +459,7 @@ impl Backend for RedisBackend {
         call.arg(new.map_or_else(String::new, |id| id.to_string()));
         let (found, is_empty) = self.run(script, &call, limit).await?;
         let state = IdentityState::of(self.parsed(identity::parse(found))?, new, is_empty);
-        let split = identity::split(
+        let split = identity::compare_hosts(
             &self.0.config,
             &self.0.link,
             Need::Most { own: state.id() },

@@ -11,7 +11,7 @@ use crate::{
     commands::Commands,
     config::{RedisConfig, Tokens, Topology},
     connection::{ConnectionPool, call},
-    identity::split,
+    identity::compare_hosts,
 };
 
 pub(crate) async fn examine(

@@ -34,7 +34,7 @@ pub(crate) fn place(config: &RedisConfig) -> String {
 }
 
 /// Compares the masters that the Sentinels or the nodes of the Cluster name.
-pub(crate) async fn split(
+pub(crate) async fn compare_hosts(
     config: &Arc<RedisConfig>,
     link: &Link,
     need: Need,

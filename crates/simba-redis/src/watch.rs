@@ -16,10 +16,10 @@ use crate::{
     locate,
 };
 
-/// The limit of each step.
-const STEP: Duration = Duration::from_secs(5);
-/// The quiet time before a ping.
-const QUIET: Duration = Duration::from_secs(3);
+/// The limit of each step. That is the default limit of a call.
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The quiet time before a ping. It is below the default renew interval, after which waiters try anyway.
+const PING_AFTER: Duration = Duration::from_secs(3);
 
 /// The channel on which queues notify this client, without its prefix.
 pub(crate) type NotifyChannel = CallAddress<String>;
@@ -50,11 +50,12 @@ async fn listen(
     let prefix = config.prefix();
     let channels = [format!("{prefix}freed"), format!("{prefix}turn:{id}")];
 
-    let demand = Demand::new(Purpose::Watch, STEP);
-    let at = tokio::time::timeout(STEP, locate::master(config, link, demand)).await.map_err(late)??.at;
+    let demand = Demand::new(Purpose::Watch, STEP_TIMEOUT);
+    let at =
+        tokio::time::timeout(STEP_TIMEOUT, locate::master(config, link, demand)).await.map_err(late)??.at;
     let login = || subscribe(Arc::clone(config), at.clone(), channels.clone());
     let subscribing = link.dialer().log_in_by_name(&at, demand, login);
-    let mut subscription = tokio::time::timeout(STEP, subscribing).await.map_err(late)??;
+    let mut subscription = tokio::time::timeout(STEP_TIMEOUT, subscribing).await.map_err(late)??;
     let (commands, messages) = &mut *subscription;
 
     let _listener = channel.listen();
@@ -63,7 +64,7 @@ async fn listen(
     let mut messages = Pin::new(messages);
     loop {
         let next = poll_fn(|context| messages.as_mut().poll_next(context));
-        match tokio::time::timeout(QUIET, next).await {
+        match tokio::time::timeout(PING_AFTER, next).await {
             Ok(Some(message)) => {
                 let text = message.get_payload::<String>().unwrap_or_default();
                 if message.get_channel_name() == channels[0] {
@@ -74,7 +75,9 @@ async fn listen(
             }
             Ok(None) => return Ok(()),
             Err(_) => {
-                let sign = tokio::time::timeout(STEP, commands.ping::<redis::Value>()).await.map_err(late)?;
+                let sign = tokio::time::timeout(STEP_TIMEOUT, commands.ping::<redis::Value>())
+                    .await
+                    .map_err(late)?;
                 sign.map_err(|error| during(config, &error))?;
             }
         }

@@ -34,7 +34,7 @@ use crate::{
 const SILENCE: Duration = Duration::from_secs(4);
 
 /// The pause between two attempts to connect with TLS.
-const PAUSE: Duration = Duration::from_millis(20);
+const TLS_RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// A step of a transaction.
 #[derive(Clone, Debug)]
@@ -134,7 +134,7 @@ impl Connection {
             if !slow {
                 break tried;
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(TLS_RETRY_PAUSE).await;
         };
         if let (Ok(Err(_)) | Err(_), Some(why)) = (&connected, refusal.why()) {
             return Err(Fault::Failed(tls_failed(config, &why)));

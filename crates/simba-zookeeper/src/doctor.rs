@@ -11,7 +11,7 @@ use crate::{
     config::ZooKeeperConfig,
     connection::Connection,
     four_letter_words::{ask, settings, time},
-    identity::split,
+    identity::compare_hosts,
     permissions::are_open,
     shared::SharedConnection,
     tick::Tick,

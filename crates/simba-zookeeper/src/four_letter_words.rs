@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use crate::{config::ZooKeeperConfig, tls::dial};
 
 /// The longest time for one answer.
-const STEP: Duration = Duration::from_secs(2);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest answer.
 const MOST: u64 = 65_536;
 
@@ -27,7 +27,7 @@ pub(crate) async fn ask(
             None => answer(at.connect().await.ok()?, word).await,
         }
     };
-    let limit = STEP.min(deadline.left());
+    let limit = ANSWER_TIMEOUT.min(deadline.left());
     let text = tokio::time::timeout(limit, asked).await.ok()??;
     (!text.contains("is not executed because it is not in the whitelist")).then_some(text)
 }

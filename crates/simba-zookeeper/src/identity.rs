@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// How long the session of a connection may be silent that asks only for the identity.
-const TIMEOUT: Duration = Duration::from_secs(4);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How often the call reads what others write at the same time.
 const ROUNDS: u32 = 5;
@@ -33,7 +33,7 @@ pub(crate) async fn identify(
     };
     let state = find(config, &connection, new, deadline).await;
     let state = state.map_err(|fault| shared.failed(&connection, fault))?;
-    let split = split(config, Need::Most { own: state.id() }, deadline.left() / 2).await;
+    let split = compare_hosts(config, Need::Most { own: state.id() }, deadline.left() / 2).await;
     Ok(identity(format!("zk://{}{}", config.hosts(), config.base()), state, split))
 }
 
@@ -53,7 +53,7 @@ pub(crate) async fn replace(
 }
 
 async fn connect(config: &Arc<ZooKeeperConfig>, deadline: Deadline) -> Result<Connection, Failure> {
-    Connection::connect(config, TIMEOUT, deadline).await.map_err(|fault| fault.failed(config))
+    Connection::connect(config, SESSION_TIMEOUT, deadline).await.map_err(|fault| fault.failed(config))
 }
 
 /// Reads the identity. A store without one gets `new`.
@@ -102,7 +102,11 @@ fn parse(data: &[u8]) -> Option<StoreId> {
 }
 
 /// Compares the servers of the URL.
-pub(crate) async fn split(config: &Arc<ZooKeeperConfig>, need: Need, limit: Duration) -> Option<Finding> {
+pub(crate) async fn compare_hosts(
+    config: &Arc<ZooKeeperConfig>,
+    need: Need,
+    limit: Duration,
+) -> Option<Finding> {
     let deadline = Deadline::after(limit);
     let addresses =
         if need == Need::All { config.addresses.clone() } else { responsive(config, deadline).await };

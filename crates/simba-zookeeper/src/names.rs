@@ -11,7 +11,7 @@ use simba_store::Deadline;
 use zookeeper_client::Stat;
 
 /// How long a listing may pause between two pages, and still continue with the names of its first page.
-const PAUSE: Duration = Duration::from_secs(10);
+const MAX_PAGE_GAP: Duration = Duration::from_secs(10);
 
 /// The most listings whose next page is expected.
 const LISTINGS: usize = 8;
@@ -72,7 +72,7 @@ impl Names {
         let is_kept = cache.cursors.len() < LISTINGS && Arc::ptr_eq(all, &cache.names);
         // A page of one name is a lookup, which nobody continues.
         if let Some(last) = page.last().filter(|_| more && is_kept && limit > 1) {
-            cache.cursors.push((last.clone(), Deadline::after(PAUSE)));
+            cache.cursors.push((last.clone(), Deadline::after(MAX_PAGE_GAP)));
         }
         (page, more)
     }

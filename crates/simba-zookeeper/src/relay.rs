@@ -29,7 +29,7 @@ use zookeeper_client::StateWatcher;
 use crate::tls::dial;
 
 /// The longest time for the beginning of a connection, on either side.
-const BEGIN: Duration = Duration::from_secs(4);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The longest request at the beginning of a connection.
 const LONGEST: u32 = 1_024;
 
@@ -126,12 +126,15 @@ impl Route {
 
     /// Passes bytes on in both directions. If one side ends its connection, the relay ends the other.
     async fn pass(self, mut client: TcpStream) {
-        let Ok(Ok(greeting)) = tokio::time::timeout(BEGIN, self.greeting(&mut client)).await else { return };
-        let dialled = tokio::time::timeout(BEGIN, dial(&self.tls, &self.to)).await;
+        let Ok(Ok(greeting)) = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.greeting(&mut client)).await
+        else {
+            return;
+        };
+        let dialled = tokio::time::timeout(HANDSHAKE_TIMEOUT, dial(&self.tls, &self.to)).await;
         let silent = |_| {
             let advice =
                 "the server may be overloaded or unreachable, or this may not be its secureClientPort";
-            Err(format!("{}: the TLS connection timed out after {BEGIN:?}; {advice}", self.to))
+            Err(format!("{}: the TLS connection timed out after {HANDSHAKE_TIMEOUT:?}; {advice}", self.to))
         };
         let server = match dialled.unwrap_or_else(silent) {
             Ok(server) => server,
@@ -199,7 +202,7 @@ mod tests {
         let called = tokio::time::timeout(Duration::from_millis(100), server.accept()).await;
         assert!(called.is_err(), "no server was called");
         let _known = greet(relay.secret).await;
-        let called = tokio::time::timeout(BEGIN, server.accept()).await;
+        let called = tokio::time::timeout(HANDSHAKE_TIMEOUT, server.accept()).await;
         assert!(called.is_ok_and(|accepted| accepted.is_ok()), "with the secret one is");
     }
 

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// How long its session may be silent.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(crate) struct SharedConnection {
@@ -46,7 +46,7 @@ impl SharedConnection {
             return Ok(Arc::clone(connection));
         }
         *open = None;
-        let connection = Connection::connect(&self.config, TIMEOUT, deadline).await;
+        let connection = Connection::connect(&self.config, SESSION_TIMEOUT, deadline).await;
         Ok(Arc::clone(open.insert(Arc::new(connection.map_err(|fault| fault.failed(&self.config))?))))
     }
 

@@ -29,7 +29,7 @@ const DEFAULT: Duration = Duration::from_secs(3);
 /// What the store asks for to see the shortest session. With less there would be no time to connect.
 const SHORTEST: Duration = Duration::from_secs(1);
 /// How long the servers have to report their settings.
-const PATIENCE: Duration = Duration::from_millis(500);
+const SETTINGS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// What is known of the tick before a session begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub(crate) enum Tick {
 pub(crate) struct LastTick(Mutex<Option<(Instant, Tick)>>);
 
 /// How long that counts.
-const RECENT: Duration = Duration::from_secs(60);
+const TICK_CACHED_FOR: Duration = Duration::from_secs(60);
 
 impl LastTick {
     pub(crate) async fn find(
@@ -56,7 +56,7 @@ impl LastTick {
     ) -> Result<Tick, Failure> {
         let last = *self.0.lock();
         if let Some((at, tick)) = last
-            && now().saturating_duration_since(at) < RECENT
+            && now().saturating_duration_since(at) < TICK_CACHED_FOR
         {
             return Ok(tick);
         }
@@ -107,7 +107,7 @@ async fn reported(config: &Arc<ZooKeeperConfig>, deadline: Deadline) -> Option<D
     if responsive(config, deadline).await.len() < config.addresses.len() {
         return None;
     }
-    let limit = Deadline::after(PATIENCE.min(deadline.left() / 4));
+    let limit = Deadline::after(SETTINGS_TIMEOUT.min(deadline.left() / 4));
     let mut asked = JoinSet::new();
     for at in config.addresses.clone() {
         let config = Arc::clone(config);

@@ -63,7 +63,7 @@ enum ServerAnswer {
 /// server took to answer.
 const TIMES: u32 = 8;
 /// The shortest such silence: the server may have started just now.
-const LEAST: Duration = Duration::from_millis(500);
+const MIN_SILENCE: Duration = Duration::from_millis(500);
 
 /// When to ask the servers again after an unknown answer.
 #[derive(Debug, Default)]
@@ -110,7 +110,7 @@ pub(crate) async fn granted_now(
             Ok(Some(Ok(ServerAnswer::Grants(grants)))) if grants < granted => return GrantedNow::Less,
             Ok(Some(Ok(ServerAnswer::Grants(_)))) => {
                 let passed = now().saturating_duration_since(begun);
-                silent.get_or_insert(Deadline::after(LEAST.max(took * TIMES).max(passed)));
+                silent.get_or_insert(Deadline::after(MIN_SILENCE.max(took * TIMES).max(passed)));
             }
             Ok(Some(Ok(ServerAnswer::Down))) => {}
             Ok(Some(_)) => is_refused = true,

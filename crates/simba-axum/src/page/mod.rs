@@ -33,7 +33,7 @@ const SCRIPT: &str = include_str!("page.js");
 const CONTENT_ALONE: &str = "content";
 
 /// How long a request for the page waits for the store. After that it shows the last data, and their age.
-const PATIENCE: Duration = Duration::from_millis(1_500);
+const STORE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 pub(crate) async fn page(
     State(app): State<App>,
@@ -41,7 +41,7 @@ pub(crate) async fn page(
     operator: Option<Extension<Operator>>,
 ) -> Response {
     let query = uri.query().unwrap_or_default();
-    let overview = Overview::new(&app.store.seen(PATIENCE).await, &app.journal);
+    let overview = Overview::new(&app.store.seen(STORE_TIMEOUT).await, &app.journal);
     let wanted = query
         .split('&')
         .filter_map(|pair| pair.split_once('='))

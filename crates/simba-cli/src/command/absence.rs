@@ -11,13 +11,13 @@ use crate::keeper::Outcome;
 const FEW: u32 = 3;
 
 /// A command that has run for so long has worked.
-const LONG: Duration = Duration::from_secs(60);
+const HEALTHY_RUN: Duration = Duration::from_secs(60);
 
 /// The first absence. Each return moves partitions, and can interrupt long work on another host.
-const SHORTEST: Duration = Duration::from_secs(60);
+const FIRST_ABSENCE: Duration = Duration::from_secs(60);
 
-/// The longest absence.
-const LONGEST: Duration = Duration::from_secs(600);
+/// The longest absence. A repaired host returns within this time.
+const MAX_ABSENCE: Duration = Duration::from_secs(600);
 
 /// The failures in a row of all commands of this member.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ pub(super) struct Absences {
 
 impl Default for Absences {
     fn default() -> Self {
-        Self { unstarted: 0, failed: 0, next: SHORTEST }
+        Self { unstarted: 0, failed: 0, next: FIRST_ABSENCE }
     }
 }
 
@@ -44,7 +44,7 @@ impl Absences {
                 self.unstarted += 1;
                 is_idle || self.unstarted > FEW
             }
-            Outcome::Exited(1..) | Outcome::TooLong if lasted < LONG => {
+            Outcome::Exited(1..) | Outcome::TooLong if lasted < HEALTHY_RUN => {
                 self.failed += 1;
                 is_idle && self.failed >= FEW
             }
@@ -58,7 +58,7 @@ impl Absences {
             return None;
         }
         let long = self.next;
-        *self = Self { next: (long * 2).min(LONGEST), ..Self::default() };
+        *self = Self { next: (long * 2).min(MAX_ABSENCE), ..Self::default() };
         Some(long)
     }
 }

@@ -39,10 +39,10 @@ pub(crate) fn show(settings: &Settings, format: Format) -> Result<ExitCode, Exit
 }
 
 /// How long to ask a store, which the settings may name wrongly.
-const PATIENCE: Duration = Duration::from_secs(2);
+const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn find_store(settings: &Settings) -> Result<Identity, Exit> {
-    let inspector = store::inspector(settings)?.limit(settings.connect_timeout.min(PATIENCE));
+    let inspector = store::inspector(settings)?.limit(settings.connect_timeout.min(STORE_TIMEOUT));
     block_on(async { Ok(inspector.identity().await?) })
 }
 

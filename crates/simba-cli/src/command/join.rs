@@ -28,11 +28,12 @@ use crate::{
     signals::{Caught, Signals},
 };
 
-/// How often a host without the program of the command looks for it.
-const LOOK: Duration = Duration::from_secs(5);
+/// How often a host without the program of the command looks for it. A deploy that installs it hardly notices
+/// this delay.
+const PROGRAM_POLL: Duration = Duration::from_secs(5);
 
 /// How often a member that has left its partitions to the others looks whether there are any.
-const LOOK_FOR_OTHERS: Duration = Duration::from_secs(20);
+const MEMBERS_POLL: Duration = Duration::from_secs(20);
 
 pub(crate) fn join(settings: Settings, args: &JoinArgs) -> Result<ExitCode, Exit> {
     NameTooLong::check(args.group.as_str(), args.partitions).map_err(simba::Error::from)?;
@@ -86,7 +87,7 @@ async fn until_startable(keeper: &Keeper, signals: &mut Signals) -> Option<Signa
             log::warn(format!("{}; this host joins the group when the command can be started", exit.message));
             ready("waiting");
         }
-        if let Some(signal) = stay_out(LOOK, signals).await {
+        if let Some(signal) = stay_out(PROGRAM_POLL, signals).await {
             return Some(signal);
         }
     }
@@ -104,7 +105,7 @@ async fn leave_to_others(
     let inspector = keeper.client.inspect();
     let mut left = long;
     while !left.is_zero() {
-        let pause = left.min(LOOK_FOR_OTHERS);
+        let pause = left.min(MEMBERS_POLL);
         if let Some(signal) = stay_out(pause, signals).await {
             return Some(signal);
         }

@@ -17,11 +17,11 @@ use crate::{
     store,
 };
 
-/// The pause between two looks at the store.
-const REST: Duration = Duration::from_secs(1);
+/// The pause between two looks at the store. A person cannot follow faster changes.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long the screen waits for a slow store. After that it shows the last data, and their age.
-const PATIENCE: Duration = Duration::from_secs(1);
+const STORE_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) fn top(settings: &Settings, format: Format) -> Result<ExitCode, Exit> {
     if format == Format::Json {
@@ -45,7 +45,7 @@ pub(crate) fn top(settings: &Settings, format: Format) -> Result<ExitCode, Exit>
 async fn once(settings: &Settings, inspector: &Inspector, place: &str) -> Result<ExitCode, Exit> {
     // It says best what is wrong with a store that does not answer.
     inspector.page(InspectQuery { prefix: String::new(), after: None, limit: 1 }).await?;
-    let overview = Observer::new(inspector).look(settings.connect_timeout + PATIENCE).await;
+    let overview = Observer::new(inspector).look(settings.connect_timeout + STORE_TIMEOUT).await;
     for line in whole(place, &overview) {
         let text: String = line.iter().map(Piece::text).collect();
         if !output::line(text.trim_end()) {
@@ -61,7 +61,7 @@ async fn live(inspector: &Inspector, place: &str) -> Result<ExitCode, Exit> {
     let refused =
         |error| Exit::new(INTERNAL, format!("cannot use the terminal: {error}; try `simba top | cat`"));
     let mut terminal = Terminal::take().map_err(refused)?;
-    let mut overview = observer.look(PATIENCE / 4).await;
+    let mut overview = observer.look(STORE_TIMEOUT / 4).await;
     let mut next = pin!(later(&observer));
     let mut view = View::default();
     loop {
@@ -85,6 +85,6 @@ async fn live(inspector: &Inspector, place: &str) -> Result<ExitCode, Exit> {
 }
 
 async fn later(observer: &Observer) -> Overview {
-    sleep(REST).await;
-    observer.look(PATIENCE).await
+    sleep(REFRESH_INTERVAL).await;
+    observer.look(STORE_TIMEOUT).await
 }

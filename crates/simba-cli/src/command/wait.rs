@@ -34,7 +34,7 @@ pub(crate) fn wait(settings: &Settings, args: &WaitArgs, format: Format) -> Resu
             let text = format!("{:?} was not {wanted} within {}", args.name.as_str(), show(limit));
             Err(Exit::new(TIMED_OUT, text))
         };
-        let (mut inspector, mut retries) = (None, store::Retries::default());
+        let (mut inspector, mut retries) = (None, store::StoreRetries::default());
         loop {
             tokio::select! {
                 biased;

@@ -39,7 +39,7 @@ pub(crate) fn watch(settings: &Settings, args: &WatchArgs, format: Format) -> Re
     block_on(async {
         let mut pause = Duration::ZERO;
         let mut stop = std::pin::pin!(stop_signal()?);
-        let (mut before, mut retries) = (BTreeMap::new(), store::Retries::default());
+        let (mut before, mut retries) = (BTreeMap::new(), store::StoreRetries::default());
         loop {
             tokio::select! {
                 biased;

@@ -16,7 +16,8 @@ use crate::{
 
 /// `--field address` waits this long for a new leader to publish its address.
 const PUBLISHED_WITHIN: Duration = Duration::from_secs(2);
-const PAUSE: Duration = Duration::from_millis(50);
+/// The time between two reads meanwhile. It is short, because publishing takes only a few round trips.
+const ADDRESS_POLL: Duration = Duration::from_millis(50);
 
 /// The most keys of a family in text.
 const MOST_KEYS: usize = 20;
@@ -112,7 +113,7 @@ async fn read(
     inspector: &Inspector,
     args: &WhoArgs,
 ) -> Result<(Option<LeaseRecord>, Option<Arc<str>>), simba::Error> {
-    let mut pauses = 0..PUBLISHED_WITHIN.as_millis() / PAUSE.as_millis();
+    let mut pauses = 0..PUBLISHED_WITHIN.as_millis() / ADDRESS_POLL.as_millis();
     loop {
         let record = inspector.who(args.name.as_str()).await?;
         let address = match (&record, args.field) {
@@ -128,7 +129,7 @@ async fn read(
         if args.field != Some(Field::Address) || address.is_some() || !is_new || pauses.next().is_none() {
             return Ok((record, address));
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(ADDRESS_POLL).await;
     }
 }
 

@@ -39,14 +39,15 @@ const MOST: usize = 256;
 /// probes and scrapes.
 const RESERVED: usize = 64;
 
-/// How long a connection may stay without a request.
-const IDLE: Duration = Duration::from_secs(10);
+/// How long a connection may stay without a request. Connections are limited, so an idle one must make room.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The same for a reserved connection.
 const IDLE_RESERVED: Duration = Duration::from_secs(2);
 
-/// The pause after a connection that the operating system refused.
-const REFUSED: Duration = Duration::from_millis(100);
+/// The pause after a connection that the operating system refused. Without it, a process that has run out of
+/// descriptors would spin.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// An open address, and who may read there.
 pub(crate) struct Server {
@@ -101,7 +102,7 @@ impl Server {
         loop {
             let Ok(place) = Arc::clone(&free).acquire_owned().await else { return Ok(()) };
             let Ok((stream, peer)) = listener.accept().await else {
-                sleep(REFUSED).await;
+                sleep(ACCEPT_BACKOFF).await;
                 continue;
             };
             let (routes, is_reserved) = (routes.clone(), free.available_permits() < RESERVED);
@@ -120,7 +121,7 @@ impl Server {
             });
             tokio::spawn(async move {
                 let mut server = http1::Builder::new();
-                let idle = if is_reserved { IDLE_RESERVED } else { IDLE };
+                let idle = if is_reserved { IDLE_RESERVED } else { IDLE_TIMEOUT };
                 server.timer(TokioTimer::new()).header_read_timeout(idle).keep_alive(!is_reserved);
                 // A reader that leaves is no fault.
                 server.serve_connection(TokioIo::new(stream), service).await.ok();

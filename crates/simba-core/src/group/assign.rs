@@ -103,7 +103,8 @@ struct Claims {
 /// keep one more, so that fewest move. Next come those that the last target gave more, so that moves in
 /// progress keep their direction.
 fn capacities<M: Copy + Ord>(claims: &BTreeMap<M, Claims>, partitions: usize) -> BTreeMap<M, usize> {
-    let (each, odd) = (partitions / claims.len(), partitions % claims.len());
+    let each = partitions / claims.len();
+    let odd = partitions % claims.len();
     let mut order: Vec<(M, Claims)> = claims.iter().map(|(member, claims)| (*member, *claims)).collect();
     order.sort_by_key(|(member, Claims { owned, wished })| {
         (Reverse((*owned > each, owned + wished > each, *owned)), *member)

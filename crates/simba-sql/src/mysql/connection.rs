@@ -25,7 +25,7 @@ use super::{
 
 /// After this pause a call first asks whether the server has ended the connection. The driver notices that
 /// only when it sends something.
-const QUIET: Duration = Duration::from_secs(1);
+const PING_AFTER: Duration = Duration::from_secs(1);
 
 /// How long a kill waits for a connection, and then for its reply: the default limit of a call.
 const KILLING: Duration = Duration::from_secs(5);
@@ -84,7 +84,7 @@ impl Connector for MysqlConnector {
     }
 
     async fn is_open(open: &mut OpenConnection, idle: Duration) -> bool {
-        idle < QUIET || open.conn.ping().await.is_ok()
+        idle < PING_AFTER || open.conn.ping().await.is_ok()
     }
 
     fn failed(&self, error: (Failure, bool)) -> (Failure, bool) {

@@ -9,7 +9,7 @@ use super::{
     additions::may_create,
     config::MysqlConfig,
     connection::{Access, ConnectionPool, run},
-    identity::{find_schema, split},
+    identity::{compare_hosts, find_schema},
     repair, schema,
     tables::MOVE_AWAY,
 };
@@ -38,7 +38,7 @@ async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Examinatio
     let shown = pool.connector().config.shown();
     let found = find_schema(pool, deadline.left()).await;
     if found == Ok(SchemaState::Missing) && may_create(pool, deadline).await {
-        return examine_unborn(&shown, split(pool.connector(), Need::All, deadline.left()).await);
+        return examine_unborn(&shown, compare_hosts(pool.connector(), Need::All, deadline.left()).await);
     }
     if let Some(failed) = examine_schema(&shown, found, schema::VERSION, "run `simba schema apply`") {
         return failed;
@@ -65,7 +65,7 @@ async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Examinatio
     });
     findings.extend(additions::examine(pool, super::additions::ALL, deadline).await);
     findings.extend(blockers::examine(pool, deadline).await);
-    findings.extend(split(pool.connector(), Need::All, deadline.left()).await);
+    findings.extend(compare_hosts(pool.connector(), Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
 }
 

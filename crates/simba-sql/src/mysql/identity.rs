@@ -33,7 +33,7 @@ pub(crate) async fn identify(
         Endpoint::Socket(_) => config.plain_url(),
     };
     // Tables must not be made on the wrong one of two.
-    if let Some(found) = split(pool.connector(), Need::Most { own: None }, limit).await {
+    if let Some(found) = compare_hosts(pool.connector(), Need::Most { own: None }, limit).await {
         return Ok(simba_store::identity(place, IdentityState::Unnamed, Some(found)));
     }
     if new.is_none() && find_schema(pool, deadline.left()).await? == SchemaState::Missing {
@@ -90,7 +90,11 @@ pub(crate) async fn find_schema(pool: &ConnectionPool, limit: Duration) -> Resul
 }
 
 /// Compares the hosts of the URL that accept writes.
-pub(crate) async fn split(connector: &MysqlConnector, need: Need, limit: Duration) -> Option<Finding> {
+pub(crate) async fn compare_hosts(
+    connector: &MysqlConnector,
+    need: Need,
+    limit: Duration,
+) -> Option<Finding> {
     let asks: Vec<_> = connector
         .hosts
         .iter()

@@ -23,7 +23,7 @@ use crate::names::StoredNames;
 const MOST_NAMES: usize = 2;
 
 /// The limit of a call, besides its wait.
-const CALL: Duration = Duration::from_secs(1);
+const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The connection for one name. It is here only while it has no named lock.
 type LockConnection = Arc<tokio::sync::Mutex<Option<ConnectionPool>>>;
@@ -62,7 +62,7 @@ impl NamedLocks {
         // MySQL waits whole seconds.
         let seconds @ 1.. = wait.as_secs() else { return Ok(None) };
         let Some(connection) = self.connection_for(name) else { return Ok(None) };
-        let Ok(mut connection) = tokio::time::timeout(CALL, connection.lock_owned()).await else {
+        let Ok(mut connection) = tokio::time::timeout(CALL_TIMEOUT, connection.lock_owned()).await else {
             return Ok(None);
         };
         let pool = connection.take().unwrap_or_else(|| {
@@ -72,14 +72,15 @@ impl NamedLocks {
         let enter = format!(
             "set wait_timeout = 1; select is_used_lock({lock}) is not null, get_lock({lock}, {seconds}) <=> 1"
         );
-        let results = run_beside(&pool, &self.node, enter, Access::Server, wait.saturating_add(CALL)).await?;
+        let results =
+            run_beside(&pool, &self.node, enter, Access::Server, wait.saturating_add(CALL_TIMEOUT)).await?;
         let (has_waited, is_admitted) = replies::admission(&results)
             .map_err(|what| unreadable(self.node.connector().config.shown(), what))?;
 
         let node = self.node.clone();
         let leave: BoxFuture<'static, ()> = Box::pin(async move {
             let leave = format!("do release_lock({lock}); set wait_timeout = default");
-            let left = run_beside(&pool, &node, leave, Access::Server, CALL).await;
+            let left = run_beside(&pool, &node, leave, Access::Server, CALL_TIMEOUT).await;
             // After a failure the connection closes, which frees the lock too.
             *connection = left.is_ok().then_some(pool);
         });

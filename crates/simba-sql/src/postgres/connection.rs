@@ -114,7 +114,8 @@ pub(crate) async fn checkout(
     create: bool,
     deadline: Deadline,
 ) -> Result<Checkout<'_, PostgresConnector>, Failure> {
-    let (connector, mut open) = (pool.connector(), pool.checkout(deadline).await?);
+    let connector = pool.connector();
+    let mut open = pool.checkout(deadline).await?;
     let is_in_doubt = connector.doubts_tables.swap(false, Ordering::Relaxed);
     if is_in_doubt || open.checked < Some(create) {
         let running = RunningCall::new(pool, &open);
@@ -125,7 +126,8 @@ pub(crate) async fn checkout(
         running.finish();
         let has_queues = found?;
         connector.lacks_queues.store(!has_queues, Ordering::Relaxed);
-        (open.checked, open.client.has_queues) = (Some(create), has_queues && connector.config().broadcast);
+        open.checked = Some(create);
+        open.client.has_queues = has_queues && connector.config().broadcast;
     }
     Ok(open)
 }

@@ -11,7 +11,7 @@ use super::{
     connection::{ConnectionPool, call, call_server},
     error::Error,
     failure::before,
-    identity::split,
+    identity::compare_hosts,
     login::Listening,
     neighbours,
     pooler::notification_arrives,

@@ -42,7 +42,7 @@ pub(crate) async fn identify(
     let config = &logins.config;
 
     // First, because tables must not be created on the wrong one of two.
-    if let found @ Some(_) = split(logins, Need::Most { own: None }, limit).await {
+    if let found @ Some(_) = compare_hosts(logins, Need::Most { own: None }, limit).await {
         return Ok(identity(format!("postgres://{}", config.place()), IdentityState::Unnamed, found));
     }
 
@@ -100,7 +100,7 @@ fn parse_identity(rows: &[Row], new: Option<StoreId>) -> Parsed<(IdentityState, 
 }
 
 /// Compares the hosts of the URL that accept writes.
-pub(crate) async fn split(logins: &Logins, need: Need, limit: Duration) -> Option<Finding> {
+pub(crate) async fn compare_hosts(logins: &Logins, need: Need, limit: Duration) -> Option<Finding> {
     let hosts = 0..logins.config.hosts.len();
     survey(hosts.map(|host| (logins.config.address(host), of_host(logins, host, limit))), need, limit).await
 }

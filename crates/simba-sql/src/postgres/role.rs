@@ -68,7 +68,8 @@ async fn ask(client: &MarkedClient) -> Result<[String; 6], Error> {
 /// The last value that `options` gives a setting. As for the server, whitespace separates words unless a
 /// backslash precedes it.
 fn setting(options: &str, name: &str) -> Option<String> {
-    let (mut words, mut chars) = (vec![String::new()], options.chars());
+    let mut words = vec![String::new()];
+    let mut chars = options.chars();
     while let Some(char) = chars.next() {
         match char {
             '\\' => words.last_mut()?.extend(chars.next()),

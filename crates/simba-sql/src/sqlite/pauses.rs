@@ -4,9 +4,12 @@ use std::{thread, time::Duration};
 
 use super::clock::{Limit, wait_clock};
 
-const FIRST: Duration = Duration::from_micros(200);
-const USUAL: Duration = Duration::from_millis(1);
-const LONGEST: Duration = Duration::from_millis(100);
+/// The first pause between two tries of a lock. Many transactions are over by then.
+const FIRST_PAUSE: Duration = Duration::from_micros(200);
+/// The pause while the machine keeps up. A longer one would leave a free lock unused.
+const USUAL_PAUSE: Duration = Duration::from_millis(1);
+/// The longest pause. A call still gets many tries within its limit.
+const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 /// A sleep ends this late on an idle machine too.
 const SLACK: Duration = Duration::from_micros(250);
 
@@ -16,7 +19,7 @@ pub(crate) struct Pauses {
 
 impl Pauses {
     pub(crate) const fn new() -> Self {
-        Self { next: FIRST }
+        Self { next: FIRST_PAUSE }
     }
 
     pub(crate) fn sleep(&mut self, limit: Limit) {
@@ -29,8 +32,8 @@ impl Pauses {
     /// try every millisecond would leave no processor to the one that has the lock.
     fn slept(&mut self, time: Duration) {
         let late: Duration = time.saturating_sub(self.next + SLACK);
-        let toward_usual: Duration = USUAL.clamp(self.next * 3 / 4, self.next * 2);
-        self.next = toward_usual.max(late * 8).min(LONGEST);
+        let toward_usual: Duration = USUAL_PAUSE.clamp(self.next * 3 / 4, self.next * 2);
+        self.next = toward_usual.max(late * 8).min(LONGEST_PAUSE);
     }
 }
 
@@ -41,7 +44,9 @@ mod tests {
     #[test]
     fn pauses_are_long_only_while_the_machine_is_overloaded() {
         let mut pauses: Pauses = Pauses::new();
-        for (late, settles_at) in [(SLACK, USUAL), (LONGEST / 4, LONGEST), (Duration::ZERO, USUAL)] {
+        for (late, settles_at) in
+            [(SLACK, USUAL_PAUSE), (LONGEST_PAUSE / 4, LONGEST_PAUSE), (Duration::ZERO, USUAL_PAUSE)]
+        {
             for _ in 0..20 {
                 pauses.slept(pauses.next + late);
             }

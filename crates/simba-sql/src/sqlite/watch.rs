@@ -28,10 +28,10 @@ use super::{
 use crate::names::StoredNames;
 
 /// How often a watch reads the table without a touch.
-const INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The limit for opening the file. The clients of one process open it one after the other.
-const OPENING: Duration = Duration::from_secs(5);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Announces new rows in `simba_freed`. An error costs other processes only time, so the call succeeds all
 /// the same.
@@ -103,7 +103,7 @@ impl<'a> ReleaseWatch<'a> {
         let followed = config.followed();
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let newest = |conn: &mut Connection| newest(conn).map_err(|error| no_watch(&error));
-        let (conn, last) = FileConnection::open(&followed, flags, Limit::after(OPENING), newest)?;
+        let (conn, last) = FileConnection::open(&followed, flags, Limit::after(OPEN_TIMEOUT), newest)?;
         // Only now, so that a file that is no store gets no wake file.
         let wake: PathBuf = wake_path(followed.path());
         open_wake(followed.path()).map_err(|error| no_watch(&format!("{}: {error}", wake.display())))?;
@@ -114,7 +114,7 @@ impl<'a> ReleaseWatch<'a> {
     }
 
     fn run(&mut self, stop: &Stop) -> Result<(), Failure> {
-        while self.touches.wait(stop, INTERVAL).map_err(|error| no_watch(&error))? {
+        while self.touches.wait(stop, POLL_INTERVAL).map_err(|error| no_watch(&error))? {
             if !self.conn.is_reached_by(self.config) || self.conn.has_lost_its_log() {
                 // The next watch reads the database that is there now.
                 return Ok(());

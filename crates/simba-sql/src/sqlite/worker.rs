@@ -24,13 +24,13 @@ use super::{
 /// How often an idle thread checks whether it must close its connection, so that others can open the file.
 const IDLE_CHECK: Duration = Duration::from_secs(5);
 
-type Call = Box<dyn FnOnce(&mut LazyConnection) + Send>;
+type QueuedCall = Box<dyn FnOnce(&mut LazyConnection) + Send>;
 
 /// The first call starts the thread. It ends with the last handle.
 pub(crate) struct Worker {
     name: &'static str,
     config: Arc<SqliteConfig>,
-    calls: Mutex<Option<mpsc::Sender<Call>>>,
+    calls: Mutex<Option<mpsc::Sender<QueuedCall>>>,
     pid: u32,
 }
 
@@ -54,7 +54,7 @@ impl Worker {
         let limit = Limit::after(limit);
         let (reply, answer) = oneshot::channel();
         let config = Arc::clone(&self.config);
-        let call: Call = Box::new(move |connection| {
+        let call: QueuedCall = Box::new(move |connection| {
             if reply.is_closed() {
                 return;
             }
@@ -66,7 +66,7 @@ impl Worker {
         answer.await.unwrap_or_else(|_| Err(ended()))
     }
 
-    fn send(&self, call: Call) -> Result<(), Failure> {
+    fn send(&self, call: QueuedCall) -> Result<(), Failure> {
         let mut calls = self.calls.lock();
         let sender = match calls.take() {
             Some(sender) => sender,
@@ -78,8 +78,8 @@ impl Worker {
         calls.insert(sender).send(call).map_err(|_| ended())
     }
 
-    fn start(&self) -> io::Result<mpsc::Sender<Call>> {
-        let (sender, calls) = mpsc::channel::<Call>();
+    fn start(&self) -> io::Result<mpsc::Sender<QueuedCall>> {
+        let (sender, calls) = mpsc::channel::<QueuedCall>();
         let config = Arc::clone(&self.config);
         thread::Builder::new().name(self.name.to_owned()).spawn(move || {
             let mut connection = LazyConnection::new(config);

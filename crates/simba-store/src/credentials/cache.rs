@@ -34,10 +34,10 @@ use super::program::{LIMIT, unavailable};
 const SOON: Duration = Duration::from_secs(1);
 
 /// A call that waits much longer for a fetch times out, and would blame the store.
-const SLOW: Duration = Duration::from_secs(4);
+const SLOW_FETCH: Duration = Duration::from_secs(4);
 
 /// The most time between two fetches.
-const DAY: Duration = Duration::from_secs(24 * 3_600);
+const MAX_FETCH_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 
 fn backoff(count: u32) -> Duration {
     (Duration::from_millis(500) * (1 << count.min(5))).min(Duration::from_secs(10))
@@ -110,7 +110,7 @@ impl<T> State<T> {
                 (self.newest, self.refresh_in) = (Some(Arc::new(value)), refresh_in);
                 (self.is_refused, self.failure, self.failures) = (false, None, 0);
                 // One early expiry must not cause frequent fetches forever.
-                self.learned = (self.learned.max(SOON) * 9 / 8).min(DAY);
+                self.learned = (self.learned.max(SOON) * 9 / 8).min(MAX_FETCH_INTERVAL);
             }
             Err(failure) => (self.failure, self.failures) = (Some(failure), self.failures.saturating_add(1)),
         }
@@ -143,10 +143,10 @@ impl<T: Send + Sync + 'static> Credentials<T> {
             is_refused: false,
             finished: None,
             failure: None,
-            refresh_in: DAY,
+            refresh_in: MAX_FETCH_INTERVAL,
             failures: 0,
             refetches: 0,
-            learned: DAY,
+            learned: MAX_FETCH_INTERVAL,
             expired: None,
         };
         Self { fetch, state: watch::Sender::new(state), task: Arc::default() }
@@ -270,14 +270,14 @@ impl Fetches {
         }
 
         let mut running = start();
-        if let Ok(fetched) = timeout(SLOW, &mut running).await {
+        if let Ok(fetched) = timeout(SLOW_FETCH, &mut running).await {
             return fetched;
         }
 
         if is_awaited {
-            tracing::warn!("still waiting for the store's credentials after {}", Roughly(SLOW));
+            tracing::warn!("still waiting for the store's credentials after {}", Roughly(SLOW_FETCH));
         }
-        if let Ok(fetched) = timeout(LIMIT - SLOW, &mut running).await {
+        if let Ok(fetched) = timeout(LIMIT - SLOW_FETCH, &mut running).await {
             return fetched;
         }
 
@@ -334,12 +334,12 @@ mod tests {
             let mut is_hung = source.subscribe();
             // Like a thread, it runs on when nobody waits for it.
             let fetch = tokio::spawn(async move { is_hung.wait_for(|is_hung| !is_hung).await.is_ok() });
-            async { Ok(Fetched { value: fetch.await.unwrap(), refresh_in: DAY }) }
+            async { Ok(Fetched { value: fetch.await.unwrap(), refresh_in: MAX_FETCH_INTERVAL }) }
         });
         let log_in = || tokens.with(|token| async move { Ok(*token) });
 
         log_in().await.unwrap_err();
-        sleep(DAY).await;
+        sleep(MAX_FETCH_INTERVAL).await;
         assert_eq!(is_hung.receiver_count(), 7);
         assert!(log_in().await.unwrap_err().message.contains("did not answer"));
 
@@ -435,7 +435,7 @@ mod tests {
         }
         let fetches = source.fetches.load(Relaxed);
         drop(source.tokens);
-        sleep(DAY).await;
+        sleep(MAX_FETCH_INTERVAL).await;
         assert!(fetches < 16 && source.fetches.load(Relaxed) == fetches, "{fetches}");
     }
 }

@@ -30,7 +30,7 @@ use super::{call::Deadline, dial::Dialer};
 use crate::pace::Pace;
 
 /// Firewalls forget connections that were quiet for some minutes.
-pub(crate) const QUIET: Duration = Duration::from_secs(60);
+pub(crate) const MAX_IDLE: Duration = Duration::from_secs(60);
 
 /// After this time a quiet connection sends signs of life, so that firewalls do not forget it.
 pub const SIGNS_OF_LIFE: Duration = Duration::from_secs(15);
@@ -48,13 +48,13 @@ impl Stays {
     pub(crate) const fn least(self) -> Duration {
         match self {
             Self::Briefly => Duration::from_secs(3),
-            Self::Long => QUIET,
+            Self::Long => MAX_IDLE,
         }
     }
 
     /// How long a connection stays open after a call that came `pause` after the one before.
     pub(crate) fn after(self, pause: Duration) -> Duration {
-        if pause < QUIET { (pause * 2).clamp(self.least(), QUIET) } else { self.least() }
+        if pause < MAX_IDLE { (pause * 2).clamp(self.least(), MAX_IDLE) } else { self.least() }
     }
 }
 
@@ -92,7 +92,7 @@ impl Line {
     /// Returns whether a connection may be used again.
     #[must_use]
     pub fn is_fresh(&self, last: LastUse) -> bool {
-        last.cuts == self.cuts.load(Ordering::Relaxed) && last.at.elapsed() < QUIET
+        last.cuts == self.cuts.load(Ordering::Relaxed) && last.at.elapsed() < MAX_IDLE
     }
 
     /// Makes a renewal. If its reply is late, or its connection was cut, `again` makes another one on a new
@@ -215,7 +215,7 @@ mod tests {
     async fn a_quiet_connection_is_not_used_again() {
         let line = Line::default();
         let last = line.used();
-        tokio::time::advance(QUIET - Duration::from_millis(1)).await;
+        tokio::time::advance(MAX_IDLE - Duration::from_millis(1)).await;
         assert!(line.is_fresh(last));
         tokio::time::advance(Duration::from_millis(1)).await;
         assert!(!line.is_fresh(last));

@@ -16,8 +16,8 @@ use crate::{
     user_code::{caught_sync, panic_text},
 };
 
-/// The rest of a thread that reads events.
-const REST: Duration = Duration::from_micros(500);
+/// The rest of a thread that reads events. It collects many events under load, and delays none noticeably.
+const BATCHING_PAUSE: Duration = Duration::from_micros(500);
 
 pub(crate) type Hook = Box<dyn FnMut(&Event) + Send>;
 
@@ -50,7 +50,7 @@ impl Observer {
     /// engine would spend much of its time waking this thread for each. So the thread rests before it waits,
     /// and then finds many.
     pub(crate) fn run_alone(self) {
-        block_on(self.run(|| thread::sleep(REST)));
+        block_on(self.run(|| thread::sleep(BATCHING_PAUSE)));
     }
 
     /// Runs until the client has closed. `rest` is called when no event is left.

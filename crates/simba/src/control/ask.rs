@@ -23,7 +23,7 @@ use super::{
 use crate::clock::millis;
 
 /// A process answers in time, and its answer takes this long at most.
-const ON_THE_WAY: Duration = Duration::from_secs(1);
+const ANSWER_DELAY: Duration = Duration::from_secs(1);
 
 /// What a process of this host has replied.
 #[derive(Debug)]
@@ -154,7 +154,8 @@ async fn ask<R: Harmless + DeserializeOwned + Send + 'static>(
         for (process, path) in sockets(&directory.path).unwrap_or_default() {
             let (directory, line) = (directory.clone(), line.clone());
             asked.spawn(async move {
-                match timeout(patience.saturating_add(ON_THE_WAY), exchange(&directory, &path, &line)).await {
+                match timeout(patience.saturating_add(ANSWER_DELAY), exchange(&directory, &path, &line)).await
+                {
                     Ok(Ok((peer, reply))) => Answer { process: peer.unwrap_or(process), reply: Ok(reply) },
                     Ok(Err(error)) => Answer { process, reply: Err(error) },
                     Err(_) => {

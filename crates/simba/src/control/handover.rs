@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Work that is being killed for a lost lease has ended within this time.
-const ENDING: Duration = Duration::from_secs(3);
+const KILL_DURATION: Duration = Duration::from_secs(3);
 
 /// The most names in a text.
 const MOST_NAMES: usize = 5;
@@ -264,7 +264,7 @@ impl Asked {
 
     /// The elections whose work goes on although their term was lost. Some work takes a moment to end.
     async fn without_lease(&self, concerns: impl Fn(&LeaseName) -> bool) -> Vec<LeaseName> {
-        let pause = ENDING / 60;
+        let pause = KILL_DURATION / 60;
         let mut found = Vec::new();
         for _ in 0..60 {
             let elections = lock(&self.client.engine).snapshot().elections;

@@ -44,17 +44,20 @@ impl Shared {
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
         let (reply, result) = oneshot::channel();
+
         let task = async move |access: Access| {
             // The end of a run is recorded even if nobody waits for that any more.
             if reply.is_closed() && !matches!(kind, Kind::Finish | Kind::WriteRecord) {
                 return End::Unmeasured;
             }
+
             let result =
                 async { bounded(limit, access.map(|(store, session)| call(store, session))?).await }.await;
             let end = End::of(&result);
             drop(reply.send(result));
             end
         };
+
         self.send(Input::Call(kind, Box::new(move |access| Box::pin(task(access)))));
         result.await.ok()
     }
@@ -72,32 +75,40 @@ impl Shared {
     {
         // A child's copy of the table may be locked for ever.
         self.check_process().ok()?;
+
         let waiting = lock(&self.waiting_reads).get(&key).and_then(|reply| {
             Some(reply.upgrade()?.downcast_ref::<broadcast::Sender<Result<T, Failure>>>()?.subscribe())
         });
+
         let mut result = waiting.unwrap_or_else(|| {
             let (reply, result) = broadcast::channel(1);
-            let (reply, reads) = (Arc::new(reply), Arc::clone(&self.waiting_reads));
+            let reply = Arc::new(reply);
+            let reads = Arc::clone(&self.waiting_reads);
             lock(&reads)
                 .insert(key.clone(), Arc::downgrade(&(Arc::clone(&reply) as Arc<dyn Any + Send + Sync>)));
+
             let task = async move |access: Access| {
                 lock(&reads).remove(&key);
                 if reply.receiver_count() == 0 {
                     return End::Unmeasured;
                 }
+
                 let result = async { bounded(limit, read(access?.0)).await }.await;
                 let end = End::of(&result);
                 drop(reply.send(result));
                 end
             };
+
             self.send(Input::Call(kind, Box::new(move |access| Box::pin(task(access)))));
             result
         });
+
         result.recv().await.ok()
     }
 
     pub(crate) async fn last_claim(&self, name: LeaseName) -> Result<Option<Claim>, Failure> {
-        let (limit, key) = (self.timing.renew(), (Kind::ReadClaim, name.to_string()));
+        let limit = self.timing.renew();
+        let key = (Kind::ReadClaim, name.to_string());
         or_closed(self.read_store(key, limit, async move |store| store.last_claim(&name, limit).await).await)
     }
 

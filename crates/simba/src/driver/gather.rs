@@ -32,12 +32,17 @@ impl Gather {
             self.skips -= 1;
             return None;
         }
+
         (callers > 0).then(|| (callers, WAKE_UP + PER_TASK * callers))
     }
 
     pub(super) fn end(&mut self, have_returned: bool) {
-        (self.skips, self.backoff) =
-            if have_returned { (0, 0) } else { (self.backoff, (2 * self.backoff + 1).min(MOST_SKIPS)) };
+        if have_returned {
+            *self = Self::default();
+        } else {
+            self.skips = self.backoff;
+            self.backoff = (2 * self.backoff + 1).min(MOST_SKIPS);
+        }
     }
 }
 

@@ -106,7 +106,8 @@ impl KnownStore {
         let mut memory = lock(&self.memory);
         memory.offered = None;
         let before = memory.found.as_ref().and_then(Identity::id);
-        let (place, state) = (found.place.as_str().into(), found.state.clone());
+        let place = found.place.as_str().into();
+        let state = found.state.clone();
         if before.is_none() || found.id().is_some() {
             memory.found = Some(found);
         }

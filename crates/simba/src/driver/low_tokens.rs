@@ -58,7 +58,8 @@ fn raise_token(
 ) -> JoinHandle<()> {
     let shared = Arc::clone(shared);
     tokio::spawn(async move {
-        let (limit, raised) = (shared.timing.renew(), name.clone());
+        let limit = shared.timing.renew();
+        let raised = name.clone();
         let call =
             shared.call_store(limit, async move |store, _| store.raise_token(&raised, seen, limit).await);
         let Some(result) = call.await else { return };

@@ -47,7 +47,8 @@ impl Shared {
         let table = self.locks.table();
         for (&id, request) in table.elections.values().filter_map(|id| table.requests.get_key_value(id)) {
             if request.demand.kind != LockKind::Note {
-                let (name, kind) = (request.demand.name.clone(), request.demand.kind);
+                let name = request.demand.name.clone();
+                let kind = request.demand.kind;
                 all.push((
                     name.clone(),
                     Arc::new(RegisteredLock { shared: Arc::clone(self), id, name, kind }),
@@ -59,7 +60,8 @@ impl Shared {
 
     /// Lists a semaphore in [`permits`](Self::permits) until this name is dropped.
     pub(crate) fn stand_by(&self, semaphore: &Arc<LeaseName>) {
-        let (new, mut standbys) = (Arc::downgrade(semaphore), lock(&self.standbys));
+        let new = Arc::downgrade(semaphore);
+        let mut standbys = lock(&self.standbys);
         standbys.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&new));
         standbys.push(new);
     }

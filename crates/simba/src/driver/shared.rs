@@ -183,14 +183,15 @@ impl Shared {
         let (group, index) = name.as_str().rsplit_once('.')?;
         index.parse::<u32>().ok()?;
         let group = LeaseName::new(group).ok()?;
+
         let registration = lock(&self.names).get(&group)?.upgrade()?;
         registration.is_group().then_some(group)
     }
 
     /// Takes no lease for so long. The longer one of two drains counts. What is held already is for the
     /// caller to hand over.
-    pub(crate) fn begin_drain(&self, long: Duration) {
-        let until = self.clock.now().saturating_add(long);
+    pub(crate) fn begin_drain(&self, duration: Duration) {
+        let until = self.clock.now().saturating_add(duration);
         self.drain
             .send_modify(|present| *present = Some(present.map_or(until, |present| present.max(until))));
         self.events.publish(Event::Drained { left: self.drained().unwrap_or_default() });
@@ -207,8 +208,9 @@ impl Shared {
         self.unfinished.fetch_add(1, Ordering::AcqRel);
         self.spawn(async move {
             task.await;
-            if shared.unfinished.fetch_sub(1, Ordering::AcqRel) == 1 && shared.closing.load(Ordering::Acquire)
-            {
+
+            let was_last = shared.unfinished.fetch_sub(1, Ordering::AcqRel) == 1;
+            if was_last && shared.closing.load(Ordering::Acquire) {
                 shared.report(Input::Nudge);
             }
         });

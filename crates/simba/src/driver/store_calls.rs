@@ -27,6 +27,7 @@ impl Drop for Report {
             let text = "the call was dropped before the store replied";
             Err(Failure::new(FailureKind::Unreachable, Effect::Unknown, text))
         });
+
         self.measured.end(&self.shared, &result);
         self.shared.report(Input::Reply { id: self.id, result });
     }
@@ -42,31 +43,36 @@ pub(super) fn make(
 ) {
     let measured = Measured::begin(shared, &request);
     let report = Report { id, shared: Arc::clone(shared), measured, result: None };
-    let (shared, backend, owner) = (Arc::clone(shared), Arc::clone(backend), Arc::clone(owner));
-    let limit = if matches!(request, Request::Open { .. }) { patience * CONNECTING } else { patience };
+
+    let shared = Arc::clone(shared);
+    let backend = Arc::clone(backend);
+    let owner = Arc::clone(owner);
+    let limit = if matches!(request, Request::Open { .. }) { patience * OPEN_LIMIT_FACTOR } else { patience };
+
     tokio::spawn(async move {
         // Pinned here, because each layer around it would hold another copy.
-        let call = pin!(call_store(&shared, &*backend, &owner, (request, &once), patience));
+        let call = pin!(call_store(&shared, &*backend, &owner, request, &once, patience));
         report.send(bounded(limit, call).await);
     });
 }
 
 /// How much longer than a call the first connection may take, which needs several round trips. A store far
 /// away would otherwise never open a session.
-const CONNECTING: u32 = 5;
+const OPEN_LIMIT_FACTOR: u32 = 5;
 
 async fn call_store(
     shared: &Shared,
     backend: &dyn DynBackend,
     owner: &Owner,
-    (request, once): (Request, &[LeaseName]),
+    request: Request,
+    once: &[LeaseName],
     limit: Duration,
 ) -> Result<Reply, Failure> {
     Ok(match request {
         Request::Open { lease } => {
             let begun = shared.clock.now();
             // In a box, because every call would carry its size.
-            let (id, event) = Box::pin(shared.store.check(backend, limit * (CONNECTING - 1))).await?;
+            let (id, event) = Box::pin(shared.store.check(backend, limit * (OPEN_LIMIT_FACTOR - 1))).await?;
             if let Some(event) = event {
                 shared.events.publish(event);
             }

@@ -75,11 +75,11 @@ pub(crate) struct Driver {
     /// The elections that are not those of locks.
     elections: HashMap<ElectionId, Box<dyn ElectionObserver>>,
     held: HashMap<TermId, ElectionId>,
-    tickets: HashMap<Ticket, Waiting>,
+    tickets: HashMap<Ticket, Completes>,
     /// Timers on the client's clock, ordered by deadline.
     sleepers: BTreeMap<Instant, Vec<oneshot::Sender<()>>>,
-    /// When the table of locks needs the next turn.
-    locks_due: Option<TimerInstant>,
+    /// When the next wait for a lock reaches its limit.
+    wait_limit: Option<TimerInstant>,
     /// When the next held lock reaches its limit.
     hold_limit: Option<Instant>,
     /// Empty between turns, and kept for its capacity.
@@ -88,12 +88,12 @@ pub(crate) struct Driver {
     gather: Gather,
     low_tokens: LowTokens,
     lockout: Lockout,
-    /// When the next turn begins at the latest, unless the process stands still.
+    /// When the next turn begins at the latest, unless the process is paused.
     due: Instant,
 }
 
 /// What a ticket completes.
-enum Waiting {
+enum Completes {
     Stop(ElectionId),
     StepDown(ElectionId, DropGuard),
     Close,
@@ -105,9 +105,11 @@ impl Driver {
         let Parts { id, owner, timing, clock, seed, backend, store_id } = parts;
         let (inputs, queue) = mpsc::unbounded_channel();
         let closed = CancellationToken::new();
+
         let profile = backend.profile();
         let engine =
             Engine::new(timing, seed, clock.now()).with_store(&profile, backend.turnstile().is_some());
+
         let shared = Arc::new(Shared {
             id,
             process: Process::new(owner.pid),
@@ -139,6 +141,7 @@ impl Driver {
             shutting_down: AtomicBool::new(false),
             inputs,
         });
+
         if let ClientClock::Other(clock) = &shared.clock {
             let weak = Arc::downgrade(&shared);
             clock.on_move(Arc::new(move || {
@@ -147,6 +150,7 @@ impl Driver {
                 }
             }));
         }
+
         let driver = Self {
             shared: Arc::clone(&shared),
             queue,
@@ -162,7 +166,7 @@ impl Driver {
             held: HashMap::default(),
             tickets: HashMap::default(),
             sleepers: BTreeMap::new(),
-            locks_due: None,
+            wait_limit: None,
             hold_limit: None,
             wakers: Vec::new(),
             gather: Gather::default(),
@@ -175,17 +179,21 @@ impl Driver {
 
     /// Runs until the client has closed. Must be called on a runtime whose timers are enabled.
     pub(crate) async fn run(mut self) {
-        while !self.is_over() {
+        while !self.is_closed() {
             let woken: usize = self.turn();
+
             // Only once, because keep-alives are among the calls.
-            if self.gather(woken).await {
+            let has_gathered = self.gather(woken).await;
+            if has_gathered {
                 self.turn();
             }
             self.make_calls();
-            if self.backlog.is_empty() && !self.is_over() {
+
+            if self.backlog.is_empty() && !self.is_closed() {
                 self.wait().await;
             }
         }
+
         self.settle_late_calls().await;
     }
 
@@ -194,11 +202,11 @@ impl Driver {
         self.queue.try_recv().is_ok()
     }
 
-    fn engine<T>(&self, act: impl FnOnce(&mut Engine, Instant) -> T) -> T {
+    fn with_engine<T>(&self, act: impl FnOnce(&mut Engine, Instant) -> T) -> T {
         self.shared.with_engine(act)
     }
 
-    fn carry_out_all(&mut self) {
+    fn execute_outputs(&mut self) {
         let mut outputs: Vec<Output> = std::mem::take(&mut self.outputs);
         loop {
             // Another thread has panicked within a command.
@@ -209,13 +217,15 @@ impl Driver {
             if outputs.is_empty() {
                 break;
             }
+
             let routine: Routine = self.shared.events.routine();
-            outputs.drain(..).for_each(|output| self.carry_out(output, &routine));
+            outputs.drain(..).for_each(|output| self.execute(output, &routine));
         }
+
         self.outputs = outputs;
     }
 
-    fn is_over(&self) -> bool {
+    fn is_closed(&self) -> bool {
         self.tickets.is_empty() && self.backlog.is_empty() && lock(&self.shared.engine).is_closed()
     }
 
@@ -223,48 +233,60 @@ impl Driver {
     /// has woken.
     fn turn(&mut self) -> usize {
         let mut backlog: Vec<Input> = std::mem::take(&mut self.backlog);
-        backlog.drain(..).for_each(|input| self.take(input));
+        backlog.drain(..).for_each(|input| self.handle_input(input));
         self.backlog = backlog;
+
         for _ in 0..MOST_INPUTS {
             let Ok(input) = self.queue.try_recv() else { break };
-            self.take(input);
+            self.handle_input(input);
         }
+
         let now: Instant = self.shared.clock.now();
         // Before the outputs, which may be the end of a term.
         self.shared.renewals.woke(self.due, now);
         self.shared.lock_steps().revoke_overheld(now);
+
         // A term without work is released in the same turn in which it ends.
-        self.carry_out_all();
-        self.engine(|engine, now| {
+        self.execute_outputs();
+        self.with_engine(|engine, now| {
             if engine.next_wakeup().is_some_and(|at| at <= now) {
                 engine.handle_wakeup(now);
             }
         });
-        self.carry_out_all();
+        self.execute_outputs();
+
         self.waits.carry_out(&self.shared, &mut self.direct_calls);
+
         let now = self.shared.clock.now();
-        if self.shared.lock_steps().follow_wait_limits() {
+        let needs_turn = self.shared.lock_steps().follow_wait_limits();
+        if needs_turn {
             self.shared.report(Input::Nudge);
         }
+
         let TurnEnd { woken, wait_limit, hold_limit } =
             self.shared.locks.end_turn(&mut self.wakers, &self.shared.events);
-        self.locks_due = wait_limit;
+        self.wait_limit = wait_limit;
         self.hold_limit = hold_limit;
+
         while let Some(due) = self.sleepers.first_entry().filter(|first| *first.key() <= now) {
             drop(due.remove());
         }
+
         self.due = now;
         woken
     }
 
     fn make_calls(&mut self) {
         let now: Instant = self.shared.clock.now();
+
         // First, so that a new attempt follows the call that leaves the same queue.
         while let Some((call, in_flight)) = self.direct_calls.next_call(now) {
             let session = lock(&self.shared.engine).session().id;
-            let (task, shared) = (call(Ok((Arc::clone(&self.backend), session))), Arc::clone(&self.shared));
+            let task = call(Ok((Arc::clone(&self.backend), session)));
+            let shared = Arc::clone(&self.shared);
             tokio::spawn(async move { shared.report(Input::Called(in_flight, task.await)) });
         }
+
         while let Some(call) = self.batches.next_call(now) {
             let once: Vec<LeaseName> = lock(&self.shared.engine).once_in(&call.request);
             store_calls::make(&self.shared, &self.backend, &self.owner, call, once);
@@ -278,6 +300,7 @@ impl Driver {
         let plan = self.gather.begin(woken).filter(|_| self.shared.clock.is_real());
         let Some((mut callers, limit)) = plan else { return false };
         let until: Instant = self.shared.clock.now().saturating_add(limit);
+
         // Callers on the same runtime need the thread.
         tokio::task::yield_now().await;
         while callers > 0 && self.shared.clock.now() < until {
@@ -286,11 +309,13 @@ impl Driver {
                 std::thread::yield_now();
                 continue;
             };
+
             // A caller that does not await its release goes on, perhaps to its next lock.
             callers -=
                 u32::from(matches!(input, Input::Lock { .. } | Input::Unlock { is_awaited: true, .. }));
-            self.take(input);
+            self.handle_input(input);
         }
+
         self.gather.end(callers == 0);
         true
     }
@@ -301,10 +326,12 @@ impl Driver {
             // keep coming.
             tokio::task::yield_now().await;
         }
+
         let engine = lock(&self.shared.engine).next_wakeup();
         let sleeper = self.sleepers.first_key_value().map(|(at, _)| *at);
         let others = [sleeper, self.hold_limit, self.batches.next_wakeup()];
         let at = others.into_iter().chain([engine]).flatten().min();
+
         self.due = wake::latest(&self.shared.clock, self.due, at);
         self.wait_until(at).await;
     }
@@ -314,7 +341,7 @@ impl Driver {
             biased;
             input = self.queue.recv() => self.backlog.extend(input),
             () = wake::until(&self.shared.clock, at) => {}
-            Some(()) = async { sleep_until(self.locks_due?).await; Some(()) } => {}
+            Some(()) = async { sleep_until(self.wait_limit?).await; Some(()) } => {}
         }
     }
 
@@ -322,6 +349,7 @@ impl Driver {
     /// closed again. Nobody waits for this.
     async fn settle_late_calls(&mut self) {
         self.mark_closed();
+
         let until = self.shared.clock.now().saturating_add(self.shared.timing.renew());
         while (lock(&self.shared.engine).calls_in_flight() > 0 || self.shared.has_unfinished_tasks())
             && self.shared.clock.now() < until
@@ -332,43 +360,43 @@ impl Driver {
         }
     }
 
-    fn take(&mut self, input: Input) {
+    fn handle_input(&mut self, input: Input) {
         match input {
             Input::Start { name, id, observer } => self.start(name, &id, observer),
             Input::Stop(id) => {
                 if let Some(&id) = id.get() {
-                    let ticket = self.engine(|engine, now| engine.stop(now, id));
-                    self.tickets.insert(ticket, Waiting::Stop(id));
+                    let ticket = self.with_engine(|engine, now| engine.stop(now, id));
+                    self.tickets.insert(ticket, Completes::Stop(id));
                 }
             }
             Input::StepDown { id, cooldown, done } => {
                 if let Some(&id) = id.get() {
-                    let ticket = self.engine(|engine, now| engine.step_down(now, id, cooldown));
-                    self.tickets.insert(ticket, Waiting::StepDown(id, done));
+                    let ticket = self.with_engine(|engine, now| engine.step_down(now, id, cooldown));
+                    self.tickets.insert(ticket, Completes::StepDown(id, done));
                 }
             }
             Input::Resume(id) => {
                 if let Some(&id) = id.get() {
-                    self.engine(|engine, now| engine.resume(now, id));
+                    self.with_engine(|engine, now| engine.resume(now, id));
                 }
             }
             Input::ProgressTimeout(id, timeout) => {
                 if let Some(&id) = id.get() {
-                    self.engine(|engine, _| engine.set_progress_timeout(id, timeout));
+                    self.with_engine(|engine, _| engine.set_progress_timeout(id, timeout));
                 }
             }
             Input::ClearProgressTimeout(id) => {
                 if let Some(&id) = id.get() {
-                    self.engine(|engine, _| engine.clear_progress_timeout(id));
+                    self.with_engine(|engine, _| engine.clear_progress_timeout(id));
                 }
             }
             Input::Lock { id, demand, mailbox } => self.shared.lock_steps().join(id, demand, mailbox),
             Input::Unlock { id, .. } => self.shared.lock_steps().leave(id),
             Input::HoldLimit { id, until } => self.shared.locks.table().set_hold_limit(id, until),
-            Input::LostGrants(lost) => self.engine(|engine, _| engine.handle_lost_grants(&lost)),
+            Input::LostGrants(lost) => self.with_engine(|engine, _| engine.handle_lost_grants(&lost)),
             Input::Close => {
-                let ticket = self.engine(|engine, now| engine.close(now));
-                self.tickets.insert(ticket, Waiting::Close);
+                let ticket = self.with_engine(|engine, now| engine.close(now));
+                self.tickets.insert(ticket, Completes::Close);
                 self.shared.locks.wake_waiting();
             }
             Input::Reply { id, result } => {
@@ -377,20 +405,21 @@ impl Driver {
                     self.shared.with_engine(|engine, now| engine.handle_reply(now, id, result));
                 }
             }
-            Input::StoreIdentity(id) => self.engine(|engine, now| engine.handle_store_identity(now, id)),
-            Input::Hint(hint) => self.engine(|engine, now| engine.handle_hint(now, &hint)),
-            Input::Watch(event) => self.engine(|engine, now| engine.handle_watch(now, event)),
+            Input::StoreIdentity(id) => self.with_engine(|engine, now| engine.handle_store_identity(now, id)),
+            Input::Hint(hint) => self.with_engine(|engine, now| engine.handle_hint(now, &hint)),
+            Input::Watch(event) => self.with_engine(|engine, now| engine.handle_watch(now, event)),
             Input::WatchFailed(kind, reply) => {
                 // The client may have stopped watching.
-                reply.send(self.engine(|engine, now| engine.handle_watch_failure(now, kind))).ok();
+                reply.send(self.with_engine(|engine, now| engine.handle_watch_failure(now, kind))).ok();
             }
             Input::Turn(turn) => {
-                if !self.engine(|engine, now| engine.handle_turn(now, &turn)) {
+                let is_wanted = self.with_engine(|engine, now| engine.handle_turn(now, &turn));
+                if !is_wanted {
                     self.waits.leave(turn.session, turn.name);
                 }
             }
-            Input::WorkExited(term) => self.engine(|engine, now| engine.handle_work_exited(now, term)),
-            Input::Refused(term) => self.engine(|engine, now| engine.handle_delivery_refused(now, term)),
+            Input::WorkExited(term) => self.with_engine(|engine, now| engine.handle_work_exited(now, term)),
+            Input::Refused(term) => self.with_engine(|engine, now| engine.handle_delivery_refused(now, term)),
             Input::Nudge => {}
             Input::Timer { time, done } => {
                 let at = self.shared.clock.now().saturating_add(time);
@@ -414,15 +443,15 @@ impl Driver {
         // Every election counts as one with work: only what really runs under a term is waited for, and a
         // term without any is reported as free of work in the same turn in which it ends.
         let pause = self.shared.pause_of(&name);
-        match self.engine(|engine, now| engine.start(now, name, StartOptions { work: true })) {
+        match self.with_engine(|engine, now| engine.start(now, name, StartOptions { work: true })) {
             Ok(id) => {
-                self.engine(|engine, _| engine.set_wait(id, observer.wait()));
+                self.with_engine(|engine, _| engine.set_wait(id, observer.wait()));
                 let first = late.set(id);
                 debug_assert!(first.is_ok(), "the driver starts each election once");
                 self.elections.insert(id, observer);
                 if let Some(left) = pause {
                     // Nobody waits for this: there is no term yet.
-                    let _ticket = self.engine(|engine, now| engine.step_down(now, id, left));
+                    let _ticket = self.with_engine(|engine, now| engine.step_down(now, id, left));
                 }
             }
             // Closed meanwhile; the handle learns that its election is over.
@@ -430,7 +459,7 @@ impl Driver {
         }
     }
 
-    fn carry_out(&mut self, output: Output, routine: &Routine) {
+    fn execute(&mut self, output: Output, routine: &Routine) {
         match output {
             Output::Call { id, request, patience } => {
                 self.batches.add(self.shared.clock.now(), Call { id, request, patience });
@@ -440,6 +469,7 @@ impl Driver {
                 let id = term.id();
                 self.low_tokens.over(term.name());
                 self.held.insert(id, election);
+
                 let is_delivered: bool = match self.elections.get_mut(&election) {
                     Some(observer) => observer.elected(term),
                     None => {
@@ -458,8 +488,10 @@ impl Driver {
                         None => self.lock_ended(election, reason, routine),
                     }
                 }
-                if self.shared.terms.ended(term) {
-                    self.engine(|engine, now| engine.handle_work_exited(now, term));
+
+                let has_no_work = self.shared.terms.ended(term);
+                if has_no_work {
+                    self.with_engine(|engine, now| engine.handle_work_exited(now, term));
                 }
             }
             Output::Revoked { election, term, reason } => {
@@ -474,24 +506,26 @@ impl Driver {
 
     fn lock_ended(&self, election: ElectionId, reason: RevokeReason, routine: &Routine) {
         let Some((term, kind)) = self.shared.lock_steps().ended(election) else { return };
-        let (name, token) = (term.name(), term.token());
+        let name = term.name();
+        let token = term.token();
+
         routine.publish(|| Event::Revoked { name: name.clone(), token, reason });
         self.shared.account_for(name, token, &Use::of_lock(name, kind), reason);
     }
 
     fn finished(&mut self, ticket: Ticket) {
         match self.tickets.remove(&ticket) {
-            Some(Waiting::Stop(id)) => {
+            Some(Completes::Stop(id)) => {
                 if let Some(observer) = self.elections.remove(&id) {
                     observer.over();
                 }
             }
-            Some(Waiting::StepDown(id, done)) => match self.elections.get(&id) {
+            Some(Completes::StepDown(id, done)) => match self.elections.get(&id) {
                 Some(observer) => observer.finish(done),
                 // Stopped meanwhile: the end of the election completes it.
                 None => drop(done.disarm()),
             },
-            Some(Waiting::Close) => self.end_all(),
+            Some(Completes::Close) => self.end_all(),
             None => self.shared.lock_steps().finished(ticket),
         }
     }
@@ -502,6 +536,7 @@ impl Driver {
         for (_, observer) in self.elections.drain() {
             observer.over();
         }
+
         let open = {
             let mut at_close = lock(&self.shared.at_close);
             drop(at_close.take());
@@ -516,6 +551,7 @@ impl Driver {
         if matches!(notice, Notice::SessionOpened { .. } | Notice::Renewed { .. }) {
             self.shared.renewals.counted(self.shared.clock.now());
         }
+
         let session = &self.shared.session;
         let status = |status| session.send_modify(|now| now.status = status);
         match &notice {
@@ -538,7 +574,8 @@ impl Driver {
             Notice::Refused { name, held } => {
                 let left = self.shared.store.expiry.awaits(held);
                 let limit = left.map(|left| left.saturating_add(self.shared.timing.lease()));
-                if !limit.is_some_and(|limit| self.shared.locks.observes(name, limit)) {
+                let awaits_expiry = limit.is_some_and(|limit| self.shared.locks.observes(name, limit));
+                if !awaits_expiry {
                     self.report_failed(name, &|| FailedAttempt::Refused(held.clone()));
                 }
             }
@@ -552,11 +589,13 @@ impl Driver {
             | Notice::ReleaseFailed { .. }
             | Notice::OrphanReleased { .. } => {}
             Notice::TokenRegressed { name, seen, .. } => {
-                if !self.low_tokens.met(name, *seen, &self.shared) {
+                let is_new = self.low_tokens.met(name, *seen, &self.shared);
+                if !is_new {
                     return;
                 }
             }
         }
+
         match notice {
             Notice::Refused { .. } => routine.publish(|| notice.into()),
             _ => self.shared.events.publish(notice),
@@ -567,7 +606,7 @@ impl Driver {
     }
 
     fn report_failed(&self, name: &LeaseName, attempt: &dyn Fn() -> FailedAttempt) {
-        let id = self.engine(|engine, _| engine.election(name));
+        let id = self.with_engine(|engine, _| engine.election(name));
         match id.and_then(|id| self.elections.get(&id)) {
             Some(observer) => observer.not_elected(attempt),
             None => self.shared.lock_steps().not_elected(name, attempt),
@@ -590,9 +629,10 @@ impl Drop for Driver {
             let error = "the engine panicked; this is a bug in Simba, please report it";
             self.shared.events.publish(Event::EngineFailed { error: error.into() });
         }
+
         // An engine that failed half-way may fail again.
         drop(caught_sync(|| {
-            self.engine(|engine, now| {
+            self.with_engine(|engine, now| {
                 engine.close(now);
                 while let Some(output) = engine.poll_output() {
                     if let Output::Ended { term, .. } = output {
@@ -601,8 +641,10 @@ impl Drop for Driver {
                 }
             });
         }));
+
         self.shared.terms.gone();
         self.mark_closed();
+
         self.queue.close();
         while let Ok(input) = self.queue.try_recv() {
             if let Input::Lock { mailbox, .. } = input {
@@ -610,6 +652,7 @@ impl Drop for Driver {
                 waker.into_iter().for_each(Waker::wake);
             }
         }
+
         self.tickets.clear();
         self.end_all();
     }

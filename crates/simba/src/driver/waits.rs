@@ -64,7 +64,8 @@ impl Waits {
         }
         while let Some((session, names)) = self.leaving.pop_first() {
             for part in names.chunks(MOST_LEAVES) {
-                let (shared, names) = (Arc::clone(shared), part.to_vec());
+                let shared = Arc::clone(shared);
+                let names = part.to_vec();
                 calls.add(
                     Kind::Leave,
                     Box::new(move |access| Box::pin(leave_queues(shared, access, session, names))),

@@ -11,16 +11,18 @@ use std::{future::pending, time::Duration};
 
 use crate::clock::ClientClock;
 
-/// The longest sleep without a look at the clock.
-const LONGEST: Duration = Duration::from_secs(1);
-/// Waits up to this long end to the microsecond.
-const SHORT: Duration = Duration::from_millis(20);
-/// How much earlier the runtime's timer is set then.
-const EARLY: Duration = Duration::from_millis(2);
+/// The longest sleep without a look at the clock. The runtime's timers do not count a suspend, so this bounds
+/// the delay after one.
+const MAX_SLEEP: Duration = Duration::from_secs(1);
+/// Waits up to this long end to the microsecond. The runtime's timer rounds to milliseconds, which matters
+/// little for longer ones.
+const PRECISE_UP_TO: Duration = Duration::from_millis(20);
+/// How much earlier the runtime's timer is set then. That covers its rounding.
+const TIMER_LEAD: Duration = Duration::from_millis(2);
 
 /// The instant at which [`until`] has ended that begins `now`, unless the process stands still.
 pub(super) fn latest(clock: &ClientClock, now: Instant, at: Option<Instant>) -> Instant {
-    let longest = if clock.is_manual() { Duration::MAX } else { LONGEST };
+    let longest = if clock.is_manual() { Duration::MAX } else { MAX_SLEEP };
     let latest = now.saturating_add(longest);
     at.map_or(latest, |at| at.min(latest))
 }
@@ -33,11 +35,11 @@ pub(super) async fn until(clock: &ClientClock, at: Option<Instant>) {
         // Moving the clock sends an input.
         return if wait.is_zero() { tokio::task::yield_now().await } else { pending().await };
     }
-    if !clock.is_real() || wait > SHORT {
-        return tokio::time::sleep(wait.min(LONGEST)).await;
+    if !clock.is_real() || wait > PRECISE_UP_TO {
+        return tokio::time::sleep(wait.min(MAX_SLEEP)).await;
     }
-    if wait > EARLY {
-        tokio::time::sleep(wait - EARLY).await;
+    if wait > TIMER_LEAD {
+        tokio::time::sleep(wait - TIMER_LEAD).await;
     }
     while clock.now() < at {
         tokio::task::yield_now().await;

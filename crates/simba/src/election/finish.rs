@@ -126,7 +126,8 @@ mod tests {
     async fn no_run_begins_while_a_handover_waits() {
         let runs = Runs::default();
         let run = runs.begin();
-        let (one, other) = (runs.hold_back(), runs.hold_back());
+        let one = runs.hold_back();
+        let other = runs.hold_back();
         drop(run);
         assert!(one.ended().await);
         drop(one);

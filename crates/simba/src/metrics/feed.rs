@@ -22,7 +22,8 @@ use crate::{
     user_code::{caught_sync, panic_text},
 };
 
-const PERIOD: Duration = Duration::from_secs(1);
+/// How often the recorder gets new values: more often than a usual scrape.
+const FEED_INTERVAL: Duration = Duration::from_secs(1);
 /// With very many leases it rests longer: this many times as long as it works.
 const REST: u32 = 20;
 
@@ -61,7 +62,7 @@ impl Feed {
             tokio::select! {
                 biased;
                 () = self.client.closed.cancelled() => {}
-                () = self.client.sleep(PERIOD.max(took * REST)) => {}
+                () = self.client.sleep(FEED_INTERVAL.max(took * REST)) => {}
             }
         }
     }

@@ -163,7 +163,8 @@ impl Inspector {
     /// # Cancel safety
     /// As for [`page`](Self::page).
     pub async fn schedule(&self, name: &str) -> Result<Option<ScheduleRecord>, Error> {
-        let (name, lease) = (LeaseName::new(name)?, self.who(name).await?);
+        let name = LeaseName::new(name)?;
+        let lease = self.who(name.as_str()).await?;
         let leases = self.leases(&patterns::prefix(&name)).await?;
         let patterns = leases.iter().filter_map(|record| Some((record, patterns::read(&record.name)?.1)));
         let history = or_none(self.record(HISTORY, &name).await)?;

@@ -14,7 +14,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-use crate::server::line::{LastUse, Line, QUIET, Stays};
+use crate::server::line::{LastUse, Line, MAX_IDLE, Stays};
 
 /// Keeps a connection for calls that take it one at a time.
 #[derive(Debug)]
@@ -89,7 +89,7 @@ impl<C: Send + 'static> KeptGuard<C> {
     /// Announces that the next call comes within this time. [`put`](Self::put) then keeps the connection for
     /// it, unless the time is long.
     pub fn expect_call(&mut self, within: Duration) {
-        if within < QUIET {
+        if within < MAX_IDLE {
             self.state.stays = self.state.stays.max(Stays::Briefly.after(within));
         }
     }
@@ -145,7 +145,7 @@ mod tests {
         assert!(call(&kept, 1).await, "the next call comes soon");
         assert!(!call(&kept, 20).await, "nobody could know that there would be another one");
         assert!(call(&kept, 30).await, "such pauses are usual");
-        tokio::time::sleep(QUIET * 2).await;
+        tokio::time::sleep(MAX_IDLE * 2).await;
         assert!(kept.lock().await.state.idle.is_none(), "it is closed, not only left unused");
         assert!(!call(&kept, 3_600).await);
         assert!(!call(&kept, 4).await, "an old pause says nothing");

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::server::{
     dial::{Demand, Purpose},
-    line::{QUIET, Stays},
+    line::{MAX_IDLE, Stays},
 };
 
 /// How long a connection waits for the next call after one was too late for it. By default a candidate that
@@ -341,7 +341,7 @@ impl<T> Routing<T> {
 
     /// Retires those to an earlier primary, and those that a firewall may have forgotten.
     pub(super) fn retire_outdated(&mut self, epoch: u64, now: Instant) {
-        self.slots.retain(|slot| slot.epoch >= epoch && (slot.calls > 0 || now - slot.heard_at < QUIET));
+        self.slots.retain(|slot| slot.epoch >= epoch && (slot.calls > 0 || now - slot.heard_at < MAX_IDLE));
     }
 
     /// Retires the idle ones whose last reply came before this time.

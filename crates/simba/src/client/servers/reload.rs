@@ -26,11 +26,11 @@ use crate::{
     user_code::{caught, caught_call, of_store},
 };
 
-/// The least time between two reads of the URL.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The least time between two reads of the URL. A burst of denied calls then causes one read.
+const MIN_RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The limit of each call that tests a new URL. A login may take longer than the calls of a short lease.
-const TEST: Duration = Duration::from_secs(5);
+const TEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A server-based store to which [`register_store`](crate::register_store) can assign a URL scheme. Clones
 /// share its connections.
@@ -113,7 +113,7 @@ impl Source {
         }
         let Ok(mut last_read) = self.last_read.try_lock() else { return Ok(None) };
         let now = BootClock.now();
-        if last_read.is_some_and(|at| now.saturating_since(at) < PAUSE) {
+        if last_read.is_some_and(|at| now.saturating_since(at) < MIN_RELOAD_INTERVAL) {
             return Ok(other(self.current()));
         }
         *last_read = Some(now);
@@ -148,9 +148,9 @@ impl Source {
 /// Whether the store accepts the login. A session may have to create the tables.
 async fn accepts(store: &dyn DynBackend) -> bool {
     let one = InspectQuery { prefix: String::new(), after: None, limit: 1 };
-    match store.check_schema(TEST).await {
+    match store.check_schema(TEST_TIMEOUT).await {
         Ok(SchemaState::Missing) => true,
-        Ok(_) => store.inspect(&one, TEST).await.is_ok(),
+        Ok(_) => store.inspect(&one, TEST_TIMEOUT).await.is_ok(),
         Err(_) => false,
     }
 }
