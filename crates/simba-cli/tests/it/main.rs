@@ -41,6 +41,7 @@ mod manual;
 mod native_clients;
 #[cfg(feature = "server-tests")]
 mod observed;
+mod one_run;
 mod page;
 mod password_command;
 mod progress;

@@ -59,6 +59,7 @@ async fn a_cancelled_run_is_not_repeated_and_the_next_one_starts() {
         assert_eq!(cancel(&lab).await, Err(CancelError::NotRunning(name("job"))));
         let found = record(&a, "job").await;
         assert_eq!(found.history.runs[0].note.as_deref(), Some("cancelled by ops"));
+        assert_eq!(found.history.runs[0].duration, Some(secs(takes.min(5))), "it stops at the first poll");
         assert_eq!(found.status(at(239)).state, State::Ok);
 
         lab.run_for(secs(180)).await;

@@ -1,0 +1,74 @@
+//! What happens to a single run: it waits for a lock, is cancelled, or is for a past time.
+
+use std::fs;
+
+use crate::stage::{LONG_LEASE, OFTEN, Running, Stage, until};
+
+fn start(stage: &Stage, flags: &[&str]) -> Running {
+    let job = stage.spawn(&[&["every", "job", LONG_LEASE, OFTEN], flags].concat());
+    stage.until_held("job");
+    job
+}
+
+fn until_shown(stage: &Stage, args: &[&str], part: &str) {
+    until(part, || stage.run(args).out.contains(part).then_some(()));
+}
+
+#[test]
+fn a_job_waits_for_simba_run_and_stops_when_its_lock_is_lost() {
+    let stage = Stage::new();
+    let holder = stage.spawn(&["run", "db", LONG_LEASE, "-c", "until [ -e go ]; do sleep 0.05; done"]);
+    stage.until_held("db");
+    let job = start(&stage, &["--every=1s", "--lock=db", "-c", "touch ran; exec sleep 600"]);
+
+    until_shown(&stage, &["jobs"], "waiting for the lock \"db\"");
+    assert_eq!(stage.run(&["jobs", "--json"]).json()["jobs"][0]["waiting"]["lock"], "db");
+    assert!(!stage.path("ran").exists());
+
+    fs::write(stage.path("go"), "").unwrap();
+    holder.wait();
+    stage.until_there("ran");
+    assert_eq!(stage.run(&["run", "db", "--", "true"]).code, Some(75));
+
+    stage.force_release("db");
+    until_shown(&stage, &["history", "job"], "interrupted");
+    job.end();
+}
+
+#[test]
+fn cancel_terminates_the_command_without_a_retry_or_a_hook() {
+    let stage = Stage::new();
+    let command = "trap 'echo term >>ran; exit 0' TERM; echo start >>ran; while :; do sleep 0.05; done";
+    let flags =
+        ["--cron=@yearly", "--retries=3", "--retry-delay=1ms", "--on-failure=touch hook", "-c", command];
+    let job = start(&stage, &flags);
+    assert_eq!(stage.run(&["trigger", "job"]).code, Some(0));
+    stage.until_there("ran");
+
+    let cancelled = stage.run(&["cancel", "job", "--json"]);
+    assert_eq!(cancelled.code, Some(0), "{cancelled:?}");
+    assert_eq!(cancelled.json()["outcome"], "cancelled");
+    assert!(stage.run(&["history", "job"]).out.contains("cancelled by"));
+    assert_eq!(stage.run(&["cancel", "job"]).code, Some(1));
+    assert_eq!(stage.run(&["cancel", "other"]).code, Some(64));
+
+    job.end();
+    assert_eq!(stage.read("ran"), "start\nterm\n");
+    assert!(!stage.path("hook").exists());
+}
+
+#[test]
+fn a_run_for_a_past_time_gets_that_time() {
+    let stage = Stage::new();
+    let job =
+        start(&stage, &["--cron=@yearly", "-c", "echo $SIMBA_SCHEDULED_AT $SIMBA_RUN_ID >>ran; exit 7"]);
+    let trigger = |time| stage.run(&["trigger", "job", "--wait", "--at", time]).code;
+
+    assert_eq!(trigger("2020-01-01T01:00:00+01:00"), Some(7));
+    for wrong in ["2999-01-01T00:00Z", "2020-01-01T00:00", "1960-01-01T00:00Z", "yesterday"] {
+        assert_eq!(trigger(wrong), Some(64), "{wrong}");
+    }
+
+    job.end();
+    assert_eq!(stage.read("ran"), "2020-01-01T00:00:00Z job@1577836800000\n");
+}

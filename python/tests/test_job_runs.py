@@ -1,0 +1,66 @@
+"""A run that waits for a lock, is cancelled, or is for a past time."""
+
+import asyncio
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from conftest import PATIENCE, until
+
+YEARLY = "0 0 1 1 *"
+
+
+def test_a_job_waits_for_its_lock(connect, name):
+    owner = connect("owner")
+    operator = connect("operator")
+    ticks = []
+    owner.schedule(name, every=0.2, lock=f"{name}-db")(ticks.append)
+
+    with operator.lock(f"{name}-db"):
+        owner.start()
+        until(lambda: [job for job in operator.jobs(name) if f"{name}-db" in (job.waiting or "")])
+        assert not ticks
+    until(lambda: ticks)
+
+
+def test_a_lock_that_cannot_work_is_refused(connect, name):
+    owner = connect("owner")
+    for options, words in [
+        ({"lock": name}, "named like a job"),
+        ({"slots": 2}, "without"),
+        ({"lock": "db", "slots": 0}, "0 slots"),
+        ({"lock": "a b"}, "lock: "),
+    ]:
+        with pytest.raises(ValueError, match=words):
+            owner.schedule(name, every=1, **options)
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_run_for_a_past_time_is_cancelled(connect, name, is_async):
+    owner = connect("owner")
+    operator = connect("operator")
+    past = datetime(2020, 1, 1, tzinfo=UTC)
+    planned = []
+
+    def thread(tick):
+        planned.append(tick.planned)
+        tick.term.sleep(600)
+
+    async def task(tick):
+        planned.append(tick.planned)
+        await asyncio.sleep(600)
+
+    owner.schedule(name, cron=YEARLY, retries=3, retry_delay=0)(task if is_async else thread)
+    owner.start()
+    owner.trigger(name, at=past, timeout=PATIENCE)
+    until(lambda: [run for run in operator.history(name) if run.outcome == "running"])
+
+    assert operator.cancel(name, timeout=PATIENCE)
+    assert not operator.cancel(name)
+    [run] = operator.history(name)
+    assert (run.outcome, run.note) == ("cancelled", "cancelled by operator")
+    assert operator.jobs(name)[0].state == "ok"
+    assert planned == [past]
+
+    for wrong in [past.replace(tzinfo=None), datetime.now(UTC) + timedelta(days=1)]:
+        with pytest.raises(ValueError):
+            operator.trigger(name, at=wrong)
