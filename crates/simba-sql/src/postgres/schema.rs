@@ -26,7 +26,7 @@ exception when duplicate_object or insufficient_privilege then
     if sqlstate = '42501' and to_regrole('simba') is null then raise; end if;
 end $$;
 grant usage on schema public to simba;
-grant select, insert, update on simba_meta to simba;
+grant select, insert on simba_meta to simba;
 grant select, insert, update, delete on simba_session to simba;
 grant select, insert, update on simba_lease to simba;
 grant select, insert, update on simba_fire to simba;
@@ -82,8 +82,8 @@ fn functions() -> impl Iterator<Item = &'static str> {
 pub(crate) fn place(named: Option<&SchemaName>) -> String {
     match named {
         Some(name) => format!("to_regnamespace('{name}')::oid"),
-        None => "coalesce((select pronamespace from pg_proc where oid = to_regproc('simba_version')), \
-                 (select relnamespace from pg_class where oid = coalesce(to_regclass('simba_lease'), to_regclass('simba_meta'))), \
+        None => "coalesce((select relnamespace from pg_class where oid = coalesce(to_regclass('simba_meta'), to_regclass('simba_lease'))), \
+                 (select pronamespace from pg_proc where oid = to_regproc('simba_version')), \
                  to_regnamespace(quote_ident(current_schema()))::oid)"
             .to_owned(),
     }

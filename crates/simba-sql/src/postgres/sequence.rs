@@ -1,8 +1,11 @@
 //! Notices that the sequence of keyed tokens went back.
 //!
 //! Logical replication copies tables but no sequences, and a free key leaves no row to compare with. So nodes
-//! that take keyed locks copy the sequence's value to the row `keyed_tokens` of `simba_meta`, after a renewal
+//! that take keyed locks copy the sequence's value to `simba_meta`, after a renewal
 //! and at their close. Doing so in each acquire would make all of them wait for one row.
+//!
+//! The role of a node may only insert there. So each power of two has a row `keyed_tokens_N` of its own, and
+//! the recorded value is at least half of the real one. A role that may update keeps it exact.
 
 use simba_backend::{Finding, Level};
 use simba_store::Deadline;
@@ -13,14 +16,14 @@ use super::connection::{ConnectionPool, call};
 const DRAWN: &str = "(select coalesce(pg_sequence_last_value(s), 0) from to_regclass('simba_keyed_token') s \
                      where has_sequence_privilege(s, 'usage'))";
 
-/// How far a repair goes beyond the recorded value, which lacks the tokens of the last renew interval.
+/// How far a repair goes beyond twice the recorded value, for the tokens of the last renew interval.
 const HEADROOM: i64 = 10_000_000;
 
 /// Selects the sequence's value, and one that it has had. Older versions record none. But a held key or the
 /// row of a family that nobody has raised still shows that a new sequence is not the first one.
 fn values() -> String {
     format!(
-        "select drawn, coalesce((select value::bigint from simba_meta where key = 'keyed_tokens'), case when drawn = 0 then \
+        "select drawn, coalesce((select max(value::bigint) from simba_meta where key like 'keyed_tokens%'), case when drawn = 0 then \
             (select max(token) from simba_lease where strpos(name, '~') > 0 and (token = 1 or strpos(name, '=') > 0)) end, 0) as reached \
          from (select {DRAWN} as drawn offset 0) d"
     )
@@ -29,7 +32,7 @@ fn values() -> String {
 /// Advances a sequence that went back.
 pub(crate) fn advance() -> String {
     format!(
-        "select setval('simba_keyed_token', reached + {HEADROOM}) from ({}) v where drawn < reached",
+        "select setval('simba_keyed_token', 2 * reached + {HEADROOM}) from ({}) v where drawn < reached",
         values()
     )
 }
@@ -37,13 +40,14 @@ pub(crate) fn advance() -> String {
 struct Sequence {
     drawn: i64,
     reached: i64,
-    may_record: bool,
+    may_insert: bool,
+    may_update: bool,
 }
 
 impl Sequence {
     async fn read(pool: &ConnectionPool, deadline: Deadline) -> Option<Self> {
         let sql = format!(
-            "select *, has_table_privilege('simba_meta', 'insert') and has_table_privilege('simba_meta', 'update') from ({}) v",
+            "select *, has_table_privilege('simba_meta', 'insert'), has_table_privilege('simba_meta', 'update') from ({}) v",
             values()
         );
         let ask =
@@ -53,8 +57,28 @@ impl Sequence {
         Some(Self {
             drawn: row.try_get(0).ok()?,
             reached: row.try_get(1).ok()?,
-            may_record: row.try_get(2).ok()?,
+            may_insert: row.try_get(2).ok()?,
+            may_update: row.try_get(3).ok()?,
         })
+    }
+
+    /// The statements that record a value that has risen, if this role can.
+    fn recording(&self) -> Option<String> {
+        let power = self.drawn.checked_ilog2()?;
+        let has_row = self.reached.checked_ilog2() == Some(power);
+        if self.drawn <= self.reached || !self.may_insert || (has_row && !self.may_update) {
+            return None;
+        }
+
+        let update = "update set value = excluded.value where m.value::bigint < excluded.value::bigint";
+        let on_conflict = if self.may_update { update } else { "nothing" };
+
+        // Calls wait behind this one, so it waits neither for the disk nor long for a lock.
+        Some(format!(
+            "select simba_begin(100), simba_hurry(); \
+             insert into simba_meta as m (key, value) values ('keyed_tokens_{power}', '{}') on conflict (key) do {on_conflict}",
+            self.drawn
+        ))
     }
 
     fn finding(&self) -> Option<Finding> {
@@ -76,13 +100,7 @@ pub(crate) async fn went_back(pool: &ConnectionPool, deadline: Deadline) -> Opti
 pub(crate) async fn track(pool: &ConnectionPool, deadline: Deadline) -> Option<Finding> {
     let sequence = Sequence::read(pool, deadline).await?;
 
-    if sequence.may_record && sequence.drawn > sequence.reached {
-        // Calls wait behind this one, so it waits neither for the disk nor long for a lock.
-        let sql = format!(
-            "select simba_begin(100), simba_hurry(); insert into simba_meta as m (key, value) values ('keyed_tokens', '{}') \
-             on conflict (key) do update set value = excluded.value where m.value::bigint < excluded.value::bigint",
-            sequence.drawn
-        );
+    if let Some(sql) = sequence.recording() {
         // After a failure, the next keyed lock records a higher value.
         call(pool, false, deadline.left(), |client| async move { client.batch_execute(&sql).await })
             .await

@@ -92,11 +92,14 @@ pub(crate) async fn why_missing(client: &MarkedClient) -> Result<String, Error> 
 }
 
 pub(crate) async fn inventory(client: &MarkedClient) -> Result<Inventory, Error> {
+    // A search path may find the functions in another schema than the tables.
     let sql = format!(
         "select name::text from (select relname as name, relnamespace as place from pg_class \
             union all select proname, pronamespace from pg_proc \
             union all select tgname, relnamespace from pg_trigger join pg_class c on c.oid = tgrelid where relname = 'simba_lease' \
-         ) objects where place = (select {}) and {}",
+         ) objects where place = (select {}) and {} \
+         union select proname::text from pg_proc \
+         where proname like 'simba%' and pronamespace = (select pronamespace from pg_proc where oid = to_regproc('simba_version'))",
         schema::place(client.schema.as_ref()),
         is_relevant()
     );

@@ -108,6 +108,9 @@ fn on_postgres_the_printed_statements_set_up_a_named_schema() {
 
     user.expect(&["schema", "check", "--json"], 0, "\"findings\":[]");
     assert_eq!(token(&mut user, &["account", "--key=ada"]), 2);
+
+    let recorded = "select value from \"My-leases\".simba_meta where key like 'keyed_tokens%'";
+    assert_eq!(server.sql("postgres", recorded), "1", "this role records the sequence too");
 }
 
 #[test]
@@ -120,7 +123,7 @@ fn on_postgres_a_sequence_that_went_back_is_found_and_advanced() {
 
     // Older versions have recorded no value.
     token(&mut console, key);
-    sql(&format!("{restart}; delete from simba.simba_meta where key = 'keyed_tokens'"));
+    sql(&format!("{restart}; delete from simba.simba_meta where key like 'keyed_tokens%'"));
     assert!(warnings(&mut console).contains("went back"));
     console.expect(APPLY, 0, "tokens raise");
     let highest = token(&mut console, key);
