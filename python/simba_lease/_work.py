@@ -115,7 +115,9 @@ class _Call:
     def _work(self) -> object:
         if tick := self.call.tick:
             lock = self.call.lock
-            return self.runner.work(Tick(self.term, utc(tick[0]), *tick[1:], lock=Term(lock) if lock else None))
+            return self.runner.work(
+                Tick(self.term, utc(tick[0]), *tick[1:], lock=Term(lock) if lock else None)
+            )
 
         partition = self.call.partition
         return self.runner.work(Partition(self.term, *partition) if partition else self.term)

@@ -5,7 +5,9 @@ from __future__ import annotations
 __all__ = ["include_name"]
 
 # A prefix would also hide the tables of an application that is called simba.
-_TABLES = frozenset(f"simba_{name}" for name in ("fire", "freed", "lease", "meta", "queue", "record", "session"))
+_TABLES = frozenset(
+    f"simba_{name}" for name in ("fire", "freed", "lease", "meta", "queue", "record", "session")
+)
 
 
 def include_name(name: str | None, type_: str, parent_names: object) -> bool:

@@ -3,8 +3,8 @@ import subprocess
 import sqlalchemy as sa
 from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
-
 from conftest import BIN
+
 from simba_lease.alembic import include_name
 
 
