@@ -256,10 +256,9 @@ impl Timing {
     ///     .build()?;
     /// assert_eq!(
     ///     timing.warnings()[0].to_string(),
-    ///     "lease duration 2s with renew interval 1s, drift 0.0 and margin 999ms leaves 1ms for each renewal: \
-    ///      a slower reply \
-    ///      loses every lease; use a longer lease, or a smaller renew interval or margin, \
-    ///      so that 100ms are left"
+    ///     "lease duration 2s with renew interval 1s, drift 0.0 and margin 999ms leaves 1ms for each \
+    ///      renewal: a slower reply loses every lease; use a longer lease, or a smaller renew interval \
+    ///      or margin, so that 100ms are left"
     /// );
     /// # Ok::<(), simba_core::TimingError>(())
     /// ```

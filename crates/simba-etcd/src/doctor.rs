@@ -68,7 +68,7 @@ pub(crate) async fn examine(context: &Context, connection: &Connection, limit: D
             "list the members in the URL to check all of them; renewals are then faster too",
         ));
     }
-    findings.extend(split(connection, Need::All, deadline.left()).await);
+    findings.extend(compare_hosts(connection, Need::All, deadline.left()).await);
     let count = members.as_ref().map_or(1, |list| list.members.len());
     Examination { findings, tokens: Some(promise(count)) }
 }

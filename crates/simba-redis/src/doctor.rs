@@ -51,7 +51,7 @@ pub(crate) async fn examine(
         findings.extend(clock_findings(seconds.saturating_mul(1_000_000).saturating_add(micros)));
     }
     findings.push(cache::examine_keys(config, pool, deadline.left()).await);
-    findings.extend(split(config, &pool.connector().link, Need::All, deadline.left()).await);
+    findings.extend(compare_hosts(config, &pool.connector().link, Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(config, &facts)) }
 }
 

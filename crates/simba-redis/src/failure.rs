@@ -275,7 +275,7 @@ mod tests {
                 assert_eq!(error.code(), own.split(' ').next(), "{text}");
                 let failure = during(&config, &error);
                 assert_eq!((failure.kind, failure.effect), (kind, effect), "{text}");
-                assert!(!keeps_connection(&error), "{text}");
+                assert!(!keeps_connection(&config, &error), "{text}");
             }
         }
         let fault = answered(&format!("{old}user_script:5: attempt to index a nil value"));

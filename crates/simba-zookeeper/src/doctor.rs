@@ -82,7 +82,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
     } else {
         ensemble(config, &modes)
     });
-    findings.extend(split(config, Need::All, deadline.left() / 2).await);
+    findings.extend(compare_hosts(config, Need::All, deadline.left() / 2).await);
     findings.push(Finding::new(
         Level::Note,
         format!("the leases of a dead node are free {:?} after its lease duration", tick.relay().reserve()),

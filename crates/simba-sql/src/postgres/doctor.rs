@@ -51,7 +51,9 @@ async fn examine_server(pool: &ConnectionPool, state: SchemaState, deadline: Dea
 
     if state == SchemaState::Missing {
         return match call_server(pool, deadline.left(), obstacle_to_creation).await {
-            Ok(None) => examine_unborn(&config.shown(), split(logins, Need::All, deadline.left()).await),
+            Ok(None) => {
+                examine_unborn(&config.shown(), compare_hosts(logins, Need::All, deadline.left()).await)
+            }
             Ok(Some(why)) => Examination::failed(format!("{} reachable, but {why}", config.shown()), ""),
             Err(failure) => Examination::failed(failure.message, ""),
         };
@@ -80,7 +82,7 @@ async fn examine_server(pool: &ConnectionPool, state: SchemaState, deadline: Dea
     findings.extend(sequence::went_back(pool, deadline).await);
     findings.extend(neighbours::examine(pool, deadline).await);
     findings.extend(blockers::examine(pool, deadline).await);
-    findings.extend(split(logins, Need::All, deadline.left()).await);
+    findings.extend(compare_hosts(logins, Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
 }
 

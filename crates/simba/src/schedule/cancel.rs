@@ -155,7 +155,8 @@ pub enum CancelError {
     )]
     NotRunning(LeaseName),
     /// The leader would ignore the request, so none was made.
-    #[error("cannot cancel \"{schedule}\": its leader {leader} runs simba {}, which is too old for that; stop the job on that host, and upgrade it", .leader.version)]
+    #[error("cannot cancel \"{schedule}\": its leader {leader} runs simba {}, which is too old for that; \
+             stop the job on that host, and upgrade it", .leader.version)]
     LeaderTooOld {
         /// The schedule.
         schedule: LeaseName,
@@ -163,7 +164,8 @@ pub enum CancelError {
         leader: Box<Owner>,
     },
     /// The run has not stopped within the limit. The request stays in force.
-    #[error("the run of \"{schedule}\" has not stopped within {}; the request stays in force: check the job's history, and the log of its leader", Roughly(*.waited))]
+    #[error("the run of \"{schedule}\" has not stopped within {}; the request stays in force: check the \
+             job's history, and the log of its leader", Roughly(*.waited))]
     StillRunning {
         /// The schedule.
         schedule: LeaseName,
