@@ -124,7 +124,10 @@ impl Inventory {
             statements.push(format!("delete from simba_meta where {meta_key_column} = 'store'"));
         }
         if self.has("simba_session") {
-            statements.push("delete from simba_session".to_owned());
+            // This holds for each session, and fails on an application's table of the same name.
+            let is_ours =
+                "node is not null and pid is not null and client is not null and version is not null";
+            statements.push(format!("delete from simba_session where {is_ours}"));
         }
         statements
     }

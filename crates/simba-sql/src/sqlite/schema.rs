@@ -47,7 +47,9 @@ pub(crate) fn find(conn: &Connection) -> rusqlite::Result<SchemaState> {
     Ok(match version {
         Some(version) if version == VERSION.to_string() => SchemaState::Present,
         Some(version) => SchemaState::Other(version),
-        None => SchemaState::Missing,
+        // A tool has recreated the tables, without their rows and triggers.
+        None if !missing(&inventory(conn)?).is_empty() => SchemaState::Missing,
+        None => SchemaState::Other("none".to_owned()),
     })
 }
 

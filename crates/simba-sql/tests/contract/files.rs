@@ -152,6 +152,19 @@ fn a_database_of_someone_else_is_shared_and_left_whole() {
     assert_eq!(sum, 99);
 }
 
+#[test]
+fn a_foreign_table_of_sessions_keeps_its_rows() {
+    let rig = Rig::new();
+    rig.prompt()
+        .execute_batch("create table simba_session (id text); insert into simba_session values ('a')")
+        .unwrap();
+    assert_refused(&rig.path(), FailureKind::Unsuitable, &[]);
+
+    let rows: u32 =
+        rig.prompt().query_row("select count(*) from simba_session", [], |row| row.get(0)).unwrap();
+    assert_eq!(rows, 1);
+}
+
 /// A table of theirs with one of our names is neither used nor changed.
 #[test]
 fn a_foreign_table_with_a_name_of_ours_is_refused() {
