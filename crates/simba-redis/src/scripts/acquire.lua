@@ -1,8 +1,8 @@
--- ARGV: session, counter or clock, the channel for calls from queues (empty to join none), how many names are tried once, those names,
--- all names...
--- Returns nothing if the session is over. Otherwise a text, followed by the holders if there are any. The text has the version
--- before, and for each name W<token> won, O<token> already its own, H<holder>:<token> held, K<token> free and kept
--- for a waiter, or X no token left.
+-- ARGV: session, counter or clock, the channel for calls from queues (empty to join none), how many names are
+-- tried once, those names, all names...
+-- Returns nothing if the session is over. Otherwise a text, followed by the holders if there are any. The
+-- text has the version before, and for each name W<token> won, O<token> already its own, H<holder>:<token>
+-- held, K<token> free and kept for a waiter, or X no token left.
 local id, terms = ARGV[1], P .. 'terms'
 local mine, before, life, lease = live(id)
 if not mine then
@@ -19,7 +19,8 @@ local count = #ARGV - skipped
 local outcomes, answer = list(count + 1), { '' }
 outcomes[1] = before
 
--- The place of a living session among the holders. The table also remembers it by the session's id, which Redis does not send.
+-- The place of a living session among the holders. The table also remembers it by the session's id, which
+-- Redis does not send.
 local function holder(owner)
   if answer[owner] == nil then
     local key, _, _, _, left = live(owner)

@@ -1,5 +1,7 @@
--- ARGV: session, name, token, planned instant in milliseconds, 1 to repeat an instant that another term has not finished.
--- Returns nothing if the session does not own the lease with that token, G if it may run, or the claim that prevents it.
+-- ARGV: session, name, token, planned instant in milliseconds, 1 to repeat an instant that another term has
+-- not finished.
+-- Returns nothing if the session does not own the lease with that token, G if it may run, or the claim that
+-- prevents it.
 local name, token, planned = ARGV[2], ARGV[3], tonumber(ARGV[4])
 local mine = live(ARGV[1])
 if not mine or redis.call('HEXISTS', mine, '=' .. name .. ' ' .. token) == 0 then

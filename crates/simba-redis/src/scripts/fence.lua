@@ -1,6 +1,6 @@
 -- KEYS[1]: a hash. ARGV: token, field and value of each change...
--- Sets the fields and records the token, unless the recorded one is higher. In that case returns the recorded one.
--- Compares tokens as text, first by length, because Lua rounds numbers above 2^53.
+-- Sets the fields and records the token, unless the recorded one is higher. In that case returns the recorded
+-- one. Compares tokens as text, first by length, because Lua rounds numbers above 2^53.
 local recorded = redis.call('HGET', KEYS[1], 'fencing_token')
 if recorded then
   -- Another program has written the field. The caller reports it.

@@ -1,4 +1,5 @@
--- ARGV: name, token. Returns F and the raised token, O and the token of another term, or N if the lease is free.
+-- ARGV: name, token. Returns F and the raised token, O and the token of another term, or N if the lease is
+-- free.
 local name, terms = ARGV[1], terms_of(ARGV[1])
 local term = redis.call('HGET', terms, name) or ''
 local key, token = live(string.sub(term, 1, 32)), string.sub(term, 34)

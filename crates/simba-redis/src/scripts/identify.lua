@@ -1,4 +1,5 @@
--- ARGV: the identity for a store that has none; empty to change nothing. Returns the identity, and whether there is no lease.
+-- ARGV: the identity for a store that has none; empty to change nothing. Returns the identity, and whether
+-- there is no lease.
 local terms = P .. 'terms'
 local id = redis.call('HGET', terms, '=store')
 local leases = redis.call('HLEN', terms) - redis.call('HEXISTS', terms, '') - redis.call('HEXISTS', terms, '=forgotten') - (id and 1 or 0)

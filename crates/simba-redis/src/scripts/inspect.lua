@@ -1,6 +1,6 @@
 -- ARGV: prefix of the names, last name of the previous page (empty for none), number of leases.
--- Returns a list for each lease: name, token, and if it is held: session, node, host, pid, client, and in microseconds the time
--- since it was acquired, the time since the last renewal, and the time left.
+-- Returns a list for each lease: name, token, and if it is held: session, node, host, pid, client, and in
+-- microseconds the time since it was acquired, the time since the last renewal, and the time left.
 local from = '[' .. ARGV[1]
 if ARGV[2] ~= '' and ARGV[2] >= ARGV[1] then
   from = '(' .. ARGV[2]

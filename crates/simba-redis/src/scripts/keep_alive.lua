@@ -1,6 +1,6 @@
 -- ARGV: session, known version (none if it is unknown)
--- Returns nothing if the session is over. Otherwise the lease time, and if the caller's version is not the present one, the version
--- and the name and token of each lease.
+-- Returns nothing if the session is over. Otherwise the lease time, and if the caller's version is not the
+-- present one, the version and the name and token of each lease.
 allow_when_full()
 local mine, version, life, lease = live(ARGV[1])
 if not mine then
@@ -8,7 +8,8 @@ if not mine then
 end
 redis.call('HSET', mine, 'life', string.format('%.0f', now + lease) .. string.sub(life, 17), 'ren', now)
 redis.call('PEXPIRE', mine, math.floor(lease / 1000) + 60000)
--- Another stamp means that records were lost, by an eviction or by hand, so others may own the session's leases.
+-- Another stamp means that records were lost, by an eviction or by hand, so others may own the session's
+-- leases.
 local terms = P .. 'terms'
 local stamp, has_families = unpack(redis.call('HMGET', terms, '', '=keyed'))
 if has_families then

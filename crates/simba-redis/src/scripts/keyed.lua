@@ -1,9 +1,11 @@
--- Keyed locks (C18), for the scripts that need them. Older clients read neither their hash nor their names on the channel.
+-- Keyed locks (C18), for the scripts that need them. Older clients read neither their hash nor their names on
+-- the channel.
 --
---   <prefix>keyed  hash  `~FAMILY=KEY`: the term of a held key, as in `terms`. `~FAMILY`: the family's last token, in the same form.
---                        `=sweep`: when to look for the keys of dead sessions again
+--   <prefix>keyed  hash  `~FAMILY=KEY`: the term of a held key, as in `terms`. `~FAMILY`: the family's last
+--                        token, in the same form. `=sweep`: when to look for the keys of dead sessions again
 --
--- The field `=keyed` of `terms` says that there are families. Without it a keep-alive does not look at this hash.
+-- The field `=keyed` of `terms` says that there are families. Without it a keep-alive does not look at this
+-- hash.
 local KEYED = P .. 'keyed'
 
 local function terms_of(name)
@@ -84,7 +86,8 @@ local function release_keys(id, first)
   return freed
 end
 
--- Deletes the keys of sessions that are over. That reads all held keys, so it waits the longer the more there are, unless `at_once`.
+-- Deletes the keys of sessions that are over. That reads all held keys, so it waits the longer the more there
+-- are, unless `at_once`.
 local function sweep(at_once)
   local size = redis.call('HLEN', KEYED)
   local pause = 100000 + 1000 * size
@@ -104,7 +107,8 @@ local function sweep(at_once)
     end
   end
   delete_keys(gone)
-  -- The queue of a key whose last waiter has crashed expires by itself, and no release follows that would remove its name.
+  -- The queue of a key whose last waiter has crashed expires by itself, and no release follows that would
+  -- remove its name.
   for _, name in ipairs(redis.call('HKEYS', P .. 'waits')) do
     if is_keyed(name) and redis.call('HLEN', P .. 'q:' .. name) == 0 then
       redis.call('HDEL', P .. 'waits', name)

@@ -1,34 +1,41 @@
--- Precedes every script. KEYS[1] is the prefix of all keys, which share one slot in a Cluster. No key has just that name, so a
--- server that is handing over the slot refuses the call.
+-- Precedes every script. KEYS[1] is the prefix of all keys, which share one slot in a Cluster. No key has
+-- just that name, so a server that is handing over the slot refuses the call.
 --
---   <prefix>s:<session>  hash   life: expiry and lease time in microseconds, 16 digits each, then how many leases the session ever
---                               won; ren: time of the last renewal; seen: the stamp with which it has compared its leases;
---                               node, host, pid, client; for each of its leases a field `=<name> <token>` with the time
---                               of the acquire
---   <prefix>terms        hash   the last term of each name: `<session> <token>`. Only forget.lua deletes it, so no token repeats. The field
---                               with the empty name is a stamp: a new one means that records were lost. The field `=store`,
---                               which is no name, is the identity of the store: it is lost with the tokens, and only with them
---                               The field `=forgotten` is above all tokens that forget.lua has deleted
+--   <prefix>s:<session>  hash   life: expiry and lease time in microseconds, 16 digits each, then how many
+--                               leases the session ever won; ren: time of the last renewal; seen: the stamp
+--                               with which it has compared its leases; node, host, pid, client; for each of
+--                               its leases a field `=<name> <token>` with the time of the acquire
+--   <prefix>terms        hash   the last term of each name: `<session> <token>`. Only forget.lua deletes it,
+--                               so no token repeats. The field with the empty name is a stamp: a new one
+--                               means that records were lost. The field `=store`, which is no name, is the
+--                               identity of the store: it is lost with the tokens, and only with them. The
+--                               field `=forgotten` is above all tokens that forget.lua has deleted
 --   <prefix>n            zset   all names, in their order
 --   <prefix>f:<name>     hash   at, tok, done: the last claim of a schedule. Never deleted
 --   <prefix>r:<kind>     hash   the records of one kind, by name: `<version> <token> <text>`. Never deleted
 --   <prefix>r:<kind>:n   zset   their names, in their order
---   <prefix>q:<name>     hash   who waits for a lease, in a queue: last, the number of the last one who came; first, that of the last one
---                               who was called; for each who waits `<number>` with its session and channel, and `<session>` with its
---                               number; turn: the session that was called, and until when the lease is kept for it; swept: the second
---                               in which the places of dead sessions were last removed
---   <prefix>waits        hash   a field for each name that has a queue. It may be missing after a long time; then all hear of a release
---   <prefix>freed        channel  names of released leases for which nobody waits in a queue; an empty message stands for a large session
---   <prefix>turn:<id>    channel  calls for the sessions of one client: session, 0 if it is its turn or 1 if it is the next, and name
+--   <prefix>q:<name>     hash   who waits for a lease, in a queue: last, the number of the last one who came;
+--                               first, that of the last one who was called; for each who waits `<number>`
+--                               with its session and channel, and `<session>` with its number; turn: the
+--                               session that was called, and until when the lease is kept for it; swept: the
+--                               second in which the places of dead sessions were last removed
+--   <prefix>waits        hash   a field for each name that has a queue. It may be missing after a long time;
+--                               then all hear of a release
+--   <prefix>freed        channel  names of released leases for which nobody waits in a queue; an empty
+--                                 message stands for a large session
+--   <prefix>turn:<id>    channel  calls for the sessions of one client: session, 0 if it is its turn or 1 if
+--                                 it is the next, and name
 --
--- A session is alive while its hash exists and its expiry lies in the future. The first script that finds it expired deletes it,
--- so a clock that steps back cannot revive it. The time to live of the key only removes sessions that no script meets.
+-- A session is alive while its hash exists and its expiry lies in the future. The first script that finds it
+-- expired deletes it, so a clock that steps back cannot revive it. The time to live of the key only removes
+-- sessions that no script meets.
 --
--- A lease is held while the session of its last term is alive and has the field for it. Nothing else records that. So the end of a
--- session frees all its leases at once. The version follows from the number of fields, so a field that a person deletes
--- changes it too.
+-- A lease is held while the session of its last term is alive and has the field for it. Nothing else records
+-- that. So the end of a session frees all its leases at once. The version follows from the number of fields,
+-- so a field that a person deletes changes it too.
 --
--- Calls of the server, lists in the reply, and numbers that become text make a script slow. That is why `life` is one text.
+-- Calls of the server, lists in the reply, and numbers that become text make a script slow. That is why
+-- `life` is one text.
 local P = KEYS[1]
 -- Lua finds a local name faster than a global one.
 local redis, string, sub, ARGV = redis, string, string.sub, ARGV
@@ -41,8 +48,8 @@ local now = time[1] * 1000000 + time[2]
 -- How long a free lease is kept for the session that was called, in microseconds.
 local TURN = 100000
 
--- Calls of the server take most of a script's time. So a script reads and writes the records of all its names at once, in parts,
--- because Lua passes on no more than some thousand arguments.
+-- Calls of the server take most of a script's time. So a script reads and writes the records of all its names
+-- at once, in parts, because Lua passes on no more than some thousand arguments.
 local PART = 2000
 
 -- Returns the values of all `fields` of a hash; false for each that it has not.
@@ -66,8 +73,8 @@ local function write(key, fields)
   end
 end
 
--- For scripts that need no more memory. A full server refuses HSET only as the first write of a script, and never refuses HDEL. No
--- hash has this field.
+-- For scripts that need no more memory. A full server refuses HSET only as the first write of a script, and
+-- never refuses HDEL. No hash has this field.
 local function allow_when_full()
   redis.call('HDEL', P .. 'terms', '=')
 end
@@ -89,8 +96,8 @@ local function with_queues(names)
   return read(P .. 'waits', names)
 end
 
--- Calls the first living session in the queue of a free lease, and tells the next one. Returns whether there is one. The server knows
--- who listens, so a process that was killed is passed over at once.
+-- Calls the first living session in the queue of a free lease, and tells the next one. Returns whether there
+-- is one. The server knows who listens, so a process that was killed is passed over at once.
 local function call_next(name)
   local queue = P .. 'q:' .. name
   local ends = redis.call('HMGET', queue, 'last', 'first')
@@ -98,7 +105,8 @@ local function call_next(name)
     local heard = redis.pcall('PUBLISH', P .. 'turn:' .. sub(who, 34), sub(who, 1, 32) .. rank .. name)
     return type(heard) == 'number' and heard > 0
   end
-  -- Returns the next place of a living session, and removes those before it. With a rank, the session must also hear that call.
+  -- Returns the next place of a living session, and removes those before it. With a rank, the session must
+  -- also hear that call.
   local function after(place, rank)
     for at = place + 1, tonumber(ends[1] or 0) do
       local who = redis.call('HGET', queue, at)
@@ -127,7 +135,8 @@ local function call_next(name)
   return false
 end
 
--- Tells everybody of so many released leases, in one message. A user without the right to the channels can still use leases.
+-- Tells everybody of so many released leases, in one message. A user without the right to the channels can
+-- still use leases.
 local function tell_all(count, names)
   if count > 0 then
     redis.pcall('PUBLISH', P .. 'freed', names)
@@ -146,8 +155,8 @@ local function publish(names)
 end
 
 -- Returns a living session: its key, version, life, lease time, and the time left. Deletes an expired one.
--- If more than the lease time is left, the clock has stepped back. The session then gets one lease time from now: otherwise a dead
--- owner would keep its leases for the length of the step.
+-- If more than the lease time is left, the clock has stepped back. The session then gets one lease time from
+-- now: otherwise a dead owner would keep its leases for the length of the step.
 local function live(id)
   local key = P .. 's:' .. id
   local life = redis.call('HGET', key, 'life')

@@ -1,6 +1,7 @@
 -- Precedes the scripts that compare the version of a record.
 
--- Whether a record has this version. A missing one has 0. One that is not in the list of names cannot be read, and so is missing too.
+-- Whether a record has this version. A missing one has 0. One that is not in the list of names cannot be
+-- read, and so is missing too.
 local function has_version(kind, name, version)
   local key = P .. 'r:' .. kind
   local is_listed = redis.call('ZRANGEBYLEX', key .. ':n', '[' .. name, '[' .. name)[1]

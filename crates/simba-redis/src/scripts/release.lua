@@ -1,6 +1,6 @@
 -- ARGV: session, the names with spaces between them, `=<name> <token>` for each lease...
--- Answers nothing if the session is over; the version before, if each lease was freed; or the versions before and after, and the
--- names that were freed.
+-- Answers nothing if the session is over; the version before, if each lease was freed; or the versions before
+-- and after, and the names that were freed.
 local mine, before = live(ARGV[1])
 if not mine then
   return false

@@ -1,7 +1,8 @@
 local byte = string.byte
 local NEXT_DIGIT = { '1', '2', '3', '4', '5', '6', '7', '8', '9' }
 
--- The next token, or nothing after the last one. Counts digit by digit, because Lua rounds numbers above 2^53.
+-- The next token, or nothing after the last one. Counts digit by digit, because Lua rounds numbers above
+-- 2^53.
 local function next_token(last)
   if last == '9223372036854775807' then
     return nil

@@ -1,9 +1,10 @@
 
 -- Keyed locks, version 1. They are an addition, and programs that do not know them cannot name their rows.
 --
--- A held key has a row `~FAMILY=KEY` in `simba_lease`, and a free one has none. The row `~FAMILY` counts the tokens. An acquire locks it
--- before it looks at the key for the last time, and until it commits. So no other term of the key comes between the draw and the grant,
--- and no two transactions insert the same key. That is the only other row for which an acquire waits, in the order of the names.
+-- A held key has a row `~FAMILY=KEY` in `simba_lease`, and a free one has none. The row `~FAMILY` counts the
+-- tokens. An acquire locks it before it looks at the key for the last time, and until it commits. So no other
+-- term of the key comes between the draw and the grant, and no two transactions insert the same key. That is
+-- the only other row for which an acquire waits, in the order of the names.
 
 delimiter $$
 
@@ -15,7 +16,8 @@ begin
     declare v_late binary(16);
     declare v_name, v_family varchar(257) character set ascii collate ascii_bin;
     declare v_is_free, v_done boolean default false;
-    -- The keys that seem free, and those whose owner has more time left than its lease duration: the clock has stepped back.
+    -- The keys that seem free, and those whose owner has more time left than its lease duration: the clock
+    -- has stepped back.
     declare wanted cursor for
         select g.name, s.id, s.id is null or s.expires_us <= v_now
         from (

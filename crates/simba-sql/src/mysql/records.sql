@@ -1,6 +1,7 @@
 
--- Small records beside the leases, such as a schedule's history and pause. They are an addition: programs that do not know them share the
--- tables. A named lock orders a write and a guarded claim, since a missing row cannot be locked.
+-- Small records beside the leases, such as a schedule's history and pause. They are an addition: programs
+-- that do not know them share the tables. A named lock orders a write and a guarded claim, since a missing
+-- row cannot be locked.
 create table if not exists simba_record (
     kind    varchar(16) character set ascii collate ascii_bin not null,
     name    varchar(257) character set ascii collate ascii_bin not null,
@@ -11,7 +12,8 @@ create table if not exists simba_record (
 
 delimiter $$
 
--- If a record has this version, writes p_content and returns 1, or without a content claims as simba_claim does. Otherwise returns 3.
+-- If a record has this version, writes p_content and returns 1, or without a content claims as simba_claim
+-- does. Otherwise returns 3.
 drop procedure if exists simba_if_record $$
 create procedure simba_if_record(
     p_kind varchar(16) character set ascii collate ascii_bin, p_name varchar(257) character set ascii collate ascii_bin,

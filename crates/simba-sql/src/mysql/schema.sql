@@ -1,17 +1,20 @@
 -- Simba's tables and procedures, version 3. They may be in any database, together with other tables.
 --
--- The library calls one procedure for each call, and each procedure is one transaction. It works in this order:
+-- The library calls one procedure for each call, and each procedure is one transaction. It works in this
+-- order:
 --
--- 1. It locks the row of the caller's session, and reads the clock after that, with sysdate(). A statement that has waited for a lock
---    still has the now() at which it began. With that time it would renew a session whose leases others have taken meanwhile.
--- 2. It deletes a session that has expired, in the transaction that gives away the session's leases. A lease is free if its session
---    has no row, so an expired session never revives.
--- 3. It first reads other sessions without a lock. If one seems expired, it locks the row, unless another transaction has locked it,
---    and checks the clock again.
+-- 1. It locks the row of the caller's session, and reads the clock after that, with sysdate(). A statement
+--    that has waited for a lock still has the now() at which it began. With that time it would renew a
+--    session whose leases others have taken meanwhile.
+-- 2. It deletes a session that has expired, in the transaction that gives away the session's leases. A lease
+--    is free if its session has no row, so an expired session never revives.
+-- 3. It first reads other sessions without a lock. If one seems expired, it locks the row, unless another
+--    transaction has locked it, and checks the clock again.
 --
--- No transaction waits for another session or for a lease: a locked lease counts as held. Transactions wait only for the caller's own
--- session, and for a name that another transaction is creating. The procedures run with the rights of the calling user, and need read
--- committed transactions, which the library sets for its connections.
+-- No transaction waits for another session or for a lease: a locked lease counts as held. Transactions wait
+-- only for the caller's own session, and for a name that another transaction is creating. The procedures run
+-- with the rights of the calling user, and need read committed transactions, which the library sets for its
+-- connections.
 
 create table if not exists simba_meta (
     name  varchar(32) character set ascii collate ascii_bin primary key,
@@ -31,7 +34,8 @@ create table if not exists simba_session (
     client     varchar(255) character set utf8mb4 not null
 ) engine = InnoDB;
 
--- One row for each name. Only rows of keyed locks are deleted, so no token repeats. Names are compared byte for byte.
+-- One row for each name. Only rows of keyed locks are deleted, so no token repeats. Names are compared byte
+-- for byte.
 create table if not exists simba_lease (
     name        varchar(257) character set ascii collate ascii_bin primary key,
     token       bigint not null,
@@ -102,7 +106,8 @@ begin
     commit;
 end $$
 
--- Returns the version and the lease time, then the leases unless the caller knows the version. A null version: the session is over.
+-- Returns the version and the lease time, then the leases unless the caller knows the version. A null
+-- version: the session is over.
 drop procedure if exists simba_keep_alive $$
 create procedure simba_keep_alive(p_session binary(16), p_known bigint) sql security invoker
 begin
@@ -153,8 +158,8 @@ begin
     end if;
 end $$
 
--- Returns the versions before and after, then for each name, in the order of the arguments, its token, whether the caller owns it, and
--- its holder. A null version and no second result: the session is over.
+-- Returns the versions before and after, then for each name, in the order of the arguments, its token,
+-- whether the caller owns it, and its holder. A null version and no second result: the session is over.
 drop procedure if exists simba_acquire $$
 create procedure simba_acquire(p_session binary(16), p_names longtext character set utf8mb4) sql security invoker
 begin
@@ -192,7 +197,8 @@ begin
             ) g straight_join simba_lease l on l.name = g.name
             set l.token = l.token + 1, l.session = p_session, l.acquired_us = v_now;
         else
-            -- What follows locks them in their order again. MariaDB also sees a deadlock where a transaction would skip the lock.
+            -- What follows locks them in their order again. MariaDB also sees a deadlock where a transaction
+            -- would skip the lock.
             set v_won = 0;
             rollback;
             start transaction;
@@ -203,7 +209,8 @@ begin
         select v_version, v_version;
     else
         if v_won = 0 then
-            -- Creates new names in their order, so that two callers with the same ones cannot block each other.
+            -- Creates new names in their order, so that two callers with the same ones cannot block each
+            -- other.
             set v_now = cast(unix_timestamp(sysdate(6)) * 1000000 as signed);
             insert ignore into simba_lease (name, token, session, acquired_us)
             select distinct g.name, 1, p_session, v_now
@@ -225,8 +232,9 @@ begin
             end while;
             close free;
 
-            -- If a holder has more left than its lease time, the clock has stepped back. It then gets one lease time from now. Otherwise
-            -- a dead owner would keep its leases for the length of the step. Later calls correct other holders.
+            -- If a holder has more left than its lease time, the clock has stepped back. It then gets one
+            -- lease time from now. Otherwise a dead owner would keep its leases for the length of the step.
+            -- Later calls correct other holders.
             set v_now = cast(unix_timestamp(sysdate(6)) * 1000000 as signed);
             select s.id into v_holder
             from json_table(p_names, '$[*]' columns (name varchar(257) path '$')) t
@@ -263,8 +271,9 @@ begin
     commit;
 end $$
 
--- Returns the versions before and after, and how many leases it could not release because another transaction has locked them. Waiting
--- for that transaction would delay the session's renewal. A null version: the session is over.
+-- Returns the versions before and after, and how many leases it could not release because another transaction
+-- has locked them. Waiting for that transaction would delay the session's renewal. A null version: the
+-- session is over.
 drop procedure if exists simba_release $$
 create procedure simba_release(p_session binary(16), p_grants longtext character set utf8mb4) sql security invoker
 begin
@@ -338,8 +347,9 @@ begin
     commit;
 end $$
 
--- A fast path of `simba_acquire` for one released lease, the most frequent case. Returns the versions and the token. If another living
--- session has the lease, it returns what `simba_acquire` does, for candidates that ask again and again. All other cases go there.
+-- A fast path of `simba_acquire` for one released lease, the most frequent case. Returns the versions and the
+-- token. If another living session has the lease, it returns what `simba_acquire` does, for candidates that
+-- ask again and again. All other cases go there.
 drop procedure if exists simba_acquire_one $$
 create procedure simba_acquire_one(
     p_session binary(16), p_name varchar(257) character set ascii collate ascii_bin
@@ -402,8 +412,9 @@ begin
     end if;
 end $$
 
--- Claims an instant of a schedule. Returns 1 if it is granted, 2 and the claim that prevents it, or 0 if the session does not own the
--- lease with that token. No other client can take the lease meanwhile, because the session is locked.
+-- Claims an instant of a schedule. Returns 1 if it is granted, 2 and the claim that prevents it, or 0 if the
+-- session does not own the lease with that token. No other client can take the lease meanwhile, because the
+-- session is locked.
 drop procedure if exists simba_claim $$
 create procedure simba_claim(
     p_session binary(16), p_name varchar(257) character set ascii collate ascii_bin, p_token bigint,

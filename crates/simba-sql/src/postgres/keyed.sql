@@ -1,16 +1,19 @@
 
 -- Keyed locks, version 1. They are an addition, and programs that do not know them cannot name their rows.
 --
--- A held key has a row `~FAMILY=KEY` in `simba_lease`, and a free one has none. Its token is the sum of the sequence and of the token in
--- the row `~FAMILY`, which only a raise changes. So the acquires of a family share no lock.
+-- A held key has a row `~FAMILY=KEY` in `simba_lease`, and a free one has none. Its token is the sum of the
+-- sequence and of the token in the row `~FAMILY`, which only a raise changes. So the acquires of a family
+-- share no lock.
 --
--- An acquire draws the token after it has inserted the row. The previous term had drawn its own before it committed, so a transaction that
--- stalls at any point still gets the higher one. The sequence must not cache: each connection would draw from a range of its own.
+-- An acquire draws the token after it has inserted the row. The previous term had drawn its own before it
+-- committed, so a transaction that stalls at any point still gets the higher one. The sequence must not
+-- cache: each connection would draw from a range of its own.
 
 create sequence if not exists simba_keyed_token cache 1;
 
--- Deletes the rows of those keys that are free. A row that a fenced transaction has locked stays until a later sweep. It runs with
--- the privileges of its owner, so that no other role needs to delete from `simba_lease`, which would reset the tokens of named leases.
+-- Deletes the rows of those keys that are free. A row that a fenced transaction has locked stays until a
+-- later sweep. It runs with the privileges of its owner, so that no other role needs to delete from
+-- `simba_lease`, which would reset the tokens of named leases.
 create or replace function simba_keyed_delete(p_names text[]) returns void language plpgsql security definer as $$
 begin
     delete from simba_lease where ctid = any(array(
@@ -147,7 +150,8 @@ begin
     end if;
 end $$;
 
--- Whoever may use the sessions may use keyed locks. No caller may put tables of its own into the search path of `simba_keyed_delete`.
+-- Whoever may use the sessions may use keyed locks. No caller may put tables of its own into the search path
+-- of `simba_keyed_delete`.
 do $$
 declare
     grantee text;

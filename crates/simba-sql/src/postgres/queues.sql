@@ -1,13 +1,15 @@
 
--- Queues for the leases above, version 1. They are an addition: programs that do not know them share the tables. A later program replaces
--- the functions by better ones with the same arguments and results, and raises the number of `queue_functions`.
+-- Queues for the leases above, version 1. They are an addition: programs that do not know them share the
+-- tables. A later program replaces the functions by better ones with the same arguments and results, and
+-- raises the number of `queue_functions`.
 --
--- A refused session that waits has a row in a queue. A function that frees a lease calls the first living session of its queue, keeps the
--- lease for it for a moment, and tells the next one to try after that. All this only changes who tries when. `simba_lease` alone says
--- who owns a lease, and waiting clients also try by themselves, so a lost call costs time and nothing else.
+-- A refused session that waits has a row in a queue. A function that frees a lease calls the first living
+-- session of its queue, keeps the lease for it for a moment, and tells the next one to try after that. All
+-- this only changes who tries when. `simba_lease` alone says who owns a lease, and waiting clients also try
+-- by themselves, so a lost call costs time and nothing else.
 --
--- The rules for locks are those above. Rows of a queue come last, and a function skips those that another transaction has locked. Only
--- `simba_take_released` and `simba_release_owned` wait for a lease, for 1 ms.
+-- The rules for locks are those above. Rows of a queue come last, and a function skips those that another
+-- transaction has locked. Only `simba_take_released` and `simba_release_owned` wait for a lease, for 1 ms.
 
 create table if not exists simba_queue (
     name       text collate "C",
@@ -18,8 +20,9 @@ create table if not exists simba_queue (
     primary key (name, place_us, session)
 );
 
--- Plans use the indexes, whatever the statistics say. `simba_begin` does not see to that in tables that earlier programs have made.
--- A connection plans each statement once. Otherwise it plans it for each of its first five calls, which doubles their time.
+-- Plans use the indexes, whatever the statistics say. `simba_begin` does not see to that in tables that
+-- earlier programs have made. A connection plans each statement once. Otherwise it plans it for each of its
+-- first five calls, which doubles their time.
 create or replace function simba_steady() returns text language sql as $$
     select set_config('enable_seqscan', 'off', true) || set_config('jit', 'off', true)
         || set_config('plan_cache_mode', 'force_generic_plan', true)
@@ -30,17 +33,20 @@ create or replace function simba_lasts(p_kept_us bigint) returns boolean languag
     select p_kept_us - simba_now() between 1 and 100000
 $$;
 
--- Whether a client can be called. Its connection listens to the channel simba_turn_<listener>, and shares the advisory lock with that
--- number. Nothing stops a connection from locking what it shares with nobody, so it also has the number in a setting.
+-- Whether a client can be called. Its connection listens to the channel simba_turn_<listener>, and shares the
+-- advisory lock with that number. Nothing stops a connection from locking what it shares with nobody, so it
+-- also has the number in a setting.
 create or replace function simba_listens(p_listener bigint) returns boolean language sql volatile as $$
     select current_setting('simba.listener', true) is not distinct from p_listener::text
         or not pg_try_advisory_xact_lock(p_listener)
 $$;
 
--- Calls the first living session in the queue of each of these free leases, and tells the next one. Announces the others to everybody.
+-- Calls the first living session in the queue of each of these free leases, and tells the next one. Announces
+-- the others to everybody.
 --
--- A key without a queue is not announced, because each notification wakes all listeners. But a session may be joining that queue in a
--- transaction that has not committed. So both sides try one of 64 advisory locks before they read, and whoever fails notifies.
+-- A key without a queue is not announced, because each notification wakes all listeners. But a session may be
+-- joining that queue in a transaction that has not committed. So both sides try one of 64 advisory locks
+-- before they read, and whoever fails notifies.
 create or replace function simba_call(p_names text[]) returns void language plpgsql as $$
 declare
     steady text := simba_steady();
@@ -84,8 +90,8 @@ begin
                 if found then
                     perform pg_notify('simba_turn_' || place.listener, place.session || ' 0 ' || given);
                     has_called := true;
-                    -- Each notification wakes the server processes of all listeners. About every 16th handover of a long queue
-                    -- asks the waiters at its back to stop listening for a while.
+                    -- Each notification wakes the server processes of all listeners. About every 16th
+                    -- handover of a long queue asks the waiters at its back to stop listening for a while.
                     if place.place_us % 16 = 0 and exists (select from simba_queue q where q.name = given offset 32) then
                         perform pg_notify('simba_freed', '!');
                     end if;
@@ -132,7 +138,8 @@ begin
     end loop;
 end $$;
 
--- For each new session, which also removes some that have expired. Only then does it read all queues, for the places of dead sessions.
+-- For each new session, which also removes some that have expired. Only then does it read all queues, for the
+-- places of dead sessions.
 create or replace function simba_reap(p_limit_ms int) returns void language plpgsql as $$
 declare
     begun text := simba_begin(p_limit_ms);
@@ -162,7 +169,8 @@ begin
         where q.name = g.name and q.session = p_session and q.listener = p_listener and q.kept_us is null limit 1
     ) is null
     on conflict do nothing;
-    -- The release of a key may have missed its first waiter: see `simba_call`. That one tries again, the first time at once.
+    -- The release of a key may have missed its first waiter: see `simba_call`. That one tries again, the
+    -- first time at once.
     for place in
         select f.* from unnest(p_names) as g (name), lateral (select * from simba_queue q where q.name = g.name order by q.place_us limit 1) f
         where strpos(g.name, '=') > 0 and f.session = p_session
@@ -202,12 +210,13 @@ begin
     ));
 end $$;
 
--- Takes those leases that were released and that nobody waits for, and creates new ones. Returns their tokens in the order of the names, and
--- their number. One statement locks and changes them, which takes half the time of two. It may meet a lease that another transaction has
--- locked. Then it gives up after 1 ms, and takes none.
+-- Takes those leases that were released and that nobody waits for, and creates new ones. Returns their tokens
+-- in the order of the names, and their number. One statement locks and changes them, which takes half the
+-- time of two. It may meet a lease that another transaction has locked. Then it gives up after 1 ms, and
+-- takes none.
 --
--- So afterwards all names exist, or the caller has locked no lease. It must not wait for a new name while it has one locked: the creator
--- of that name may try to create this lease too, and wait for it.
+-- So afterwards all names exist, or the caller has locked no lease. It must not wait for a new name while it
+-- has one locked: the creator of that name may try to create this lease too, and wait for it.
 create or replace function simba_take_released(p_session uuid, p_names text[], out tokens bigint[], out won bigint) language plpgsql
 set lock_timeout = 1 as $$
 declare
@@ -249,8 +258,8 @@ exception when lock_not_available then
     return 0;
 end $$;
 
--- Like `simba_acquire`, and joins the queues of refused names, except those in `p_once`. Without a listener it joins none. `kept` lists names
--- that are kept for other sessions. The other results leave them out.
+-- Like `simba_acquire`, and joins the queues of refused names, except those in `p_once`. Without a listener
+-- it joins none. `kept` lists names that are kept for other sessions. The other results leave them out.
 create or replace function simba_queue_acquire(p_session uuid, p_names text[], p_once text[], p_listener bigint, p_limit_ms int)
 returns table (
     before bigint, after bigint, tokens bigint[], holders bigint[],
@@ -308,8 +317,9 @@ begin
     end if;
     before := counted;
     if array_position(holders, 0) is null then
-        -- Nobody relies on a refusal. If a crash undoes the end of a dead session, the next call ends it again. But a token that the session
-        -- got in an earlier call, whose reply was lost, may still be on its way to the disk or to a standby.
+        -- Nobody relies on a refusal. If a crash undoes the end of a dead session, the next call ends it
+        -- again. But a token that the session got in an earlier call, whose reply was lost, may still be on
+        -- its way to the disk or to a standby.
         perform simba_hurry();
     end if;
     if cardinality(queued) > 0 then
@@ -327,8 +337,9 @@ begin
     return next;
 end $$;
 
--- Like `simba_acquire_one`: the fast path for a released lease, for which nobody waits or this session is the first. It is also the fast path
--- for a refusal, which each waiting client gets every few seconds. Without a token, the lease is kept for another session.
+-- Like `simba_acquire_one`: the fast path for a released lease, for which nobody waits or this session is the
+-- first. It is also the fast path for a refusal, which each waiting client gets every few seconds. Without a
+-- token, the lease is kept for another session.
 create or replace function simba_queue_acquire_one(p_session uuid, p_name text, p_listener bigint, p_limit_ms int)
 returns text[] language plpgsql as $$
 declare

@@ -1,6 +1,7 @@
 
--- Small records beside the leases, such as a schedule's history and pause. They are an addition: programs that do not know them share the
--- tables. An advisory lock orders a write and a guarded claim, since a missing row cannot be locked.
+-- Small records beside the leases, such as a schedule's history and pause. They are an addition: programs
+-- that do not know them share the tables. An advisory lock orders a write and a guarded claim, since a
+-- missing row cannot be locked.
 create table if not exists simba_record (
     kind    text collate "C" not null,
     name    text collate "C" not null,              -- like the name of its lease
@@ -19,7 +20,8 @@ begin
     return p_version = coalesce((select r.version from simba_record r where r.kind = p_kind and r.name = p_name), 0);
 end $$;
 
--- Whoever may read or write the claims may do the same with the records. Otherwise that role would ignore pauses.
+-- Whoever may read or write the claims may do the same with the records. Otherwise that role would ignore
+-- pauses.
 do $$
 declare
     item record;

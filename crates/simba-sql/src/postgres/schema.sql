@@ -1,27 +1,34 @@
--- Simba's tables and functions, version 3. They may be in any schema of the user's search path, together with other tables.
+-- Simba's tables and functions, version 3. They may be in any schema of the user's search path, together with
+-- other tables.
 --
--- The library calls one function in each statement, and so in each transaction. A function works in this order:
+-- The library calls one function in each statement, and so in each transaction. A function works in this
+-- order:
 --
--- 1. It locks the row of the caller's session, and reads the clock after that. A statement that has waited for a lock still has the
---    time at which it began. With that time it would renew a session whose leases others have taken meanwhile.
--- 2. It deletes a session that has expired, in the transaction that gives away the session's leases. A lease is free if its session
---    has no row, so an expired session never revives.
--- 3. It first reads other sessions without a lock. If one seems expired, it locks the row and checks the clock again. It skips a row
---    that another transaction has locked: the owner may be renewing the session, or another client taking its leases.
+-- 1. It locks the row of the caller's session, and reads the clock after that. A statement that has waited
+--    for a lock still has the time at which it began. With that time it would renew a session whose leases
+--    others have taken meanwhile.
+-- 2. It deletes a session that has expired, in the transaction that gives away the session's leases. A lease
+--    is free if its session has no row, so an expired session never revives.
+-- 3. It first reads other sessions without a lock. If one seems expired, it locks the row and checks the
+--    clock again. It skips a row that another transaction has locked: the owner may be renewing the session,
+--    or another client taking its leases.
 --
--- No transaction waits for another session or for a lease: a locked lease counts as held. So transactions never wait for each other
--- in a circle. They wait only for the caller's own session, and for a name that another transaction is creating.
+-- No transaction waits for another session or for a lease: a locked lease counts as held. So transactions
+-- never wait for each other in a circle. They wait only for the caller's own session, and for a name that
+-- another transaction is creating.
 --
--- The time of a call grows with its names, not with their square, whatever the server's statistics say. They are often wrong: a lease is
--- free or held within an instant, and a plan may be as old as its connection. So no statement leaves the planner a choice. A subquery
--- with `offset 0`, or one that returns a value, looks up each name or session by itself, and `simba_begin` makes it use the primary key.
+-- The time of a call grows with its names, not with their square, whatever the server's statistics say. They
+-- are often wrong: a lease is free or held within an instant, and a plan may be as old as its connection. So
+-- no statement leaves the planner a choice. A subquery with `offset 0`, or one that returns a value, looks up
+-- each name or session by itself, and `simba_begin` makes it use the primary key.
 
 create table simba_meta (
     key   text primary key,
     value text not null
 );
 
--- One row for each session. Half of each page stays free, so that a renewal changes no other page and no index.
+-- One row for each session. Half of each page stays free, so that a renewal changes no other page and no
+-- index.
 create table simba_session (
     id         uuid primary key,
     expires_us bigint not null,                     -- the server's clock, microseconds since 1970
@@ -70,8 +77,9 @@ begin
     return set_config('lock_timeout', p_limit_ms::text, true);
 end $$;
 
--- Starts each call, and limits its waits to the limit of the caller. PostgreSQL inlines it. Without sequential scans, a plan for an empty
--- table stays good when the table has grown. The server adds a huge cost to those that are left, for which it would compile the plan.
+-- Starts each call, and limits its waits to the limit of the caller. PostgreSQL inlines it. Without
+-- sequential scans, a plan for an empty table stays good when the table has grown. The server adds a huge
+-- cost to those that are left, for which it would compile the plan.
 create function simba_begin(p_limit_ms int) returns text language sql as $$
     select case
         when current_setting('transaction_isolation') = 'read committed' and current_setting('synchronous_commit') <> 'off'
@@ -80,9 +88,10 @@ create function simba_begin(p_limit_ms int) returns text language sql as $$
     end || set_config('enable_seqscan', 'off', true) || set_config('jit', 'off', true)
 $$;
 
--- For releases, which do not wait for the disk. If a crash undoes one, it also undoes the session's version. So the next renewal lists
--- the lease, and the owner releases it again. If another client has acquired the lease meanwhile, its transaction waited for the
--- disk. The server writes its log in order, so that transaction also saved the release.
+-- For releases, which do not wait for the disk. If a crash undoes one, it also undoes the session's version.
+-- So the next renewal lists the lease, and the owner releases it again. If another client has acquired the
+-- lease meanwhile, its transaction waited for the disk. The server writes its log in order, so that
+-- transaction also saved the release.
 create function simba_hurry() returns text language sql as $$
     select set_config('synchronous_commit', 'off', true)
 $$;
@@ -135,7 +144,8 @@ begin
     values (p_session, instant + p_lease_us, instant, p_lease_us, p_node, p_host, p_pid, p_client);
 end $$;
 
--- Returns the lease time and the version, and the leases unless the caller knows the version. No row: the session is over.
+-- Returns the lease time and the version, and the leases unless the caller knows the version. No row: the
+-- session is over.
 create function simba_keep_alive(p_session uuid, p_known bigint, p_tell boolean, p_limit_ms int)
 returns table (lease_us bigint, version bigint, names text[], tokens bigint[]) language plpgsql as $$
 declare
@@ -157,8 +167,9 @@ begin
     return next;
 end $$;
 
--- Returns one row: the versions, and for each name, in the order of the arguments, its token and the number of its holder. The number
--- is 0 for the caller, null if unknown, and otherwise the position in the lists of holders. No row: the session is over.
+-- Returns one row: the versions, and for each name, in the order of the arguments, its token and the number
+-- of its holder. The number is 0 for the caller, null if unknown, and otherwise the position in the lists of
+-- holders. No row: the session is over.
 create function simba_acquire(p_session uuid, p_names text[], p_tell boolean, p_limit_ms int)
 returns table (
     before bigint, after bigint, tokens bigint[], holders bigint[],
@@ -263,8 +274,8 @@ begin
         array_agg(h.client order by h.number), array_agg(h.remaining order by h.number), array_agg(h.holder)
     into tokens, holders, nodes, hosts, pids, clients, left_us, owners
     from holding h;
-    -- If a holder has more left than its lease time, the clock has stepped back. It then gets one lease time from now. Otherwise a
-    -- dead owner would keep its leases for the length of the step.
+    -- If a holder has more left than its lease time, the clock has stepped back. It then gets one lease time
+    -- from now. Otherwise a dead owner would keep its leases for the length of the step.
     update simba_session s set expires_us = instant + s.lease_us where s.id in (
         select f.id from simba_session f
         where f.id = any(owners) and f.id <> p_session and f.expires_us > instant + f.lease_us
@@ -273,8 +284,9 @@ begin
     return next;
 end $$;
 
--- Returns the versions before and after, and how many leases it could not release because another transaction has locked them. Waiting
--- for that transaction would delay the session's renewal. No row: the session is over.
+-- Returns the versions before and after, and how many leases it could not release because another transaction
+-- has locked them. Waiting for that transaction would delay the session's renewal. No row: the session is
+-- over.
 create function simba_release(p_session uuid, p_names text[], p_tokens bigint[], p_tell boolean, p_limit_ms int)
 returns table (before bigint, after bigint, busy bigint) language plpgsql as $$
 declare
@@ -319,8 +331,9 @@ begin
     return next;
 end $$;
 
--- A fast path of `simba_acquire` for one released lease, the most frequent case. All other cases go to `simba_acquire`. Returns the
--- versions, the token, the holder's number and the holder. Null: the session is over.
+-- A fast path of `simba_acquire` for one released lease, the most frequent case. All other cases go to
+-- `simba_acquire`. Returns the versions, the token, the holder's number and the holder. Null: the session is
+-- over.
 create function simba_acquire_one(p_session uuid, p_name text, p_tell boolean, p_limit_ms int)
 returns text[] language plpgsql as $$
 declare
@@ -353,8 +366,8 @@ begin
     return answer;
 end $$;
 
--- A fast path of `simba_release` for one lease of the caller. All other cases go to `simba_release`. Returns the versions, and how many
--- leases it could not release. Null: the session is over.
+-- A fast path of `simba_release` for one lease of the caller. All other cases go to `simba_release`. Returns
+-- the versions, and how many leases it could not release. Null: the session is over.
 create function simba_release_one(p_session uuid, p_name text, p_token bigint, p_tell boolean, p_limit_ms int)
 returns bigint[] language plpgsql as $$
 declare
@@ -387,8 +400,9 @@ begin
     return answer;
 end $$;
 
--- Claims an instant of a schedule. Returns a row without an instant if it is granted, otherwise the claim that prevents it. No row: the
--- session does not own the lease with that token. No other client can take the lease meanwhile, because the session is locked.
+-- Claims an instant of a schedule. Returns a row without an instant if it is granted, otherwise the claim
+-- that prevents it. No row: the session does not own the lease with that token. No other client can take the
+-- lease meanwhile, because the session is locked.
 create function simba_claim(
     p_session uuid, p_name text, p_token bigint, p_planned_ms bigint, p_again boolean, p_tell boolean, p_limit_ms int
 ) returns table (planned_ms bigint, token bigint, finished boolean) language plpgsql as $$
@@ -481,10 +495,11 @@ begin
     return next;
 end $$;
 
--- Raises the version of a session when a person changes its leases, so that the owner reads its list. The functions set `changed_us`, and
--- a person does not, which tells the two apart. One rise for each transaction is enough. More would take minutes for thousands of
--- leases, during which the owner cannot renew. A setting that ends with the transaction remembers the rise. Each statement parses
--- the conditions of triggers and the checks of tables again, so there is one, and it is short.
+-- Raises the version of a session when a person changes its leases, so that the owner reads its list. The
+-- functions set `changed_us`, and a person does not, which tells the two apart. One rise for each transaction
+-- is enough. More would take minutes for thousands of leases, during which the owner cannot renew. A setting
+-- that ends with the transaction remembers the rise. Each statement parses the conditions of triggers and the
+-- checks of tables again, so there is one, and it is short.
 create function simba_count() returns trigger language plpgsql as $$
 declare
     owner uuid;

@@ -19,8 +19,8 @@ create table simba_session (
     host       text not null
 ) without rowid;
 
--- One row for each name. Only rows of keyed locks are deleted, so no token repeats. A lease is free if its session is null or not in
--- simba_session.
+-- One row for each name. Only rows of keyed locks are deleted, so no token repeats. A lease is free if its
+-- session is null or not in simba_session.
 create table simba_lease (
     name        text primary key not null,          -- compared byte for byte; "namespace/name" in a namespace
     token       integer not null check (token > 0),

@@ -32,7 +32,7 @@ impl Simba {
     /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
     /// let simba = simba::Simba::connect("memory:").await?;
     /// let closed = simba.shutdown_on_signal()?;
-    /// let _election = simba.election("report")?.graceful().run_while_leader((), |term, ()| async move {
+    /// let _election = simba.election("report")?.graceful().run_fn(|term| async move {
     ///     term.revoked().await;
     ///     println!("saving"); // the lease is still held
     /// })?;

@@ -79,7 +79,19 @@ pub(crate) fn check(source: &Source) -> Vec<String> {
     if source.is_rust() {
         rust(source, &mut fault);
     }
+    if path.starts_with("crates/") && (path.ends_with(".sql") || path.ends_with(".lua")) {
+        script_comments(source, &mut fault);
+    }
     faults
+}
+
+fn script_comments(source: &Source, fault: &mut impl FnMut(String)) {
+    for (line, number) in source.text.lines().zip(1..) {
+        let width = line.chars().count();
+        if line.trim_start().starts_with("--") && width > COMMENT_COLUMNS {
+            fault(format!("line {number} has {width} characters; {COMMENT_COLUMNS} at most"));
+        }
+    }
 }
 
 fn rust(source: &Source, fault: &mut impl FnMut(String)) {
@@ -131,6 +143,7 @@ mod tests {
         assert!(faults("a.rs", &"x\n".repeat(MOST_LINES + 1)).contains("lines; cut it"));
         assert!(faults("a.rs", &format!("{}\n", "x".repeat(MOST_COLUMNS + 1))).contains("characters"));
         assert!(faults("a.rs", &format!("// {}\n", "x".repeat(COMMENT_COLUMNS))).contains("110 at most"));
+        assert!(faults("crates/a.lua", &format!("{}\n", "-".repeat(111))).contains("110 at most"));
         assert!(faults("crates/a/src/b.rs", "let now = clock_gettime(id);\n").contains("reads a clock"));
     }
 }
