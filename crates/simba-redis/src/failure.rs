@@ -275,7 +275,7 @@ mod tests {
                 assert_eq!(error.code(), own.split(' ').next(), "{text}");
                 let failure = during(&config, &error);
                 assert_eq!((failure.kind, failure.effect), (kind, effect), "{text}");
-                assert!(!keeps_connection(&config, &error), "{text}");
+                assert_eq!(keeps_connection(&config, &error), !own.starts_with("READONLY"), "{text}");
             }
         }
         let fault = answered(&format!("{old}user_script:5: attempt to index a nil value"));

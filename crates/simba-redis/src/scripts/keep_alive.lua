@@ -1,13 +1,13 @@
 -- ARGV: session, known version (none if it is unknown)
 -- Returns nothing if the session is over. Otherwise the lease time, and if the caller's version is not the
 -- present one, the version and the name and token of each lease.
-allow_when_full()
 local mine, version, life, lease = live(ARGV[1])
 if not mine then
   return false
 end
-redis.call('HSET', mine, 'life', string.format('%.0f', now + lease) .. string.sub(life, 17), 'ren', now)
+-- This write comes first, because a full server accepts it, and then also the later writes of the script.
 redis.call('PEXPIRE', mine, math.floor(lease / 1000) + 60000)
+redis.call('HSET', mine, 'life', string.format('%.0f', now + lease) .. string.sub(life, 17), 'ren', now)
 -- Another stamp means that records were lost, by an eviction or by hand, so others may own the session's
 -- leases.
 local terms = P .. 'terms'
