@@ -116,6 +116,9 @@ impl Log {
             Event::Revoked { name, token, reason } if *is_routine => {
                 debug!(node, lease = %name, %token, %reason, "revoked");
             }
+            Event::WatchEnded { failure, retry_in } if is_repeated => {
+                debug!(node, %failure, ?retry_in, "still without release notifications; polling");
+            }
             _ if is_repeated => debug!(node, "{}", event.describe()),
             _ => event.log(node),
         }

@@ -182,8 +182,8 @@ fn a_healthy_job_raises_no_alert_and_names_its_next_run() {
 
 #[test]
 fn only_a_success_or_a_pause_ends_a_debt() {
-    // These runs are short: long ones have a test of their own.
-    let mut seen = vec![State::Overrunning];
+    // These runs are short and have no lock: the others have tests of their own.
+    let mut seen = vec![State::Overrunning, State::Waiting];
     for_random_jobs(|seed, mut job, life| {
         for now in life {
             job.step(now, [30, 100, 80, 95][(seed / 6 % 4) as usize]);
