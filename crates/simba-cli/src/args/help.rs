@@ -56,7 +56,7 @@ const TASKS: &[(&str, &[Examples])] = &[
     ("Set up and test", &[
         ("demo", "simba demo"),
         ("doctor", "simba doctor --url postgres://app@db.example/app"),
-        ("schema", "simba schema print\nsimba schema grants\nsimba schema apply --yes\nsimba schema check"),
+        ("schema", "simba schema print\nsimba schema grants\nsimba schema apply --yes\nsimba schema check\nsimba schema new-id --yes"),
         ("config", "simba config show\nsimba config check --config ./simba.toml"),
         ("fence-test", "simba fence-test -- ./adapter.sh"),
         ("completions", "simba completions bash > /etc/bash_completion.d/simba"),
