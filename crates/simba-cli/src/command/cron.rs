@@ -151,16 +151,19 @@ async fn stand_by(
         tokio::select! {
             biased;
             advanced = roster.advance() => advanced?,
-            Some(()) = hangups.recv() => match load(path, &node.settings, Some(node.settings.timing)).await {
-                Ok(jobs) => {
-                    log::info(format!("reloaded {file}: {}", roster.replace(jobs)?));
-                    reload_note = "";
+            Some(()) = hangups.recv() => {
+                let loaded = load(path, &node.settings, Some(node.settings.timing)).await;
+                match loaded.and_then(|jobs| roster.check(jobs)) {
+                    Ok(jobs) => {
+                        log::info(format!("reloaded {file}: {}", roster.replace(jobs)?));
+                        reload_note = "";
+                    }
+                    Err(Exit { message, .. }) => {
+                        log::warn(format!("cannot reload {file}; keeping the current jobs:\n{}", shorten(&message)));
+                        reload_note = "; the last reload failed";
+                    }
                 }
-                Err(Exit { message, .. }) => {
-                    log::warn(format!("cannot reload {file}; keeping the current jobs:\n{}", shorten(&message)));
-                    reload_note = "; the last reload failed";
-                }
-            },
+            }
             () = tokio::time::sleep(STATUS_INTERVAL) => {}
         }
 

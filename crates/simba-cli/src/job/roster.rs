@@ -18,7 +18,7 @@ use super::{
     runner::{JobHandle, Runner},
 };
 use crate::{
-    exit::Exit,
+    exit::{CONFIG, Exit},
     keeper::Node,
     log,
     signals::{Caught, Signals},
@@ -31,10 +31,25 @@ pub(crate) struct Roster {
     /// The enabled jobs of the last valid file.
     wanted: Jobs,
     started: BTreeMap<LeaseName, Started>,
+    /// What each name has stood for in any file so far. A run of an earlier file may still use it.
+    roles: BTreeMap<LeaseName, Role>,
     runners: JoinSet<LeaseName>,
     /// They may outlast their runners.
     reporters: JoinSet<()>,
     signals: broadcast::Sender<Caught>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Job,
+    Lock,
+}
+
+fn roles_in(file: &JobsFile) -> impl Iterator<Item = (LeaseName, Role)> {
+    file.jobs.values().filter(|job| job.enabled).flat_map(|job| {
+        let lock = job.options.lock.clone().map(|lock| (lock, Role::Lock));
+        lock.into_iter().chain([(job.name.clone(), Role::Job)])
+    })
 }
 
 struct Started {
@@ -57,6 +72,7 @@ impl Roster {
             outages,
             wanted: Jobs::new(),
             started: BTreeMap::new(),
+            roles: BTreeMap::new(),
             runners: JoinSet::new(),
             reporters: JoinSet::new(),
             signals: broadcast::Sender::new(4),
@@ -72,8 +88,24 @@ impl Roster {
         self.started.values().filter(|started| started.handle.election.leadership().is_leader()).count()
     }
 
+    /// Refuses a file that turns a lock into a job, or a job into a lock. The client would refuse that job,
+    /// after other parts of the file have taken effect.
+    pub(crate) fn check(&self, file: JobsFile) -> Result<JobsFile, Exit> {
+        let changed =
+            roles_in(&file).find(|(name, role)| self.roles.get(name).is_some_and(|old| old != role));
+        let Some((name, _)) = changed else { return Ok(file) };
+
+        let text = format!(
+            "a reload cannot change \"{name}\" between a job and a lock, because a run may still hold it; \
+             choose another name, or restart simba cron"
+        );
+        Err(Exit::new(CONFIG, text))
+    }
+
     /// Makes these the jobs to run, and returns a summary of the differences.
     pub(crate) fn replace(&mut self, file: JobsFile) -> Result<String, Exit> {
+        self.roles.extend(roles_in(&file));
+
         let (enabled, disabled): (Jobs, Jobs) = file.jobs.into_iter().partition(|(_, job)| job.enabled);
         let before = std::mem::replace(&mut self.wanted, enabled.clone());
         self.node.client.set_max_running(file.max_running);

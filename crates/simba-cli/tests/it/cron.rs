@@ -126,6 +126,22 @@ fn a_reload_lets_runs_finish_and_keeps_unchanged_leases() {
 }
 
 #[test]
+fn a_reload_that_turns_a_lock_into_a_job_keeps_the_current_jobs() {
+    let stage = Stage::new();
+    write(&stage, &format!("{SLOW}lock = 'quick'"));
+    let cron = start(&stage, &[]);
+    stage.until_there("began");
+
+    write(&stage, &format!("{SLOW}{QUICK}"));
+    cron.signal(Signal::HUP);
+    cron.until_it_says("between a job and a lock");
+
+    fs::write(stage.path("go"), "").unwrap();
+    until_in(&stage, "slow", "old\nold\n");
+    assert_eq!(cron.end().code, Some(143));
+}
+
+#[test]
 fn a_changed_job_keeps_its_lease_and_the_views_name_a_host_with_the_old_file() {
     let stage = Stage::new();
     write(&stage, QUICK);
