@@ -180,6 +180,7 @@ local function live(id)
   end
   if left > lease then
     left, life = lease, string.format('%.0f', now + lease) .. string.sub(life, 17)
+    allow_when_full()
     redis.call('HSET', key, 'life', life)
   end
   -- The version counts each lease that was won and each that was lost.
