@@ -34,6 +34,10 @@ pub struct Bucket {
     listed: Mutex<BTreeMap<String, Option<Object>>>,
 }
 
+// Programs may rely on this, and a mutex without poisoning does not imply it.
+impl std::panic::RefUnwindSafe for Bucket {}
+impl std::panic::UnwindSafe for Bucket {}
+
 /// Without the client, which would show its credentials.
 impl fmt::Debug for Bucket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

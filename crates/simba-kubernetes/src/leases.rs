@@ -27,6 +27,9 @@ pub struct Leases {
     exists: Mutex<Option<Deadline>>,
 }
 
+// Programs may rely on this, and a mutex without poisoning does not imply it.
+impl std::panic::RefUnwindSafe for Leases {}
+
 impl Leases {
     /// Creates the store. It reads the kubeconfig or the service account at its first request.
     #[must_use]

@@ -263,6 +263,10 @@ pub struct Watcher {
     task: JoinHandle<()>,
 }
 
+// Programs may rely on this, and a mutex without poisoning does not imply it.
+impl std::panic::RefUnwindSafe for Watcher {}
+impl std::panic::UnwindSafe for Watcher {}
+
 impl Watcher {
     /// Starts to watch.
     #[must_use]

@@ -41,6 +41,10 @@ pub struct ZooKeeperConfig {
     pub(crate) responsive: LastProbe,
 }
 
+// Programs may rely on this, and a mutex without poisoning does not imply it.
+impl std::panic::RefUnwindSafe for ZooKeeperConfig {}
+impl std::panic::UnwindSafe for ZooKeeperConfig {}
+
 /// The servers that were not silent at the last probe, and until when that counts.
 type LastProbe = Arc<Mutex<Option<(Vec<Address>, Deadline)>>>;
 

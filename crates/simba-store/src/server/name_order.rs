@@ -13,6 +13,9 @@ use super::call::Deadline;
 #[derive(Debug, Default)]
 pub struct NameOrder(Mutex<Vec<(BTreeSet<LeaseName>, watch::Receiver<()>)>>);
 
+// Programs may rely on this, and a mutex without poisoning does not imply it.
+impl std::panic::RefUnwindSafe for NameOrder {}
+
 /// Later calls for the same names wait until this is dropped.
 #[derive(Debug)]
 pub struct NameGuard {

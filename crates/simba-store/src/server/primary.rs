@@ -17,6 +17,9 @@ const DEPOSED_SERVES: Duration = Duration::from_secs(12);
 #[derive(Debug, Default)]
 pub struct Primary(Mutex<History>);
 
+// Programs may rely on this, and a mutex without poisoning does not imply it.
+impl std::panic::RefUnwindSafe for Primary {}
+
 #[derive(Debug, Default)]
 struct History {
     epoch: u64,

@@ -81,6 +81,9 @@ pub struct Places {
     pub(super) changed: watch::Sender<()>,
 }
 
+// Programs may rely on this, and a mutex without poisoning does not imply it.
+impl std::panic::RefUnwindSafe for Places {}
+
 #[derive(Debug, Default)]
 struct State {
     sessions: HashMap<i64, HashMap<LeaseName, Position>>,

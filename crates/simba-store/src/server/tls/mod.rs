@@ -50,6 +50,10 @@ pub struct Tls {
     last: Arc<Mutex<Option<Arc<LoadedTls>>>>,
 }
 
+// Programs may rely on this, and a mutex without poisoning does not imply it.
+impl std::panic::RefUnwindSafe for Tls {}
+impl std::panic::UnwindSafe for Tls {}
+
 /// The contents of the files. A driver takes the first of these forms that it accepts.
 pub struct LoadedTls {
     /// The complete configuration.
