@@ -311,9 +311,10 @@ events! {
         { error } => ERROR(%error), Error.says("the engine failed").cause(error);
     }
     HeldTooLong = "held_too_long" {
-        { name, token } => WARN(lease = %name, %token), Warning
-            .says("revoked a lock at its hold limit; find out why its holder kept it, or raise `hold_at_most`")
-            .term(name, token);
+        { name, token } => WARN(lease = %name, %token), Warning.says(
+            "revoked a lock at its hold limit; find out why its holder kept it, or raise `hold_at_most` \
+             (`idle_timeout` if a Python transaction kept it)"
+        ).term(name, token);
     }
     WorkOutlivedLock = "work_outlived_lock" {
         { name, token } => WARN(lease = %name, %token), Warning.says(

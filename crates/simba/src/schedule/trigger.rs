@@ -469,8 +469,8 @@ impl fmt::Display for NotStarted {
             ),
             Some(leader) => write!(
                 f,
-                "{leader} leads \"{schedule}\" and has not started it within {waited:?}, so nothing ran; a leader with an older version \
-                 of simba, or with a clock minutes ahead, ignores triggers"
+                "{leader} leads \"{schedule}\" and has not started it within {waited:?}, so nothing ran; if the job has a lock or \
+                 max_running, wait longer; a leader with an older version of simba, or with a clock minutes ahead, ignores triggers"
             ),
         }
     }
