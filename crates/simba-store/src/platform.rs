@@ -73,7 +73,7 @@ fn read_clock() -> (u64, u64) {
 #[cfg(not(unix))]
 #[expect(clippy::disallowed_methods, reason = "the one place where the clock is read")]
 fn read_clock() -> (u64, u64) {
-    static START: std::sync::OnceLock<std::time::Instant> = std::sync::OnceLock::new();
+    static START: OnceLock<std::time::Instant> = OnceLock::new();
     let time = START.get_or_init(std::time::Instant::now).elapsed();
     // Not zero at the start: an instant of zero has no past.
     (time.as_secs() + 1, time.subsec_nanos().into())
