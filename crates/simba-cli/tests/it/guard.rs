@@ -177,7 +177,8 @@ fn a_stopped_guard_does_not_keep_the_lease_of_a_command_that_has_ended() {
 #[test]
 fn a_guard_that_has_been_frozen_for_long_does_not_keep_the_child_alive() {
     let stage = Stage::new();
-    let keeper = started(&stage, "deaf", LASTING, KINDS[0].1);
+    // The portable keeper continues its guard at each renewal, which then passes these signals on.
+    let keeper = started(&stage, "deaf", LASTING, "trap '' USR1 USR2; STAMPS");
     overwhelm(&stage, &keeper, "deaf");
     take_from_a_frozen_guard(&stage, "deaf");
     assert_eq!(keeper.wait().code, Some(79));
