@@ -13,7 +13,7 @@ use simba_store::{Deadline, Stays, Tls, again_if_cut, lease_micros, new_session_
 use super::{
     additions, admin,
     config::MysqlConfig,
-    connection::{Access, ConnectionPool, MysqlConnector, literal, run},
+    connection::{Access, ConnectionPool, LockWait, MysqlConnector, literal, run},
     doctor, identity, locks,
     login::ResultSets,
     no_wait, records, repair, replies, schema,
@@ -414,7 +414,11 @@ impl MysqlBackend {
             let procedure = if has_keys { "simba_keyed_acquire" } else { "simba_acquire" };
             format!("call {procedure}(x'{session}', '[{}]')", list.join(","))
         };
-        let results = self.call(limit, text).await?;
+
+        // Nodes that ask for the same leases agree on the first of them.
+        let first = names.iter().min().map(|name| self.key(name)).unwrap_or_default();
+        let wait = LockWait::Throttled(&first);
+        let results = no_wait::repeat(&self.0.pool, &text, Access::Write, wait, limit).await?;
         self.parsed(replies::acquired(&results, names.len()))
     }
 

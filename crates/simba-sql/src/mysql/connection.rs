@@ -20,7 +20,7 @@ use super::{
     config::MysqlConfig,
     failure::{during, is_blocked, is_ordinary},
     login::{self, HAS_BECOME_READ_ONLY, ResultSets, Server, log_in, read_only},
-    tables,
+    tables, throttle,
 };
 
 /// After this pause a call first asks whether the server has ended the connection. The driver notices that
@@ -217,9 +217,11 @@ pub(crate) async fn run_beside(
 
 /// How long the server lets statements wait for a lock.
 #[derive(Clone, Copy)]
-pub(crate) enum LockWait {
+pub(crate) enum LockWait<'a> {
     /// It fails them shortly before the client gives up, because an error keeps the connection.
     WithinLimit,
+    /// As `WithinLimit`, after a short wait for a [slot](throttle) of this lease.
+    Throttled(&'a str),
     /// Not at all on MariaDB, and for a second on MySQL.
     Shortest,
 }
@@ -236,7 +238,7 @@ pub(crate) async fn attempt(
     killer: &ConnectionPool,
     text: String,
     access: Access,
-    lock_wait: LockWait,
+    lock_wait: LockWait<'_>,
     limit: Duration,
 ) -> Result<Attempt, Failure> {
     let connector = pool.connector();
@@ -262,8 +264,14 @@ pub(crate) async fn attempt(
         open.has_tables = true;
     }
 
+    let text = match lock_wait {
+        LockWait::Throttled(key) if open.server.is_throttled => throttle::around(key, &text),
+        _ => text,
+    };
     let lock_wait = match lock_wait {
-        LockWait::WithinLimit => (deadline.left() / 10 * 9).max(Duration::from_secs(1)),
+        LockWait::WithinLimit | LockWait::Throttled(_) => {
+            (deadline.left() / 10 * 9).max(Duration::from_secs(1))
+        }
         LockWait::Shortest => Duration::ZERO,
     };
 
@@ -275,6 +283,10 @@ pub(crate) async fn attempt(
 
         let mut results = match results {
             Ok(results) => results,
+            // No transaction has begun, so there is nothing to clean up.
+            Err(error) if throttle::is_rejection(&error) => {
+                return Ok(Attempt::Blocked(during(&connector.config, &error)));
+            }
             Err(error) => {
                 let failure = during(&connector.config, &error);
                 let is_reusable = Box::pin(open.recover(&error, &failure)).await;

@@ -125,14 +125,10 @@ fn judge(facts: &Facts, config: &MysqlConfig) -> Vec<Finding> {
     findings
 }
 
-/// On MariaDB every read spins while another thread registers a transaction. If that one is preempted,
-/// hundreds of readers starve it.
+/// The throttle covers only a herd that asks for one lease.
 fn judge_threads(facts: &Facts) -> Option<Finding> {
-    let may_stall = facts.get("version").contains("MariaDB")
-        && facts.is("thread_handling", "one-thread-per-connection")
-        && facts.number("max_connections") > 500;
-    let text = "the server has no thread pool, so it can stall until sessions expire if hundreds of nodes call at the same instant";
-    may_stall
+    let text = "the server has no thread pool, so it can stall if hundreds of nodes ask for different leases at the same instant";
+    super::throttle::may_stall(facts)
         .then(|| Finding::new(Level::Note, text, "with so many nodes, set thread_handling = pool-of-threads"))
 }
 

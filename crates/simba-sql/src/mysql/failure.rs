@@ -4,7 +4,7 @@ use mysql_async::{DriverError, Error, ServerError};
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::Endpoint;
 
-use super::config::MysqlConfig;
+use super::{config::MysqlConfig, throttle};
 use crate::server::OWNER_IS_WORKING;
 
 /// An error before the call was sent: nothing has changed.
@@ -141,7 +141,9 @@ fn of_server(error: &ServerError) -> (FailureKind, Effect, &'static str) {
         }
         1021 | 1114 => (FailureKind::Busy, NONE, "its disk or table is full: free some space"),
         1665 => (FailureKind::Unsuitable, NONE, "set binlog_format to ROW or MIXED"),
-        1644 if error.state == "45001" => (FailureKind::Busy, NONE, "retrying"),
+        1644 if error.state == "45001" || error.state == throttle::NO_SLOT => {
+            (FailureKind::Busy, NONE, "retrying")
+        }
         1644 if error.state == "45002" => (FailureKind::Busy, NONE, OWNER_IS_WORKING),
         // 1329 ("no data"): a `kill query` interrupted a fetch. The procedures handle all other cases.
         1053 | 1184 | 1317 | 1329 | 1927 | 1969 | 3024 | 4031 => (

@@ -6,7 +6,7 @@ use mysql_async::{Conn, Error, Row, prelude::Queryable};
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::{Counted, Demand, Link};
 
-use super::{config::MysqlConfig, failure::before, open::open};
+use super::{config::MysqlConfig, failure::before, open::open, throttle};
 use crate::server::Facts;
 
 /// The rows of each statement that returns some.
@@ -21,7 +21,8 @@ set time_zone = '+00:00', autocommit = 1, sql_mode = 'STRICT_ALL_TABLES,NO_ENGIN
 select sleep(0.002) + (sysdate(6) = now(6)); \
 select 'now', unix_timestamp(); show status like 'Uptime'; \
 show global variables where variable_name in ('hostname', 'port', 'server_id', 'server_uuid', 'server_uid', 'datadir', 'read_only', \
-    'innodb_read_only', 'transaction_read_only', 'tx_read_only', 'wsrep_on', 'group_replication_group_name')";
+    'innodb_read_only', 'transaction_read_only', 'tx_read_only', 'wsrep_on', 'group_replication_group_name', \
+    'version', 'thread_handling', 'max_connections')";
 
 /// Each of these makes a server read-only unless it is off. Aurora's readers have the second. MariaDB 12 has
 /// more values than `ON`.
@@ -40,6 +41,7 @@ pub(crate) struct Server {
     pub(crate) primary: Option<String>,
     /// When it started, in seconds, give or take one.
     started: Option<i64>,
+    pub(crate) is_throttled: bool,
 }
 
 impl Server {
@@ -59,7 +61,7 @@ impl Server {
         let writes = READ_ONLY.iter().all(|name| ["", "OFF"].contains(&facts.get(name)));
         let [now, uptime] = ["now", "Uptime"].map(|name| facts.get(name).parse::<i64>().ok());
         let started = now.zip(uptime).map(|(now, uptime)| now - uptime);
-        Self { id, primary: writes.then_some(primary), started }
+        Self { id, primary: writes.then_some(primary), started, is_throttled: throttle::applies(facts) }
     }
 }
 

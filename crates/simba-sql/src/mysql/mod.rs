@@ -56,6 +56,7 @@ mod repair;
 mod replies;
 pub mod schema;
 mod tables;
+mod throttle;
 mod turnstile;
 mod url;
 mod watch;

@@ -3,6 +3,7 @@
 //! A backup or a forgotten transaction may lock the ledger or the records for hours. A call that waits at the
 //! server occupies the node's connection. A claim also holds the row of its session, which every acquire and
 //! renewal needs, so another connection would not help. So these calls fail at a lock, and are repeated here.
+//! So is an acquire that the [throttle](super::throttle) has rejected.
 //!
 //! # Limits
 //! MySQL waits at least a second for a locked table, and for the place of a new row.
@@ -30,13 +31,24 @@ pub(super) async fn run(
     access: Access,
     limit: Duration,
 ) -> Result<ResultSets, Failure> {
+    repeat(pool, text, access, LockWait::Shortest, limit).await
+}
+
+/// As [`run`], for statements that wait at the server as `lock_wait` says.
+pub(super) async fn repeat(
+    pool: &ConnectionPool,
+    text: &str,
+    access: Access,
+    lock_wait: LockWait<'_>,
+    limit: Duration,
+) -> Result<ResultSets, Failure> {
     let deadline = Deadline::after(limit);
     let killer = pool.cancelling();
     let mut backoff = FIRST_PAUSE;
 
     loop {
         let left = deadline.left();
-        let failure = match attempt(pool, &killer, text.to_owned(), access, LockWait::Shortest, left).await? {
+        let failure = match attempt(pool, &killer, text.to_owned(), access, lock_wait, left).await? {
             Attempt::Done(results) => return Ok(results),
             Attempt::Blocked(failure) => failure,
         };

@@ -11,6 +11,7 @@ mod one_and_many;
 mod paused;
 mod privileges;
 mod race;
+mod throttle;
 mod turnstile;
 
 use std::{
@@ -168,6 +169,9 @@ on! { on_mariadb, MariaDb,
         many_make_the_tables_at_once
         tables_are_made_although_nobody_waits_any_more
         the_doctor_says_what_weakens_the_promises;
+    throttle:
+        an_attempt_without_a_slot_changes_nothing_and_keeps_its_connection
+        a_small_server_is_not_throttled;
     turnstile:
         the_turnstile_admits_clients_in_the_order_in_which_they_came
         a_client_that_is_paused_or_gone_does_not_block_the_turnstile
