@@ -1,5 +1,5 @@
-//! The loads of the benchmarks with rslock: `with-rslock URL pairs|keys TASKS` or
-//! `with-rslock URL contention CLIENTS`.
+//! The loads of the benchmarks with rslock: `with-rslock URL pairs|keys TASKS`,
+//! `with-rslock URL contention CLIENTS` or `with-rslock URL hot RETRY_MS KEY TASKS`.
 
 #[expect(dead_code, reason = "this program uses a part")]
 #[path = "../src/clock.rs"]
@@ -16,12 +16,17 @@ const LEASE: Duration = Duration::from_secs(15);
 /// The longest pause between two attempts. rslock's default of 200 ms would leave the lock to one client.
 const RETRY: Duration = Duration::from_millis(10);
 
-impl load::Rival for LockManager {
+#[derive(Clone)]
+struct Contender {
+    manager: LockManager,
+    name: String,
+}
+
+impl load::Rival for Contender {
     type Held = Lock;
 
     async fn acquire(&self) -> Lock {
-        let name: String = format!("plain-contention-{}", std::process::id());
-        self.acquire_no_guard(name.as_str(), LEASE).await.expect("the lock")
+        self.manager.acquire_no_guard(self.name.as_str(), LEASE).await.expect("the lock")
     }
 
     async fn release(held: Lock) {
@@ -31,24 +36,29 @@ impl load::Rival for LockManager {
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [url, kind, count] = arguments.as_slice() else {
+    let [url, kind, options @ .., count] = arguments.as_slice() else {
         return Err("name a URL, a load and a number".into());
     };
     let (runtime, count): (_, usize) = (load::runtime()?, count.parse()?);
     // Simba and the other peers set it by default.
     let nodelay = TcpSettings::default().set_nodelay(true);
     let client = Client::open(url.as_str().into_connection_info()?.set_tcp_settings(nodelay))?;
-    let connect = || {
+    let connect = |retry: Duration| {
         let mut manager = LockManager::from_clients(vec![client.clone()]);
-        manager.set_retry(u32::MAX, RETRY);
+        manager.set_retry(u32::MAX, retry);
         runtime.block_on(pair(manager.clone(), 0));
         manager
     };
-    if kind == "contention" {
-        let rivals: Vec<LockManager> = (0..count).map(|_| connect()).collect();
+
+    if let ("hot", [retry_ms, key]) = (kind.as_str(), options) {
+        let manager = connect(Duration::from_millis(retry_ms.parse()?));
+        load::hot_process(&runtime, vec![Contender { manager, name: format!("plain-hot-{key}") }; count])?;
+    } else if kind == "contention" {
+        let name: String = format!("plain-contention-{}", std::process::id());
+        let rivals = (0..count).map(|_| Contender { manager: connect(RETRY), name: name.clone() }).collect();
         println!("{}", runtime.block_on(load::contention(rivals, || None)));
     } else {
-        let (manager, has_new_keys): (LockManager, bool) = (connect(), kind == "keys");
+        let (manager, has_new_keys): (LockManager, bool) = (connect(RETRY), kind == "keys");
         let key = move |task: usize| if has_new_keys { load::new_key() as usize } else { task };
         println!("{}", runtime.block_on(load::pairs(count, move |task| pair(manager.clone(), key(task)))));
     }

@@ -9,7 +9,7 @@ use crate::{
     STORES, Wanted,
     clock::{median, wall},
     link::delayed,
-    load::{HOLD, new_key, pairs, runtime},
+    load::{HOLD, hot_turns, new_key, pairs, runtime},
     outside::Program,
     peers::{self, Peer},
     stage::Stage,
@@ -22,14 +22,14 @@ const LIMIT: Duration = Duration::from_secs(10);
 enum Primitive {
     Lock,
     Key,
-    TwoLocks,
+    FiveKeys,
     Permit,
 }
 
 const PRIMITIVES: [(&str, Primitive); 4] = [
     ("lock", Primitive::Lock),
     ("keyed lock", Primitive::Key),
-    ("`lock_all` of two", Primitive::TwoLocks),
+    ("`lock_all` of five keys", Primitive::FiveKeys),
     ("permit", Primitive::Permit),
 ];
 
@@ -55,6 +55,11 @@ async fn round_trips(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
         let (a, c, e, (b, d)) = tokio::join!(cell(0, 5, 6), cell(2, 5, 6), cell(4, 30, 6), heavy);
         rows.push(Row::new(&format!("{}: {name}", stage.name()), [a, b, c, d, e]));
     }
+
+    let turn = |node: usize| nodes[node].hot_key();
+    let cells: [String; 5] = tokio::try_join!(turn(0), turn(1), turn(2), turn(3), turn(4))?.into();
+    rows.push(Row::new(&format!("{}: turn on a hot key", stage.name()), cells));
+
     crate::contention::closed(&nodes.map(|node| node.client)).await;
     Ok(())
 }
@@ -83,11 +88,22 @@ impl Node {
         Ok(match primitive {
             Primitive::Lock => Box::new(client.lock(&name())?.acquire().wait(LIMIT).await?),
             Primitive::Key => Box::new(client.keyed_lock("user", name())?.acquire().wait(LIMIT).await?),
-            Primitive::TwoLocks => Box::new(client.lock_all([name(), name()])?.acquire().wait(LIMIT).await?),
+            Primitive::FiveKeys => Box::new(
+                client.keyed_lock_all("user", [(); 5].map(|()| name()))?.acquire().wait(LIMIT).await?,
+            ),
             Primitive::Permit => {
                 Box::new(client.semaphore(&self.semaphore, 100)?.acquire().wait(LIMIT).await?)
             }
         })
+    }
+
+    /// The round trips from a release to the next task's term: their median and 99th percentile.
+    async fn hot_key(&self) -> Result<String> {
+        let lock = self.client.keyed_lock("user", format!("hot-{}", new_key()))?;
+        let gaps = hot_turns(vec![lock; crate::hot::TASKS], Duration::from_secs(4)).await;
+
+        let mut trips: Vec<f64> = gaps.iter().map(|ms| ms / self.round_trip_ms as f64).collect();
+        Ok(format!("{:.2}, {:.2}", median(&mut trips), trips[trips.len() * 99 / 100]))
     }
 
     /// The median and the 99th percentile of the waits in round trips, and the failures if there are any.

@@ -14,6 +14,7 @@ mod contended;
 mod contention;
 mod distance;
 mod engine;
+mod hot;
 mod link;
 mod load;
 mod outside;
@@ -40,6 +41,12 @@ pub fn run(sections: &[Section]) -> Result<()> {
     {
         return processes::node(url);
     }
+    if let [word, lock, url, key, tasks] = arguments.as_slice()
+        && word == "hot-process"
+    {
+        return hot::process(lock, url, key, tasks.parse()?);
+    }
+
     let wanted = Wanted::new(arguments)?;
     let mut page = Page::read(&std::fs::read_to_string(FILE)?);
     for Section(title, measure) in sections {
@@ -72,6 +79,7 @@ pub const STORE_SECTIONS: &[Section] = &[
     Section("Short locks", short::all),
     Section("Locks over a slow link", distance::all),
     Section("Beside peers over a link", distance::beside_peers),
+    Section("A hot key beside peers", hot::all),
     Section("Standbys on MariaDB", standbys::all),
     Section("Many locks at once", burst::all),
     Section("Many clients on one name", contention::all),
@@ -102,8 +110,19 @@ fn stores(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 
 const FILE: &str = "docs/contributing/benchmarks.md";
 const STORES: [&str; 7] = ["memory", "sqlite", "redis", "postgres", "mariadb", "zookeeper", "etcd"];
-const PARTS: [&str; 10] =
-    ["engine", "calls", "locks", "distance", "peers", "standbys", "burst", "contention", "rush", "charts"];
+const PARTS: [&str; 11] = [
+    "engine",
+    "calls",
+    "locks",
+    "distance",
+    "peers",
+    "hot",
+    "standbys",
+    "burst",
+    "contention",
+    "rush",
+    "charts",
+];
 
 /// What is to be measured: all, or what was named.
 struct Wanted(Vec<String>);

@@ -1,4 +1,4 @@
-//! The two loads, the same for Simba and its peers: tasks with a name each, and many clients on one name.
+//! The loads, the same for Simba and its peers: tasks with a name each, and many clients on one name.
 
 use std::{
     collections::HashSet,
@@ -21,6 +21,9 @@ pub(crate) const HOLD: Duration = Duration::from_millis(1);
 const LONGEST: Duration = Duration::from_secs(45);
 /// The longest time between two clients that join.
 const APART: Duration = Duration::from_millis(100);
+/// One round on a hot key, and the time before it.
+const HOT_SPAN: Duration = Duration::from_millis(1_500);
+const WARM_UP: Duration = Duration::from_millis(400);
 
 pub(crate) fn runtime() -> std::io::Result<Runtime> {
     tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()
@@ -112,6 +115,35 @@ pub(crate) async fn contention<R: Rival>(rivals: Vec<R>, attempts: impl Fn() -> 
     let each =
         before.zip(after).map(|(before, after)| format!(", {:.1}", (after - before) / (to - from) as f64));
     format!("{:.2} ms, {fairness}{}", median(&mut gaps), each.unwrap_or_default())
+}
+
+/// Lets the tasks of this process take turns for `span`, after a warm-up. Returns for each
+/// turn the milliseconds since this process last released the lock.
+pub(crate) async fn hot_turns<R: Rival>(rivals: Vec<R>, span: Duration) -> Vec<f64> {
+    let shared: Arc<Mutex<Turns>> = Arc::default();
+    let mut running: JoinSet<()> = JoinSet::new();
+    for (number, rival) in rivals.into_iter().enumerate() {
+        running.spawn(take_turns(number, rival, Arc::clone(&shared)));
+    }
+
+    tokio::time::sleep(WARM_UP).await;
+    shared.lock().expect("no panic").taken.clear();
+
+    tokio::time::sleep(span).await;
+    let gaps = shared.lock().expect("no panic").taken.iter().map(|turn| turn.1).collect();
+    running.shutdown().await;
+    gaps
+}
+
+/// Prints a line when it is ready, begins when it reads one, and prints its turns a second.
+pub(crate) fn hot_process<R: Rival>(runtime: &Runtime, rivals: Vec<R>) -> std::io::Result<()> {
+    runtime.block_on(async { R::release(rivals[0].acquire().await).await });
+    println!("ready");
+    std::io::stdin().read_line(&mut String::new())?;
+
+    let turns = runtime.block_on(hot_turns(rivals, HOT_SPAN)).len();
+    println!("{}", turns as f64 / HOT_SPAN.as_secs_f64());
+    Ok(())
 }
 
 async fn take_turns<R: Rival>(number: usize, rival: R, shared: Arc<Mutex<Turns>>) {

@@ -42,6 +42,11 @@ impl Program {
         output(Command::new(&self.0[0]).args(&self.0[1..]).args([load, &count.to_string()]))
     }
 
+    /// Its command line, with more arguments.
+    pub(crate) fn with(&self, more: &[&str]) -> Vec<String> {
+        self.0.iter().cloned().chain(more.iter().map(|&word| word.to_owned())).collect()
+    }
+
     pub(crate) fn load(self, load: &'static str) -> Peer {
         Box::new(move |_, tasks| self.run(load, tasks).expect("the peer runs").parse().expect("a number"))
     }

@@ -20,7 +20,7 @@ use tonic::{
 use tonic_prost::ProstCodec;
 
 use crate::{
-    load::{new_key, pairs},
+    load::{Rival, new_key, pairs},
     table::Result,
 };
 
@@ -52,6 +52,38 @@ pub(crate) fn advisory_locks(runtime: &Runtime, url: &str) -> Result<Peer> {
             }
         }))
     }))
+}
+
+/// One advisory lock, on a connection of its own.
+#[derive(Clone)]
+pub(crate) struct AdvisoryLock {
+    client: Arc<tokio_postgres::Client>,
+    lock: tokio_postgres::Statement,
+    unlock: tokio_postgres::Statement,
+}
+
+impl AdvisoryLock {
+    pub(crate) fn connect(runtime: &Runtime, url: &str, key: i64) -> Result<Self> {
+        let (client, connection) = runtime.block_on(tokio_postgres::connect(url, NoTls))?;
+        runtime.spawn(connection);
+
+        let lock = runtime.block_on(client.prepare(&format!("select pg_advisory_lock({key})")))?;
+        let unlock = runtime.block_on(client.prepare(&format!("select pg_advisory_unlock({key})")))?;
+        Ok(Self { client: Arc::new(client), lock, unlock })
+    }
+}
+
+impl Rival for AdvisoryLock {
+    type Held = Self;
+
+    async fn acquire(&self) -> Self {
+        self.client.query_one(&self.lock, &[]).await.expect("the lock");
+        self.clone()
+    }
+
+    async fn release(held: Self) {
+        held.client.query_one(&held.unlock, &[]).await.expect("a release");
+    }
 }
 
 pub(crate) fn named_locks(runtime: &Runtime, url: &str) -> Result<Peer> {
