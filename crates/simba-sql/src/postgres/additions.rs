@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// All that `simba schema apply` installs. `schema.rs` lists their statements and grants too.
-pub(crate) const ALL: &[&Addition] = &[&KEYED, &RECORDS, &QUEUES];
+pub(crate) const ALL: &[&Addition] = &[&KEYED, &KEY_COUNTS, &RECORDS, &QUEUES];
 
 /// Each connection looks for them, in `tables.rs`.
 const QUEUES: Addition = Addition {
@@ -41,6 +41,19 @@ pub(crate) const KEYED: Addition = Addition {
                and pronamespace = (select relnamespace from pg_class where oid = 'simba_meta'::regclass) \
          and not has_function_privilege(oid, 'execute')"],
     sql: include_str!("keyed.sql"),
+};
+
+/// Keyed locks work without them, at a higher cost. So they count as found only with every privilege.
+pub(crate) const KEY_COUNTS: Addition = Addition {
+    feature: "key counts, which keep locks fast during a backup,",
+    key: "key_counts",
+    find: "select value from simba_meta where key = 'key_counts' \
+           and (select bool_and(has_table_privilege(to_regclass('simba_key_count'), p)) \
+                from unnest(array['select', 'insert', 'update', 'delete']) p) \
+           and (select count(*) from pg_proc where proname ~ '^simba_key_' and has_function_privilege(oid, 'execute') \
+                and pronamespace = (select relnamespace from pg_class where oid = 'simba_meta'::regclass)) >= 6",
+    probes: &[],
+    sql: include_str!("key_counts.sql"),
 };
 
 /// A role that may only read them still obeys a pause.

@@ -23,7 +23,9 @@ use super::{
     calls::{Either, MarkedClient},
     config::PostgresConfig,
     connection::{self, ConnectionPool, PostgresConnector},
-    doctor, identity, locks, records,
+    doctor, identity,
+    key_counts::KeyCounts,
+    locks, records,
     repair::{self, Survey},
     replies::{self, Param},
     schema, sequence,
@@ -52,6 +54,7 @@ struct Inner {
     searches: Searches,
     records: Optional,
     keyed: Arc<KeyedLocks<PostgresConnector>>,
+    key_counts: Arc<KeyCounts>,
     /// The channel on which queues notify this client.
     channel: NotifyChannel,
     awaited: Awaited,
@@ -69,6 +72,18 @@ impl PostgresBackend {
     /// # Errors
     /// The CA file cannot be used.
     pub fn new(config: PostgresConfig) -> Result<Self, Failure> {
+        Self::with_counts(config, Arc::default())
+    }
+
+    /// The same store with other credentials. It continues the sessions of this one.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub fn renewed(&self, config: PostgresConfig) -> Result<Self, Failure> {
+        Self::with_counts(config, Arc::clone(&self.0.key_counts))
+    }
+
+    fn with_counts(config: PostgresConfig, key_counts: Arc<KeyCounts>) -> Result<Self, Failure> {
         let names = StoredNames(config.namespace.clone());
         config.warn_of_missing_ca();
 
@@ -88,6 +103,7 @@ impl PostgresBackend {
             searches: Searches::default(),
             records: Optional::new(&additions::RECORDS),
             keyed,
+            key_counts,
             channel: NotifyChannel::default(),
             awaited: Awaited::default(),
         })))
@@ -134,6 +150,7 @@ impl PostgresBackend {
         );
 
         let rows = self.query_either(limit, CLOSE, params).await?;
+        self.0.key_counts.forget(session);
         self.parsed(replies::truth(&rows))
     }
 
@@ -224,11 +241,25 @@ impl Backend for PostgresBackend {
                 " from simba_queue_keep_alive($1::text::uuid, $2, $4)"
             ),
         );
+        const RENEW_WITH_COUNT: Either = Either(
+            concat!(
+                "select lease_us, version, names, tokens, $5 and ",
+                locks::a_mark_waits!(),
+                ", key_count from simba_key_keep_alive($1::text::uuid, $2, false, $3, $4)"
+            ),
+            concat!(
+                "select lease_us, version, names, tokens, $5 and ",
+                locks::a_mark_waits!(),
+                ", key_count from simba_key_keep_alive($1::text::uuid, $2, true, $3, $4)"
+            ),
+        );
+        let statements = if self.0.key_counts.is_apart(session) { RENEW_WITH_COUNT } else { RENEW };
 
-        let call = |client: Arc<MarkedClient>| async move { client.query_either(RENEW, params).await };
+        let call = |client: Arc<MarkedClient>| async move { client.query_either(statements, params).await };
         let renew = |pool, limit| async move { connection::call(&pool, false, limit, call).await };
         let holders = |limit| locks::holders(&self.0.pool, limit);
         let rows = explained(limit, self.0.pool.hedged(limit, renew), holders).await?;
+        self.0.key_counts.update(session, &rows);
 
         let fenced_write_may_wait = rows.first().is_some_and(|row| row.try_get(4).unwrap_or(false));
         if fenced_write_may_wait {

@@ -48,6 +48,7 @@ pub(crate) struct MarkedClient {
 }
 
 /// A statement for tables without queues, and the one for tables with them. Both have the same parameters.
+#[derive(Clone, Copy)]
 pub(crate) struct Either(pub(crate) &'static str, pub(crate) &'static str);
 
 impl MarkedClient {

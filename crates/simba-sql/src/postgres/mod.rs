@@ -51,6 +51,7 @@ mod exchange;
 mod failure;
 pub mod fence;
 mod identity;
+mod key_counts;
 mod locks;
 mod login;
 mod neighbours;

@@ -12,6 +12,7 @@ const QUEUES: &str = include_str!("queues.sql");
 const SQL: &str = concat!(
     include_str!("schema.sql"),
     include_str!("keyed.sql"),
+    include_str!("key_counts.sql"),
     include_str!("records.sql"),
     include_str!("queues.sql")
 );
@@ -32,6 +33,7 @@ grant select, insert, update on simba_lease to simba;
 grant select, insert, update on simba_fire to simba;
 grant select, insert, update, delete on simba_queue to simba;
 grant select, insert, update on simba_record to simba;
+grant select, insert, update, delete on simba_key_count to simba;
 grant usage on sequence simba_keyed_token to simba;
 ";
 

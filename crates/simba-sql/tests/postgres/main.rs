@@ -5,6 +5,7 @@ mod blockers;
 mod connections;
 mod faults;
 mod fencing;
+mod key_counts;
 #[path = "../one_and_many/mod.rs"]
 mod one_and_many;
 #[path = "../paused/mod.rs"]

@@ -8,6 +8,7 @@ use super::{CANARY, Console, Server};
 
 const KEYED: &str = "keyed locks";
 const RECORDS: &str = "run history and pauses";
+const COUNTS: &str = "key counts";
 const QUEUES: &str = "wait queues";
 
 /// All three commands name these features, and no others. Named leases work, so they exit with 0.
@@ -15,7 +16,7 @@ fn lacks(user: &mut Console, features: &[&str]) {
     for args in [&["doctor"][..], &["schema", "check"], &["schema", "apply", "--yes"]] {
         let ran = user.run(args);
         assert_eq!(ran.code, Some(0), "{ran:?}");
-        for feature in [KEYED, RECORDS, QUEUES] {
+        for feature in [KEYED, COUNTS, RECORDS, QUEUES] {
             let named = ran.out.matches(feature).count() + ran.err.matches(feature).count();
             assert_eq!(named, usize::from(features.contains(&feature)), "{feature}: {ran:?}");
         }
@@ -59,6 +60,7 @@ fn on_postgres_missing_additions_and_privileges_are_named() {
         ("revoke usage on sequence simba_keyed_token from simba", &[KEYED]),
         ("revoke execute on function simba_keyed_delete from public, simba", &[KEYED]),
         ("revoke update on simba_record from simba", &[RECORDS]),
+        ("revoke insert on simba_key_count from simba", &[COUNTS]),
         ("revoke delete on simba_queue from simba", &[QUEUES]),
     ];
     the_advice_works(|who| <Postgres as Server>::url(server.port(), 1, who), sql, faults);

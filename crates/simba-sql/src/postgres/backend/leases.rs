@@ -4,6 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Acquired, Failure, Grant, LeaseName, SessionId};
+use simba_store::Deadline;
 use tokio_postgres::types::Type;
 
 use super::{PostgresBackend, lock_wait};
@@ -43,6 +44,26 @@ macro_rules! unowned {
     };
 }
 
+/// A release with keys, by a session that [counts them apart](crate::postgres::key_counts).
+const RELEASE_AND_COUNT: Either = Either(
+    concat!(
+        "select before, after, busy, ",
+        unowned!(),
+        ", key_count from simba_key_release($1::text::uuid, $2, $3, false, $4, $5) r"
+    ),
+    concat!(
+        "select before, after, busy, ",
+        unowned!(),
+        ", key_count from simba_key_release($1::text::uuid, $2, $3, true, $4, $5) r"
+    ),
+);
+
+/// The same for one key, whose counts show whether it was owned.
+const RELEASE_ONE_AND_COUNT: Either = Either(
+    "select * from simba_key_release($1::text::uuid, $2, $3, false, $4, $5)",
+    "select * from simba_key_release($1::text::uuid, $2, $3, true, $4, $5)",
+);
+
 /// Which queues an acquire joins if it is refused.
 pub(super) struct QueueRequest {
     /// The channel on which the client is notified. Without it, the call joins no queue.
@@ -62,6 +83,23 @@ impl PostgresBackend {
         if names.first().is_some_and(LeaseName::is_keyed) {
             return self.acquire_keys(session, names, queueing, limit).await;
         }
+
+        let offset = self.0.key_counts.offset(session);
+        let mut acquired = self.acquire_named(session, names, queueing, limit).await?;
+
+        if let Acquired::Judged { step, .. } = &mut acquired {
+            *step = offset.add_to(*step);
+        }
+        Ok(acquired)
+    }
+
+    async fn acquire_named(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        queueing: &QueueRequest,
+        limit: Duration,
+    ) -> Result<Acquired, Failure> {
         if let [name] = names {
             return self.acquire_one(session, name, queueing, limit).await;
         }
@@ -115,8 +153,19 @@ impl PostgresBackend {
             "select simba_keyed_acquire($1::text::uuid, $2, $3, $4, false, $5, $6)",
             "select simba_keyed_acquire($1::text::uuid, $2, $3, $4, true, $5, $6)",
         );
+        const ACQUIRE_AND_COUNT: Either = Either(
+            "select * from simba_key_acquire($1::text::uuid, $2, $3, $4, false, $5, $6)",
+            "select * from simba_key_acquire($1::text::uuid, $2, $3, $4, true, $5, $6)",
+        );
 
-        let rows = self.query_either(limit, ACQUIRE, params).await?;
+        let deadline = Deadline::after(limit);
+        let counts = &self.0.key_counts;
+        counts.choose(&self.0.pool, session, limit).await?;
+
+        let statements = if counts.is_apart(session) { ACQUIRE_AND_COUNT } else { ACQUIRE };
+        let rows = self.query_either(deadline.left(), statements, params).await?;
+        counts.update(session, &rows);
+
         self.parsed(replies::acquired_keys(&rows))
     }
 
@@ -178,15 +227,26 @@ impl PostgresBackend {
             (&self.config().broadcast, Type::BOOL),
             (&lock_wait(limit), Type::INT4),
         ];
+        let is_counted = has_keys && self.0.key_counts.is_apart(session);
         let statements = match (grants, has_keys) {
+            ([_], _) if is_counted => RELEASE_ONE_AND_COUNT,
+            _ if is_counted => RELEASE_AND_COUNT,
             ([_], _) => release!("simba_keyed_delete($2)"),
             (_, true) => release!(unowned!(), ", simba_keyed_delete($2)"),
             (_, false) => release!(unowned!()),
         };
 
+        let offset = self.0.key_counts.offset(session);
         let rows = self.query_either(limit, statements, params).await?;
-        let counts = self.parsed(replies::released(&rows))?;
-        self.parsed(ReleasedPart::new(grants, counts, || replies::unowned(grants, &rows)))
+
+        let (mut released, busy) = self.parsed(replies::released(&rows))?;
+        if is_counted {
+            self.0.key_counts.update(session, &rows);
+        } else {
+            released.step = released.step.map(|step| offset.add_to(step));
+        }
+
+        self.parsed(ReleasedPart::new(grants, (released, busy), || replies::unowned(grants, &rows)))
     }
 
     async fn release_one(
@@ -207,9 +267,12 @@ impl PostgresBackend {
             "select simba_queue_release_one($1::text::uuid, $2, $3, $5)",
         );
 
+        let offset = self.0.key_counts.offset(session);
         let call = |client: Arc<MarkedClient>| async move { client.query_one_row(RELEASE, params).await };
         let rows = connection::call(&self.0.pool, false, limit, call).await?;
-        let counts = self.parsed(replies::released_one(&rows))?;
-        ReleasedPart::new(std::slice::from_ref(grant), counts, || Ok(Vec::new()))
+
+        let (mut released, busy) = self.parsed(replies::released_one(&rows))?;
+        released.step = released.step.map(|step| offset.add_to(step));
+        ReleasedPart::new(std::slice::from_ref(grant), (released, busy), || Ok(Vec::new()))
     }
 }

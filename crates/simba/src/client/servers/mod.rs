@@ -64,14 +64,12 @@ fn with_placeholder(url: &str, options: &StoreOptions) -> String {
 
 #[cfg(feature = "postgres")]
 impl ServerStore for simba_sql::postgres::PostgresBackend {
-    fn at(url: &str, options: &StoreOptions, _before: Option<&Self>) -> Result<Self, Error> {
-        Ok(Self::new(configured!(
-            simba_sql::postgres::PostgresConfig,
-            url,
-            options,
-            create,
-            password_source
-        ))?)
+    fn at(url: &str, options: &StoreOptions, before: Option<&Self>) -> Result<Self, Error> {
+        let config = configured!(simba_sql::postgres::PostgresConfig, url, options, create, password_source);
+        Ok(match before {
+            Some(before) => before.renewed(config),
+            None => Self::new(config),
+        }?)
     }
 }
 

@@ -1,0 +1,89 @@
+//! Which sessions count their keyed locks apart from their row, and how far; `key_counts.sql` says why.
+//!
+//! The functions of named leases know nothing of that count, so their versions lack it, and it is added here.
+//! A count that is out of date only makes the next keep-alive return the list: the keep-alive itself reads
+//! the true one. So it must use the new function from before the session's first counted call.
+
+use std::{collections::HashMap, time::Duration};
+
+use parking_lot::Mutex;
+use simba_backend::{Failure, FailureKind, SessionId, Version, VersionStep};
+use tokio_postgres::Row;
+
+use super::{additions, connection::ConnectionPool};
+use crate::additions::Optional;
+
+#[derive(Clone, Copy)]
+enum Counting {
+    /// In `simba_key_count`, with the last value that a reply had.
+    Apart(u64),
+    /// The addition is missing, and this role may not install it.
+    InSession,
+}
+
+#[derive(Default)]
+pub(super) struct KeyCounts(Mutex<HashMap<SessionId, Counting>>);
+
+impl KeyCounts {
+    /// Decides how a session counts, before its first keyed lock. Later calls return at once.
+    pub(super) async fn choose(
+        &self,
+        pool: &ConnectionPool,
+        session: SessionId,
+        limit: Duration,
+    ) -> Result<(), Failure> {
+        if self.0.lock().contains_key(&session) {
+            return Ok(());
+        }
+
+        let create = pool.connector().config().create;
+        let counting = match Optional::new(&additions::KEY_COUNTS).require(pool, create, limit).await {
+            Ok(true) => Counting::Apart(0),
+            // A database may also forbid changes of its schema with a trigger.
+            Ok(false) | Err(Failure { kind: FailureKind::Unsuitable, .. }) => Counting::InSession,
+            Err(failure) => return Err(failure),
+        };
+
+        self.0.lock().entry(session).or_insert(counting);
+        Ok(())
+    }
+
+    pub(super) fn is_apart(&self, session: SessionId) -> bool {
+        matches!(self.0.lock().get(&session), Some(Counting::Apart(_)))
+    }
+
+    /// Read it before a call is sent. A later count could make a reply that is late look like the next one.
+    pub(super) fn offset(&self, session: SessionId) -> Offset {
+        match self.0.lock().get(&session) {
+            Some(&Counting::Apart(count)) => Offset(count),
+            Some(Counting::InSession) | None => Offset(0),
+        }
+    }
+
+    /// Takes the count from a reply that has one. A reply without a row means that the session is over.
+    pub(super) fn update(&self, session: SessionId, rows: &[Row]) {
+        let Some(row) = rows.first() else { return self.forget(session) };
+
+        if let Some(Counting::Apart(count)) = self.0.lock().get_mut(&session)
+            && let Ok(present) = row.try_get::<_, i64>("key_count")
+        {
+            *count = present.cast_unsigned();
+        }
+    }
+
+    pub(super) fn forget(&self, session: SessionId) {
+        self.0.lock().remove(&session);
+    }
+}
+
+/// What the versions of a call for named leases lack.
+#[derive(Clone, Copy)]
+pub(super) struct Offset(u64);
+
+impl Offset {
+    pub(super) fn add_to(self, step: VersionStep) -> VersionStep {
+        let add = |version: Version| Version(version.0.saturating_add(self.0));
+
+        VersionStep { before: add(step.before), after: add(step.after) }
+    }
+}
