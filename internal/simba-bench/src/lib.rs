@@ -19,6 +19,7 @@ mod link;
 mod load;
 mod outside;
 mod peers;
+mod postgres_cost;
 mod processes;
 mod quorum;
 mod rush;
@@ -80,6 +81,7 @@ pub const STORE_SECTIONS: &[Section] = &[
     Section("Locks over a slow link", distance::all),
     Section("Beside peers over a link", distance::beside_peers),
     Section("A hot key beside peers", hot::all),
+    Section("Cost of a keyed lock on PostgreSQL", postgres_cost::all),
     Section("Standbys on MariaDB", standbys::all),
     Section("Many locks at once", burst::all),
     Section("Many clients on one name", contention::all),
@@ -110,13 +112,14 @@ fn stores(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 
 const FILE: &str = "docs/contributing/benchmarks.md";
 const STORES: [&str; 7] = ["memory", "sqlite", "redis", "postgres", "mariadb", "zookeeper", "etcd"];
-const PARTS: [&str; 11] = [
+const PARTS: [&str; 12] = [
     "engine",
     "calls",
     "locks",
     "distance",
     "peers",
     "hot",
+    "cost",
     "standbys",
     "burst",
     "contention",
