@@ -240,6 +240,39 @@ const QUEUE_MISTAKES: &[Mistake] = &[
     ),
 ];
 
+const KEY_MISTAKES: &[Mistake] = &[
+    (
+        "a key is released without the token",
+        &[(
+            "l.token = g.token and l.session is not distinct from p_session and strpos",
+            "l.session is not distinct from p_session and strpos",
+        )],
+        "C18_a_key_has_one_owner_and_rising_tokens",
+    ),
+    (
+        "a key ignores the raise of its family",
+        &[("nextval('simba_keyed_token') + base", "nextval('simba_keyed_token') + 1")],
+        "C18_a_raise_covers_all_keys_of_a_family",
+    ),
+    (
+        "a keep-alive ignores the key count",
+        &[("key_count := simba_key_add(p_session, 0)", "key_count := 0")],
+        "C18_a_batch_mixes_keys_families_and_names",
+    ),
+    (
+        "the key of a dead owner stays",
+        &[("perform simba_keyed_expire(taken, p_tell)", "perform 1")],
+        "C18_an_expired_session_leaves_no_key",
+    ),
+];
+
+/// The functions that older nodes call, and those that may not add key counts.
+fn passes_without_key_counts(ground: &Ground) -> bool {
+    let judged = judge_only(|| ground.store(None, false), |name| name.starts_with("C18"));
+    eprintln!("without key counts: {} cases, failed: {:?}", judged.len(), failed(&judged));
+    !judged.is_empty() && failed(&judged).is_empty()
+}
+
 /// Tables of earlier versions, whose user may not add queues.
 fn passes_without_queues(ground: &Ground) -> bool {
     let judged = judge_only(|| ground.store(None, false), |name| !name.starts_with("C17"));
@@ -250,7 +283,9 @@ fn passes_without_queues(ground: &Ground) -> bool {
 fn main() -> ExitCode {
     let ground = Ground::new();
     let mut passed = passes(&ground, None) && passes_over_restarts(&ground);
+    passed &= passes_without_key_counts(&ground.without_key_counts());
     if !skips("thorough") {
+        passed &= catches_all(&ground, schema::sql(), KEY_MISTAKES);
         passed &= passes(&ground, Some("staging".parse().expect("a namespace")));
         passed &= skips("pgbouncer") || passes(&ground.pooled(), None);
         passed &= passes(&ground.in_named_schema(), None);

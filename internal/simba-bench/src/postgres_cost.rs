@@ -36,9 +36,9 @@ pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 async fn measure(has_counts: bool) -> Result<Vec<String>> {
     let server = Postgres::start_with(&["fsync=off", "autovacuum=off"]);
     let url = server.url("postgres");
-    server.sql("postgres", schema::sql());
+    assert_eq!(server.sql("postgres", schema::sql()), "");
     if !has_counts {
-        server.sql("postgres", "delete from simba_meta where key = 'key_counts'");
+        assert_eq!(server.sql("postgres", "delete from simba_meta where key = 'key_counts'"), "");
     }
 
     let store = PostgresBackend::new(PostgresConfig::from_url(&url)?.create(false))?;

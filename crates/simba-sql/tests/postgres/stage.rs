@@ -57,6 +57,11 @@ impl Ground {
         Self { create: false, ..self.bent(tables()) }
     }
 
+    pub(crate) fn without_key_counts(&self) -> Self {
+        let sql = format!("{}delete from simba_meta where key = 'key_counts';", schema::sql());
+        Self { create: false, ..self.bent(&sql) }
+    }
+
     /// The same server, with the tables in a schema that only the URL names.
     pub(crate) fn in_named_schema(&self) -> Self {
         let parameters = "?schema=leases";
