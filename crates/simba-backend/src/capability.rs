@@ -64,6 +64,10 @@ pub struct Profile {
     /// [`Busy`](crate::FailureKind::Busy) with an unknown effect. Repeating such a release is cheap, so the
     /// client does not wait for its next keep-alive.
     pub blocks_releases: bool,
+    /// An acquire that is sent right behind a release usually runs after it, without a further round trip. So
+    /// the next task of a client asks for a lock before the release has its reply. Safety does not depend on
+    /// that order.
+    pub acquires_behind_releases: bool,
 }
 
 impl Profile {

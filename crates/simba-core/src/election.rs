@@ -239,6 +239,8 @@ pub(crate) struct Elections {
     entries: Vec<Option<Election>>,
     free: Vec<u32>,
     names: NameIndex,
+    /// The elections that have [vacated](crate::succession) their names. They are not in `names`.
+    vacated: NameIndex,
     timers: Timers,
     generation: u32,
     /// What elections that are over had seen.
@@ -251,6 +253,7 @@ impl Elections {
             entries: Vec::new(),
             free: Vec::new(),
             names: NameIndex::new(seed),
+            vacated: NameIndex::new(seed),
             timers: Timers::default(),
             generation: 0,
             seen: SeenTokens::default(),
@@ -292,11 +295,34 @@ impl Elections {
         if let Some(election) = self.entries.get_mut(index as usize).and_then(Option::take) {
             self.timers.remove(index, &election.phase);
             self.names.remove(&election.name, index);
+            self.vacated.remove(&election.name, index);
             self.free.push(index);
             if let Some(highest) = election.highest {
                 self.seen.keep(&election.name, highest);
             }
         }
+    }
+
+    /// Lets another election start with this one's name, and with the highest token that it has seen.
+    pub(crate) fn vacate(&mut self, index: u32) {
+        let Some(election) = self.entries.get_mut(index as usize).and_then(Option::as_mut) else { return };
+        self.names.remove(&election.name, index);
+        self.vacated.insert(&election.name, index);
+
+        let highest = election.highest.take();
+        if let Some(highest) = highest {
+            self.seen.keep(&election.name, highest);
+        }
+    }
+
+    pub(crate) fn has_vacated(&self, index: u32) -> bool {
+        self.get(index).is_some_and(|e| self.vacated.similar(&e.name).any(|other| other == index))
+    }
+
+    /// The election of a name, and those that have vacated it.
+    pub(crate) fn all_named(&self, name: &LeaseName) -> impl Iterator<Item = &Election> {
+        let similar = self.names.similar(name).chain(self.vacated.similar(name));
+        similar.filter_map(|index| self.get(index)).filter(move |e| e.name == *name)
     }
 
     pub(crate) fn get(&self, index: u32) -> Option<&Election> {
@@ -383,7 +409,7 @@ impl Elections {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.names.len()
+        self.names.len() + self.vacated.len()
     }
 
     /// Compares the indexes with the table itself.
@@ -393,8 +419,10 @@ impl Elections {
         if timers != self.timers {
             return Err("the index of wake-ups differs from the phases".to_string());
         }
-        if self.occupied().count() != self.names.len()
-            || self.occupied().any(|(index, e)| self.by_name(&e.name) != Some(index))
+        if self.occupied().count() != self.len()
+            || self
+                .occupied()
+                .any(|(index, e)| self.by_name(&e.name) != Some(index) && !self.has_vacated(index))
         {
             return Err("the index of names differs from the table".to_string());
         }

@@ -380,7 +380,9 @@ impl Engine {
     /// A consistent view of everything. The time it takes grows with the number of elections.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
-        let view = |index: u32| self.elections.get(index).map(view_election);
+        let view = |index: u32| {
+            self.elections.get(index).filter(|_| !self.elections.has_vacated(index)).map(view_election)
+        };
         Snapshot {
             session: self.session(),
             elections: self.elections.in_name_order().into_iter().filter_map(view).collect(),

@@ -289,13 +289,13 @@ impl Engine {
     /// [`handle_reply`](Self::handle_reply) for the same release.
     pub fn handle_lost_grants(&mut self, lost: &[Grant]) {
         for grant in lost {
-            let Some(index) = self.elections.by_name(&grant.name) else { continue };
-
-            // A handover ends with its first release. So a repeated one, which finds nothing, has none.
-            if let Some(Phase::HandingOver(handover)) = self.phase(index)
-                && handover.ended.token == grant.token
-            {
-                handover.ended.record_loss(RevokeReason::TakenOver);
+            for election in self.elections.all_named(&grant.name) {
+                // A handover ends with its first release. So a repeated one, which finds nothing, has none.
+                if let Phase::HandingOver(handover) = election.phase()
+                    && handover.ended.token == grant.token
+                {
+                    handover.ended.record_loss(RevokeReason::TakenOver);
+                }
             }
         }
     }
@@ -318,7 +318,7 @@ impl Engine {
             Ok(Reply::Released(Released { step: Some(step) })) => {
                 self.apply_step(session, step);
                 if self.is_current(session) {
-                    self.confirm_released(grants);
+                    self.confirm_released(id, grants);
                 }
             }
             Ok(Reply::Released(Released { step: None })) => {
@@ -340,10 +340,16 @@ impl Engine {
         self.finish_releasing(id, indices);
     }
 
-    fn confirm_released(&mut self, grants: &[Grant]) {
+    fn confirm_released(&mut self, id: CallId, grants: &[Grant]) {
         let next_call = self.calls.next_id();
         for grant in grants {
             self.floors.confirm(&grant.name, grant.token, next_call);
+
+            // The refusal of a later attempt is not out of date. Repeating it would race with the next waiter.
+            let phase = self.elections.by_name(&grant.name).and_then(|index| self.phase(index));
+            if matches!(phase, Some(Phase::Attempting(attempt)) if attempt.call > id) {
+                continue;
+            }
 
             // A candidate may have won this token again, and cannot adopt it. Not every store announces the
             // release.
@@ -437,6 +443,10 @@ impl Engine {
         let Phase::HandingOver(handover) = self.elections.set_phase(index, Phase::Parked) else { return };
         let serial = handover.ended.id.serial;
         let running = self.elections.get(index).is_some_and(|e| e.running);
+
+        if self.elections.has_vacated(index) {
+            self.wake_successor(&self.elections.name(index).clone());
+        }
 
         match handover.then {
             After::Remove => self.remove_election(index, None),

@@ -147,7 +147,9 @@ impl Backend for RedisBackend {
     }
 
     fn profile(&self) -> Profile {
-        Profile::with_keyed_locks(self).pipelining(true)
+        let mut profile = Profile::with_keyed_locks(self).pipelining(true);
+        profile.acquires_behind_releases = self.0.config.broadcast;
+        profile
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {

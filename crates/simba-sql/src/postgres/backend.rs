@@ -186,6 +186,7 @@ impl Backend for PostgresBackend {
     fn profile(&self) -> Profile {
         let mut profile = Profile::with_keyed_locks(self).pipelining(self.config().broadcast);
         profile.blocks_releases = true;
+        profile.acquires_behind_releases = self.config().broadcast;
         profile
     }
 

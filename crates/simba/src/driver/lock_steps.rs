@@ -1,8 +1,8 @@
 //! The driver's side of a lock: turns the callers' inputs into commands of the engine, and its outputs into
 //! their mail.
 
-use simba_backend::LeaseName;
-use simba_core::{ElectionId, Engine, Instant, StartError, StartOptions, Term, TermId, Ticket, Wait};
+use simba_backend::{Grant, LeaseName};
+use simba_core::{ElectionId, Engine, Instant, StartError, StartOptions, Streak, Term, TermId, Ticket, Wait};
 use std::{collections::BTreeSet, sync::MutexGuard};
 
 use super::{
@@ -49,10 +49,11 @@ impl LockSteps<'_> {
         let gives_up = demand.wait == Wait::Once && self.is_busy(&demand.name);
 
         let table = &mut *self.table;
-        let new_queue = || Queue { first: id, waiting: BTreeSet::new(), contended_at: None };
+        let new_queue =
+            || Queue { first: id, waiting: BTreeSet::new(), contended_at: None, streak: Streak::default() };
         let queue = table.queues.entry(demand.name.clone()).or_insert_with(new_queue);
-        let is_first = queue.first == id;
-        if !is_first {
+        let first = queue.first;
+        if first != id {
             queue.waiting.insert(id);
         }
 
@@ -63,7 +64,28 @@ impl LockSteps<'_> {
             self.fail(id, Ok(Obstacle::Queue));
             self.leave(id);
         }
-        self.start_first(is_first.then_some(id));
+
+        let next = if first == id { Some(id) } else { self.vacate(first) };
+        self.start_first(next);
+    }
+
+    /// Takes the first request out of its queue, if the next one may ask right behind its release. Returns
+    /// the next one.
+    fn vacate(&mut self, first: RequestId) -> Option<RequestId> {
+        let table = &mut *self.table;
+        let request = table.requests.get(&first).filter(|request| request.is_release_sent)?;
+        let election = request.election?;
+        let queue = table.queues.get_mut(&request.demand.name).filter(|queue| !queue.waiting.is_empty())?;
+
+        let has_vacated =
+            self.shared.with_engine(|engine, now| engine.vacate(now, election, &mut queue.streak));
+        if !has_vacated {
+            return None;
+        }
+
+        table.elections.remove(&election);
+        queue.first = queue.waiting.pop_first()?;
+        Some(queue.first)
     }
 
     /// Whether a task of this client uses the lock or waits for it.
@@ -277,6 +299,22 @@ impl LockSteps<'_> {
                 self.give_up(id);
             }
         }
+    }
+
+    /// A release has left its batch, so that no acquire overtakes it there. Returns whether a request has
+    /// started behind it.
+    pub(super) fn release_sent(&mut self, grants: &[Grant]) -> bool {
+        let mut has_started = false;
+        for grant in grants {
+            let Some(first) = self.table.queues.get(&grant.name).map(|queue| queue.first) else { continue };
+            let Some(request) = self.table.requests.get_mut(&first) else { continue };
+            request.is_release_sent = matches!(request.state, State::Releasing(_));
+
+            let next = self.vacate(first);
+            has_started |= next.is_some();
+            self.start_first(next);
+        }
+        has_started
     }
 
     /// Completes the stop or step-down of a lock.

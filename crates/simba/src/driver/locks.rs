@@ -7,14 +7,14 @@
 //!
 //! The engine has one election for a name. So the requests for a name form a queue, and only the first one
 //! competes. It stays first until the name can be used again: not when its caller drops it, but when its
-//! election is over.
+//! election is over, or has [vacated](simba_core::Engine::vacate) the name behind its release.
 //!
 //! Code that holds this table may lock the engine, the registry of names, the table of terms and a mailbox,
 //! but not the other way round. It must not wake or drop a waker, which is foreign code.
 
 use foldhash::HashMap;
 use simba_backend::LeaseName;
-use simba_core::{ElectionId, Instant, Term, TermId, Ticket, Wait};
+use simba_core::{ElectionId, Instant, Streak, Term, TermId, Ticket, Wait};
 use std::{
     collections::{BTreeSet, hash_map::Entry},
     mem::take,
@@ -73,6 +73,7 @@ pub(super) struct Queue {
     pub(super) waiting: BTreeSet<RequestId>,
     /// When a request last left that had held the lock, or had found it held.
     pub(super) contended_at: Option<Instant>,
+    pub(super) streak: Streak,
 }
 
 pub(super) struct Request {
@@ -84,6 +85,7 @@ pub(super) struct Request {
     pub(super) holds_until: Option<Instant>,
     /// Its time ran out while it had a term.
     pub(super) is_overdue: bool,
+    pub(super) is_release_sent: bool,
     pub(super) election: Option<ElectionId>,
     /// The term, until the engine ends it.
     pub(super) term: Option<Term>,
@@ -113,6 +115,7 @@ impl Request {
             waits_until: None,
             holds_until: None,
             is_overdue: false,
+            is_release_sent: false,
             election: None,
             term: None,
             ended_term: None,
@@ -155,6 +158,7 @@ impl Table {
             return None;
         }
 
+        queue.streak = Streak::default();
         let next = queue.waiting.pop_first();
         match next {
             Some(next) => queue.first = next,

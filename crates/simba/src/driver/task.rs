@@ -3,8 +3,8 @@
 use foldhash::HashMap;
 use simba_backend::{DynBackend, Effect, Failure, FailureKind, LeaseName, Owner, StoreId};
 use simba_core::{
-    ElectionId, Engine, Instant, Notice, Output, RevokeReason, SessionEnd, SessionStatus, StartOptions,
-    TermId, Ticket, Timing,
+    ElectionId, Engine, Instant, Notice, Output, Request, RevokeReason, SessionEnd, SessionStatus,
+    StartOptions, TermId, Ticket, Timing,
     batch::{Answer, Batches, Call},
     call_queue::CallQueue,
 };
@@ -288,6 +288,13 @@ impl Driver {
         }
 
         while let Some(call) = self.batches.next_call(now) {
+            if let Request::Release(release) = &call.request {
+                let needs_turn = self.shared.lock_steps().release_sent(release.grants());
+                if needs_turn {
+                    self.shared.report(Input::Nudge);
+                }
+            }
+
             let once: Vec<LeaseName> = lock(&self.shared.engine).once_in(&call.request);
             store_calls::make(&self.shared, &self.backend, &self.owner, call, once);
         }
