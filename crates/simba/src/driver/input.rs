@@ -48,6 +48,8 @@ pub(crate) enum Input {
         demand: Demand,
         mailbox: Mailbox,
     },
+    /// Requests of one caller, sorted by name, whose attempts share a call.
+    LockAll(Vec<(RequestId, Demand, Mailbox)>),
     /// The caller has dropped its request or its lock.
     Unlock {
         id: RequestId,

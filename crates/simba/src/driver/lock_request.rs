@@ -46,11 +46,34 @@ fn poll_mailbox<T>(
 impl LockRequest {
     /// Joins the queue of this client's requests for a name. The first one competes for the lease.
     pub(crate) fn join(shared: &Arc<Shared>, demand: Demand) -> Self {
-        let id = shared.locks.last_id.fetch_add(1, Ordering::Relaxed);
-        let mailbox = Mailbox::default();
+        let request = Self::new(shared);
 
-        shared.send(Input::Lock { id, demand, mailbox: Arc::clone(&mailbox) });
-        Self { shared: Arc::clone(shared), id, mailbox }
+        shared.send(Input::Lock { id: request.id, demand, mailbox: Arc::clone(&request.mailbox) });
+        request
+    }
+
+    /// Joins several queues in one turn of the driver.
+    pub(crate) fn join_all(shared: &Arc<Shared>, demands: impl Iterator<Item = Demand>) -> Vec<Self> {
+        let prepare = |demand| {
+            let request = Self::new(shared);
+            let input = (request.id, demand, Arc::clone(&request.mailbox));
+            (request, input)
+        };
+        let (requests, inputs) = demands.map(prepare).unzip();
+
+        shared.send(Input::LockAll(inputs));
+        requests
+    }
+
+    fn new(shared: &Arc<Shared>) -> Self {
+        let id = shared.locks.last_id.fetch_add(1, Ordering::Relaxed);
+        Self { shared: Arc::clone(shared), id, mailbox: Mailbox::default() }
+    }
+
+    /// Whether a term waits in the mailbox. Otherwise the task is woken when that may have changed.
+    pub(crate) fn poll_won(&self, context: &Context<'_>) -> bool {
+        poll_mailbox(&self.shared, &self.mailbox, context, |mail| mail.term.as_ref().map(|_| Ok(())))
+            .is_ready()
     }
 
     /// Resolves to the term, or to the obstacle when the time is over or the only attempt has not won.

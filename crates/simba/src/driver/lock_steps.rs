@@ -69,6 +69,24 @@ impl LockSteps<'_> {
         self.start_first(next);
     }
 
+    /// Refuses the requests after one that finds its lock busy in this client. Their caller could not keep them.
+    pub(super) fn join_all(&mut self, requests: Vec<(RequestId, Demand, Mailbox)>) {
+        let mut requests = requests.into_iter();
+        for (id, demand, mailbox) in requests.by_ref() {
+            let is_busy = self.is_busy(&demand.name);
+            self.join(id, demand, mailbox);
+            if is_busy {
+                break;
+            }
+        }
+
+        for (.., mailbox) in requests {
+            let mut mail = lock(&mailbox);
+            mail.failure = Some(Box::new(Ok(Obstacle::Queue)));
+            self.table.woken.extend(mail.waker.take());
+        }
+    }
+
     /// Takes the first request out of its queue, if the next one may ask right behind its release. Returns
     /// the next one.
     fn vacate(&mut self, first: RequestId) -> Option<RequestId> {

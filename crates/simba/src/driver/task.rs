@@ -318,8 +318,10 @@ impl Driver {
             };
 
             // A caller that does not await its release goes on, perhaps to its next lock.
-            callers -=
-                u32::from(matches!(input, Input::Lock { .. } | Input::Unlock { is_awaited: true, .. }));
+            callers -= u32::from(matches!(
+                input,
+                Input::Lock { .. } | Input::LockAll(_) | Input::Unlock { is_awaited: true, .. }
+            ));
             self.handle_input(input);
         }
 
@@ -398,6 +400,7 @@ impl Driver {
                 }
             }
             Input::Lock { id, demand, mailbox } => self.shared.lock_steps().join(id, demand, mailbox),
+            Input::LockAll(requests) => self.shared.lock_steps().join_all(requests),
             Input::Unlock { id, .. } => self.shared.lock_steps().leave(id),
             Input::HoldLimit { id, until } => self.shared.locks.table().set_hold_limit(id, until),
             Input::LostGrants(lost) => self.with_engine(|engine, _| engine.handle_lost_grants(&lost)),
@@ -654,10 +657,14 @@ impl Drop for Driver {
 
         self.queue.close();
         while let Ok(input) = self.queue.try_recv() {
-            if let Input::Lock { mailbox, .. } = input {
-                let waker = lock(&mailbox).waker.take();
-                waker.into_iter().for_each(Waker::wake);
-            }
+            let waker = match input {
+                Input::Lock { mailbox, .. } => lock(&mailbox).waker.take(),
+                Input::LockAll(requests) => {
+                    requests.first().and_then(|(.., mailbox)| lock(mailbox).waker.take())
+                }
+                _ => None,
+            };
+            waker.into_iter().for_each(Waker::wake);
         }
 
         self.tickets.clear();

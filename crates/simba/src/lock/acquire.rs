@@ -261,14 +261,8 @@ impl IntoFuture for Acquire {
                 return self.lock.try_once(begun).await;
             }
 
-            let wait = self.lock.is_awaited_by_task().then(|| shared.counters.wait(&shared.clock, begun));
-            let result = self.lock.wait(begun, self.limit).await;
-            match (wait, &result) {
-                (Some(wait), Ok(_)) => wait.end(Outcome::Succeeded),
-                (Some(wait), Err(LockError::TimedOut { .. })) => wait.end(Outcome::TimedOut),
-                _ => {}
-            }
-            result
+            let request = LockRequest::join(shared, self.lock.waiting_demand(begun, self.limit));
+            self.lock.wait(request, begun).await
         })
     }
 }
@@ -284,7 +278,7 @@ impl Lock {
             return Err(busy(InTheWay::Drain(left)));
         }
 
-        let request = self.request(Wait::Once, begun, Some(self.client.timing().lease()));
+        let request = self.request_once(begun);
         match request.outcome().instrument(self.span()).await? {
             Ok(term) => Ok(self.held(request, term)),
             Err(Obstacle::Queue) => Err(busy(InTheWay::ThisClient)),
@@ -294,23 +288,33 @@ impl Lock {
     }
 
     /// Waits for the earlier tasks of this client, then for the lease.
-    async fn wait(&self, begun: Instant, limit: Option<Duration>) -> Result<LockTerm, LockError> {
-        let until: Instant = limit.map_or(Instant::MAX, |limit| begun.saturating_add(limit));
-        let wait: Wait = if self.is_awaited_by_task() { Wait::Lock { until } } else { Wait::Standby };
+    pub(super) async fn wait(&self, request: LockRequest, begun: Instant) -> Result<LockTerm, LockError> {
+        let shared = self.client.shared();
+        let timer = self.is_awaited_by_task().then(|| shared.counters.wait(&shared.clock, begun));
 
-        let request = self.request(wait, begun, limit);
-        let term = request
-            .outcome()
-            .instrument(self.span())
-            .await?
-            .map_err(|obstacle| self.timed_out(obstacle, begun))?;
+        let outcome = request.outcome().instrument(self.span()).await?;
+        if let Some(timer) = timer {
+            timer.end(if outcome.is_ok() { Outcome::Succeeded } else { Outcome::TimedOut });
+        }
+
+        let term = outcome.map_err(|obstacle| self.timed_out(obstacle, begun))?;
         Ok(self.held(request, term))
     }
 
-    fn request(&self, wait: Wait, begun: Instant, limit: Option<Duration>) -> LockRequest {
-        let demand =
-            Demand { name: self.name.clone(), kind: self.kind, wait, begun, limit, observes: self.observes };
-        LockRequest::join(self.client.shared(), demand)
+    pub(super) fn waiting_demand(&self, begun: Instant, limit: Option<Duration>) -> Demand {
+        let until: Instant = limit.map_or(Instant::MAX, |limit| begun.saturating_add(limit));
+        let wait: Wait = if self.is_awaited_by_task() { Wait::Lock { until } } else { Wait::Standby };
+
+        self.demand(wait, begun, limit)
+    }
+
+    pub(super) fn demand(&self, wait: Wait, begun: Instant, limit: Option<Duration>) -> Demand {
+        Demand { name: self.name.clone(), kind: self.kind, wait, begun, limit, observes: self.observes }
+    }
+
+    fn request_once(&self, begun: Instant) -> LockRequest {
+        let limit = self.client.timing().lease();
+        LockRequest::join(self.client.shared(), self.demand(Wait::Once, begun, Some(limit)))
     }
 
     fn span(&self) -> Span {
@@ -322,7 +326,7 @@ impl Lock {
         self.kind != LockKind::Note && !self.is_slot
     }
 
-    fn held(&self, request: LockRequest, term: simba_core::Term) -> LockTerm {
+    pub(super) fn held(&self, request: LockRequest, term: simba_core::Term) -> LockTerm {
         let term = Term::new(term, Arc::clone(self.client.shared()));
         LockTerm::new(request, self.client.clone(), term, self.kind).limited_to(self.hold_limit)
     }

@@ -8,11 +8,11 @@ use std::{
     time::Duration,
 };
 
-use super::{acquire::Lock, error::LockError, joint::JointTerm, term::LockTerm};
+use super::{acquire::Lock, error::LockError, joint::JointTerm, term::LockTerm, together};
 use crate::{client::Simba, error::Error};
 
-/// Several named locks. Simba always acquires them sorted by name. So two tasks that need the same locks
-/// never deadlock, whatever order they give.
+/// Several named locks. Simba keeps one only if it has all that sort before it. So two tasks that need the
+/// same locks never deadlock, whatever order they give.
 ///
 /// ```
 /// # use simba::Simba;
@@ -74,8 +74,8 @@ impl LockAll {
         &self.locks
     }
 
-    /// Waits for all locks, forever or as long as [`AcquireAll::wait`] says. While it waits for one lock, it
-    /// holds those before it.
+    /// Waits for all locks, forever or as long as [`AcquireAll::wait`] says. It asks for all in one call.
+    /// If one is busy, it releases those after it, and holds those before it while it waits.
     pub fn acquire(&self) -> AcquireAll {
         self.acquire_within(None)
     }
@@ -85,6 +85,9 @@ impl LockAll {
     }
 
     /// Tries once to acquire all locks. Returns `None`, and holds none, if somebody holds one of them.
+    ///
+    /// It takes a round trip for each lock. If two nodes tried all at once, each could win a part, and both
+    /// would give up.
     ///
     /// # Errors
     /// As for [`Lock::try_acquire`], and [`LockError::Lost`].
@@ -133,21 +136,13 @@ impl IntoFuture for AcquireAll {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let clock = &self.all.client.shared().clock;
-            let begun = clock.now();
-
-            let mut held = Vec::with_capacity(self.all.locks.len());
-            for lock in &self.all.locks {
-                let acquire = match self.limit {
-                    Some(Duration::ZERO) => lock.acquire().wait(Duration::ZERO),
-                    Some(limit) => {
-                        // Never zero: a single try may take a lease duration, far beyond the limit.
-                        let left = limit.saturating_sub(clock.now().saturating_since(begun));
-                        lock.acquire().wait(left.max(Duration::from_nanos(1)))
-                    }
-                    None => lock.acquire(),
-                };
-                held.push(acquire.await?);
+            let mut held = Vec::new();
+            if self.limit == Some(Duration::ZERO) {
+                for lock in &self.all.locks {
+                    held.push(lock.acquire().wait(Duration::ZERO).await?);
+                }
+            } else {
+                held = together::acquire(&self.all.client, &self.all.locks, self.limit).await?;
             }
 
             LockTerms::all_valid(held, self.all.hold_limit)

@@ -18,6 +18,7 @@ mod error;
 mod joint;
 mod many;
 mod term;
+mod together;
 
 pub(crate) use acquire::wait_span;
 pub use acquire::{Acquire, Lock};
