@@ -1,11 +1,12 @@
 //! The calls that a backend implements.
 
 use crate::{
-    Acquired, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken, Forced,
-    ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection,
-    KeepAlive, LeaseName, LeaseQuery, Listing, MissingAdditions, MissingObjects, Opened, Owner,
-    PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released,
-    Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version, record::unsupported,
+    AcquireReport, Acquired, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind,
+    FencingToken, Forced, ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity, IfRecords,
+    InspectQuery, Inspection, KeepAlive, LeaseName, LeaseQuery, Listing, MissingAdditions, MissingObjects,
+    Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
+    record::unsupported,
 };
 use alloc::sync::Arc;
 use core::{fmt, future::Future, time::Duration};
@@ -96,6 +97,27 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Acquired, Failure>> + Send {
         let _unused = once;
         self.acquire(session, names, limit)
+    }
+
+    /// Like [`acquire_or_queue`](Self::acquire_or_queue), and reads the [last claim](Self::last_claim) of each
+    /// of `claims` in the same round trip. Semaphores keep their counts there.
+    ///
+    /// Report a claim only if the store has certainly read it **after** all grants in the reply, except those of
+    /// keyed locks, were visible to other sessions. The order in which two requests were sent does not prove
+    /// that. The default reports none, and the client reads a missing one with another call.
+    ///
+    /// # Errors
+    /// As for [`acquire`](Self::acquire). A read that fails or blocks should not fail the acquire.
+    fn acquire_and_read(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        once: &[LeaseName],
+        claims: &[LeaseName],
+        limit: Duration,
+    ) -> impl Future<Output = Result<AcquireReport, Failure>> + Send {
+        let _unused = claims;
+        async move { self.acquire_or_queue(session, names, once, limit).await.map(AcquireReport::from) }
     }
 
     /// Takes a session out of the queues of `names`. If it was its turn, the store notifies the next waiter.

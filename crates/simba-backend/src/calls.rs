@@ -17,6 +17,12 @@ macro_rules! with_calls {
             acquire(session: $crate::SessionId, names: &$a [$crate::LeaseName]) -> $crate::Acquired;
             acquire_or_queue(session: $crate::SessionId, names: &$a [$crate::LeaseName], once: &$a [$crate::LeaseName])
                 -> $crate::Acquired = self.acquire(session, names, limit).await;
+            acquire_and_read(
+                session: $crate::SessionId,
+                names: &$a [$crate::LeaseName],
+                once: &$a [$crate::LeaseName],
+                claims: &$a [$crate::LeaseName]
+            ) -> $crate::AcquireReport = self.acquire_or_queue(session, names, once, limit).await.map(Into::into);
             leave_queues(session: $crate::SessionId, names: &$a [$crate::LeaseName]) -> () = Ok(());
             release(session: $crate::SessionId, grants: &$a [$crate::Grant]) -> $crate::Released;
             release_and_report(session: $crate::SessionId, grants: &$a [$crate::Grant]) -> $crate::ReleaseReport

@@ -126,8 +126,8 @@ pub use record::{
     RecordVersion, RecordWrite,
 };
 pub use reply::{
-    Acquired, Forced, Grant, Held, HeldRecord, InspectQuery, Inspection, KeepAlive, LeaseRecord, Opened,
-    Outcome, Owned, ReleaseReport, Released, Version, VersionStep,
+    AcquireReport, Acquired, Forced, Grant, Held, HeldRecord, InspectQuery, Inspection, KeepAlive,
+    LeaseRecord, Opened, Outcome, Owned, ReleaseReport, Released, Version, VersionStep,
 };
 pub use schema::{MissingAdditions, MissingObjects, Schema, SchemaState};
 pub use session::{Owner, SessionId, SessionIdError};

@@ -1,6 +1,6 @@
 //! The replies of a store: one small type for each call.
 
-use crate::{FencingToken, LeaseName, Owner, SessionId};
+use crate::{Claim, FencingToken, LeaseName, Owner, SessionId};
 use alloc::{sync::Arc, vec::Vec};
 use core::time::Duration;
 
@@ -89,6 +89,30 @@ pub enum Acquired {
     },
     /// The session is over, forever. It has acquired nothing.
     Expired,
+}
+
+/// The reply to an acquire, with the claims that the store has read after it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AcquireReport {
+    /// The outcomes.
+    pub acquired: Acquired,
+    /// The last claims, by the names of their schedules. Any of them may be missing.
+    pub claims: Vec<(LeaseName, Claim)>,
+}
+
+impl AcquireReport {
+    /// Creates a report.
+    #[must_use]
+    pub const fn new(acquired: Acquired, claims: Vec<(LeaseName, Claim)>) -> Self {
+        Self { acquired, claims }
+    }
+}
+
+impl From<Acquired> for AcquireReport {
+    fn from(acquired: Acquired) -> Self {
+        Self::new(acquired, Vec::new())
+    }
 }
 
 /// The result for one name of an acquire.

@@ -19,8 +19,8 @@
 //! accepts the count, and fewer others than that are held. Of all permits that exist at one time, the one
 //! whose slot was won last has seen the others. So they are never more than the count that it read.
 //!
-//! Only that read decides. So a client that has seen the count before tries a slot first, and a permit takes
-//! two round trips.
+//! Only that read decides. So a client that has seen the count before tries a slot first. If the store
+//! [reads behind the acquire](simba_backend::Backend::acquire_and_read), a permit takes one round trip.
 //!
 //! A task accepts its own count. Once it has read that, it also accepts a higher one: the count was raised
 //! during its wait, and all its slots still exist. It keeps to those, because its work may depend on the
@@ -101,6 +101,20 @@ pub enum Step {
     Refuse(u32),
 }
 
+/// What the task's own client does with a slot. The earlier the variant, the sooner the task can have it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum OwnUse {
+    /// Nothing.
+    Unused,
+    /// It awaits the reply to the release.
+    ReleaseSent,
+    /// It is about to send the release.
+    ReleaseQueued,
+    /// Another task holds the slot, or asks for it.
+    Busy,
+}
+
 /// One search for a permit. It begins with [`Step::Read`], or with [`try_first`](Self::try_first).
 #[derive(Clone, Debug)]
 pub struct Search {
@@ -152,8 +166,49 @@ impl Search {
         self.try_one(&[])
     }
 
+    /// Replaces the try of a single slot by that of the slot which the task's own client frees first. The
+    /// store need not be asked about slots that are busy there.
+    pub fn avoid_own(&mut self, slot: u32, mut own_use: impl FnMut(u32) -> OwnUse) -> Step {
+        let mut best = slot;
+        let mut best_use = own_use(slot);
+
+        // It visits the others in a random order, by shuffling them as it goes.
+        for last in (0..self.untried.len()).rev() {
+            if best_use == OwnUse::Unused {
+                break;
+            }
+            let drawn = usize::try_from(self.rng.next() >> 32).unwrap_or_default();
+            self.untried.swap(drawn % (last + 1), last);
+
+            let other = &mut self.untried[last];
+            let other_use = own_use(*other);
+            if other_use < best_use && self.avoided.binary_search(other).is_err() {
+                core::mem::swap(&mut best, other);
+                best_use = other_use;
+            }
+        }
+
+        if best_use != OwnUse::Busy {
+            return Step::Try(alloc::vec![best]);
+        }
+
+        self.untried.push(best);
+        self.give_way()
+    }
+
+    /// Replaces a try, because the task's own client knows that no slot is free for it.
+    pub fn give_way(&mut self) -> Step {
+        if self.must_read { Step::Read } else { self.none_seems_free() }
+    }
+
+    /// Call this instead of [`tried`](Self::tried) if another task of the same client has drawn the slot too.
+    pub fn collided(&mut self) -> Step {
+        self.draw().unwrap_or_else(|| self.tried(None))
+    }
+
     /// Replaces the try of a single slot that the task's own client uses. Returns `None` if no other slot
     /// seems free.
+    #[deprecated(note = "use `avoid_own`")]
     pub fn redraw(&mut self, slot: u32) -> Option<Step> {
         self.avoided.insert(self.avoided.partition_point(|other| *other < slot), slot);
         let other = self.draw()?;
@@ -230,12 +285,17 @@ impl Search {
 
     fn try_one(&mut self, held: &[u32]) -> Step {
         self.avoided = held.to_vec();
-        match self.draw() {
-            Some(step) => step,
-            None if self.waits => Step::Wait,
-            None if self.untried.is_empty() => Step::Full,
+        self.draw().unwrap_or_else(|| self.none_seems_free())
+    }
+
+    fn none_seems_free(&mut self) -> Step {
+        if self.waits {
+            Step::Wait
+        } else if self.untried.is_empty() {
+            Step::Full
+        } else {
             // On some stores only an attempt finds out that a holder has died.
-            None => Step::Try(core::mem::take(&mut self.untried)),
+            Step::Try(core::mem::take(&mut self.untried))
         }
     }
 }

@@ -9,12 +9,13 @@ use std::{
     time::Duration,
 };
 
-use redis::{Cmd, FromRedisValue, RedisWrite};
+use redis::{Cmd, FromRedisValue, RedisWrite, Value};
 use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Forced, ForgetQuery,
-    Forgotten, Grant, GuardedClaim, HintSink, Identity, IdentityState, IfRecords, InspectQuery, Inspection,
-    KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion,
-    RecordWrite, ReleaseReport, Released, Repeat, Schema, SessionId, StoreId, Version,
+    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken,
+    Forced, ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity, IdentityState, IfRecords,
+    InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage,
+    RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SessionId, StoreId,
+    Version,
 };
 use simba_store::{
     Deadline, Link, Need, Pool, Stays, again_if_cut, lease_micros, new_session_id, next_token,
@@ -95,6 +96,33 @@ impl RedisBackend {
     /// A call of a script, without arguments.
     fn call(&self, script: &Script) -> Cmd {
         script.call(&self.0.prefix)
+    }
+
+    fn acquire_call(
+        &self,
+        script: &Script,
+        session: SessionId,
+        names: &[LeaseName],
+        once: &[LeaseName],
+    ) -> Cmd {
+        // Who joins no queue need not say which names it tries once.
+        let channel = self.0.channel.get().filter(|_| once.len() < names.len());
+        let once = if channel.is_some() { once } else { &[] };
+        let mut call = self.call(script);
+        call.arg(session.to_string()).arg(match self.0.config.tokens {
+            Tokens::Counter => "counter",
+            Tokens::Clock => "clock",
+        });
+        call.arg(channel.map_or("", String::as_str)).arg(once.len());
+        for name in once.iter().chain(names) {
+            call.arg(name.as_str());
+        }
+        call
+    }
+
+    fn acquired(&self, answer: Value) -> Result<Acquired, Failure> {
+        let answer = self.parsed(replies::acquired(answer))?;
+        Ok(self.doubts_master_if(answer == Acquired::Expired, answer))
     }
 
     async fn run<T: FromRedisValue + Send>(
@@ -208,21 +236,28 @@ impl Backend for RedisBackend {
         limit: Duration,
     ) -> Result<Acquired, Failure> {
         let script = &self.0.scripts.acquire;
-        // Who joins no queue need not say which names it tries once.
-        let channel = self.0.channel.get().filter(|_| once.len() < names.len());
-        let once = if channel.is_some() { once } else { &[] };
-        let mut call = self.call(script);
-        call.arg(session.to_string()).arg(match self.0.config.tokens {
-            Tokens::Counter => "counter",
-            Tokens::Clock => "clock",
-        });
-        call.arg(channel.map_or("", String::as_str)).arg(once.len());
-        for name in once.iter().chain(names) {
-            call.arg(name.as_str());
-        }
-        let answer = self.run(script, &call, limit).await?;
-        let answer = self.parsed(replies::acquired(answer))?;
-        Ok(self.doubts_master_if(answer == Acquired::Expired, answer))
+        let call = self.acquire_call(script, session, names, once);
+        self.acquired(self.run(script, &call, limit).await?)
+    }
+
+    async fn acquire_and_read(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        once: &[LeaseName],
+        claims: &[LeaseName],
+        limit: Duration,
+    ) -> Result<AcquireReport, Failure> {
+        let script = &self.0.scripts.acquire_and_read;
+        let mut call = self.acquire_call(script, session, names, once);
+        call.arg(claims.iter().map(LeaseName::as_str).collect::<Vec<_>>().join(" "));
+
+        let (answer, found): (Value, Vec<Option<Vec<String>>>) = self.run(script, &call, limit).await?;
+        let found = claims
+            .iter()
+            .zip(found)
+            .filter_map(|(name, claim)| Some((name.clone(), replies::claim(&claim?).ok()?)));
+        Ok(AcquireReport::new(self.acquired(answer)?, found.collect()))
     }
 
     async fn leave_queues(

@@ -20,6 +20,7 @@ pub(crate) struct Scripts {
     pub(crate) open: Script,
     pub(crate) keep_alive: Script,
     pub(crate) acquire: Script,
+    pub(crate) acquire_and_read: Script,
     pub(crate) leave_queues: Script,
     pub(crate) release: Script,
     pub(crate) close: Script,
@@ -42,12 +43,17 @@ impl Scripts {
         let token = include_str!("scripts/token.lua");
         let record = include_str!("scripts/record.lua");
         let claim = include_str!("scripts/claim.lua");
+        let acquire = include_str!("scripts/acquire.lua");
+        let and_read = include_str!("scripts/acquire_and_read.lua");
         let make = |text: &str| Script::new(&format!("{prelude}\n{text}"));
         let keyed = |text: &str| make(&format!("{}\n{text}", include_str!("scripts/keyed.lua")));
         Self {
             open: keyed(include_str!("scripts/open.lua")),
             keep_alive: keyed(include_str!("scripts/keep_alive.lua")),
-            acquire: keyed(&format!("{token}\n{}", include_str!("scripts/acquire.lua"))),
+            acquire: keyed(&format!("{token}\n{acquire}")),
+            acquire_and_read: keyed(&format!(
+                "{token}\nlocal function acquire()\n{acquire}\nend\n{and_read}"
+            )),
             leave_queues: make(include_str!("scripts/leave_queues.lua")),
             release: keyed(include_str!("scripts/release.lua")),
             close: keyed(include_str!("scripts/close.lua")),

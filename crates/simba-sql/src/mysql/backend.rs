@@ -3,9 +3,9 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Finding, Forced,
-    Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName,
-    Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken,
+    Finding, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive,
+    LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
     ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
 };
 use simba_store::{Deadline, Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
@@ -16,7 +16,9 @@ use super::{
     connection::{Access, ConnectionPool, LockWait, MysqlConnector, literal, run},
     doctor, identity, locks,
     login::ResultSets,
-    no_wait, records, repair, replies, schema,
+    no_wait,
+    read_behind::ReadBehind,
+    records, repair, replies, schema,
     turnstile::NamedLocks,
     watch::Watches,
 };
@@ -168,12 +170,7 @@ impl Backend for MysqlBackend {
         names: &[LeaseName],
         limit: Duration,
     ) -> Result<Acquired, Failure> {
-        let call = move |limit| {
-            self.0.keyed.acquire(names, limit, move |names, limit| async move {
-                parts::acquire(&names, limit, |part, limit| self.acquire_part(session, part, limit)).await
-            })
-        };
-        self.0.searches.acquire(&self.0.pool, (&self.0.names, names), limit, call).await
+        self.acquire_parts(session, names, &ReadBehind::new(&self.0.names, &[]), limit).await
     }
 
     async fn acquire_or_queue(
@@ -186,6 +183,21 @@ impl Backend for MysqlBackend {
         let acquired = self.acquire(session, names, limit).await?;
         self.0.watches.judged(names, once, &acquired, limit);
         Ok(acquired)
+    }
+
+    async fn acquire_and_read(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        once: &[LeaseName],
+        claims: &[LeaseName],
+        limit: Duration,
+    ) -> Result<AcquireReport, Failure> {
+        let read = ReadBehind::new(&self.0.names, claims);
+        let acquired = self.acquire_parts(session, names, &read, limit).await?;
+
+        self.0.watches.judged(names, once, &acquired, limit);
+        Ok(AcquireReport::new(acquired, read.into_claims()))
     }
 
     fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
@@ -400,10 +412,27 @@ impl Backend for MysqlBackend {
 }
 
 impl MysqlBackend {
+    async fn acquire_parts(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        read: &ReadBehind<'_>,
+        limit: Duration,
+    ) -> Result<Acquired, Failure> {
+        let call = move |limit| {
+            self.0.keyed.acquire(names, limit, move |names, limit| async move {
+                parts::acquire(&names, limit, |part, limit| self.acquire_part(session, part, read, limit))
+                    .await
+            })
+        };
+        self.0.searches.acquire(&self.0.pool, (&self.0.names, names), limit, call).await
+    }
+
     async fn acquire_part(
         &self,
         session: SessionId,
         names: &[LeaseName],
+        read: &ReadBehind<'_>,
         limit: Duration,
     ) -> Result<Acquired, Failure> {
         let has_keys = names.first().is_some_and(LeaseName::is_keyed);
@@ -418,7 +447,7 @@ impl MysqlBackend {
         // Nodes that ask for the same leases agree on the first of them.
         let first = names.iter().min().map(|name| self.key(name)).unwrap_or_default();
         let wait = LockWait::Throttled(&first);
-        let results = no_wait::repeat(&self.0.pool, &text, Access::Write, wait, limit).await?;
+        let results = read.after(&self.0.pool, &text, wait, limit).await?;
         self.parsed(replies::acquired(&results, names.len()))
     }
 

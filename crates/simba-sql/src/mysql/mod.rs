@@ -51,6 +51,7 @@ mod locks;
 mod login;
 mod no_wait;
 mod open;
+mod read_behind;
 mod records;
 mod repair;
 mod replies;

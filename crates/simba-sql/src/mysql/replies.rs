@@ -133,7 +133,7 @@ pub(crate) fn claimed(results: &ResultSets) -> Parsed<Claimed> {
 }
 
 /// The claim in three columns, from this one on.
-fn claim(row: &Row, from: usize) -> Parsed<Claim> {
+pub(crate) fn claim(row: &Row, from: usize) -> Parsed<Claim> {
     Ok(Claim {
         planned: planned(column(row, from)?)?,
         token: token(column(row, from + 1)?)?,

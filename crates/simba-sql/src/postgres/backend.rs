@@ -1,14 +1,15 @@
 //! The contract, call by call.
 
 mod leases;
+mod read_behind;
 
 use std::{fmt, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Finding, Forced,
-    Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName,
-    Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken,
+    Finding, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive,
+    LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
     ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_store::{
@@ -307,6 +308,22 @@ impl Backend for PostgresBackend {
 
         self.0.awaited.judged(names, &acquired, |name| listener.is_some() && !once.contains(name));
         Ok(acquired)
+    }
+
+    async fn acquire_and_read(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        once: &[LeaseName],
+        claims: &[LeaseName],
+        limit: Duration,
+    ) -> Result<AcquireReport, Failure> {
+        let acquire = self.acquire_or_queue(session, names, once, limit);
+        if !self.config().broadcast {
+            return acquire.await.map(AcquireReport::from);
+        }
+
+        self.read_behind(acquire, session, names, claims, limit).await
     }
 
     async fn leave_queues(

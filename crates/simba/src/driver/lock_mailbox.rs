@@ -1,7 +1,7 @@
 //! What the caller of a lock and the driver exchange. They share only the request's mailbox, so they rarely
 //! contend for a mutex.
 
-use simba_backend::{Failure, Held, LeaseName};
+use simba_backend::{Failure, FencingToken, Held, LeaseName, PlannedInstant};
 use simba_core::{Instant, Term, Wait};
 use std::{
     sync::{Arc, Mutex},
@@ -32,6 +32,8 @@ pub(crate) struct Demand {
     pub(crate) wait: Wait,
     /// Whether a single try waits for an owner that seems to have crashed.
     pub(crate) observes: bool,
+    /// Whether the lock is a slot whose attempts also read the count of its semaphore.
+    pub(crate) reads_count: bool,
     pub(crate) begun: Instant,
     pub(crate) limit: Option<Duration>,
 }
@@ -54,6 +56,14 @@ pub(crate) enum Obstacle {
     Silence,
 }
 
+/// The count of a semaphore, as the store has read it behind an attempt for a slot.
+#[derive(Clone, Copy)]
+pub(crate) struct CountRead {
+    /// The token that the attempt has won.
+    pub(super) after: Option<FencingToken>,
+    pub(super) count: PlannedInstant,
+}
+
 pub(crate) type Mailbox = Arc<Mutex<Mail>>;
 
 #[derive(Default)]
@@ -62,6 +72,8 @@ pub(crate) struct Mail {
     pub(super) waker: Option<Waker>,
     /// The term, until the caller takes it. If it ends before, the driver takes it back.
     pub(super) term: Option<Term>,
+    /// What came with the last reply.
+    pub(super) count: Option<CountRead>,
     /// Why the driver has given the request up.
     pub(super) failure: Option<Box<Result<Obstacle, Error>>>,
     /// The request has left the table, so its name can be used again.

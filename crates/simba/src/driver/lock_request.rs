@@ -1,6 +1,7 @@
 //! The caller's side of a lock. It runs on any executor: it sends the driver two inputs, and parks its waker
 //! in a mailbox.
 
+use simba_backend::{FencingToken, PlannedInstant};
 use simba_core::Term;
 use std::{
     future::{Future, poll_fn},
@@ -95,6 +96,12 @@ impl LockRequest {
         };
 
         poll_fn(|context| poll_mailbox(&self.shared, &self.mailbox, context, find)).await
+    }
+
+    /// The semaphore's count, if the store has read it after the grant of this token, or with `None` after a
+    /// refusal.
+    pub(crate) fn count_after(&self, token: Option<FencingToken>) -> Option<PlannedInstant> {
+        lock(&self.mailbox).count.filter(|read| read.after == token).map(|read| read.count)
     }
 
     pub(crate) fn set_progress_timeout(&self, timeout: Duration) {

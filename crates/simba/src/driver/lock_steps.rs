@@ -2,7 +2,10 @@
 //! their mail.
 
 use simba_backend::{Grant, LeaseName};
-use simba_core::{ElectionId, Engine, Instant, StartError, StartOptions, Streak, Term, TermId, Ticket, Wait};
+use simba_core::{
+    ElectionId, Engine, Instant, StartError, StartOptions, Streak, Term, TermId, Ticket, Wait,
+    semaphore::OwnUse,
+};
 use std::{collections::BTreeSet, sync::MutexGuard};
 
 use super::{
@@ -23,6 +26,16 @@ pub(super) struct LockSteps<'a> {
 impl Shared {
     pub(super) fn lock_steps(&self) -> LockSteps<'_> {
         LockSteps { table: self.locks.table(), shared: self }
+    }
+
+    pub(crate) fn own_use(&self, name: &LeaseName) -> OwnUse {
+        let steps = self.lock_steps();
+        match steps.table.first(name) {
+            None => OwnUse::Unused,
+            Some(_) if steps.is_busy(name) => OwnUse::Busy,
+            Some(first) if first.is_release_sent => OwnUse::ReleaseSent,
+            Some(_) => OwnUse::ReleaseQueued,
+        }
     }
 
     /// Gives the engine a command for the election of a lock, from any thread. The table keeps its ticket

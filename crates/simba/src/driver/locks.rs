@@ -136,6 +136,11 @@ impl Request {
 }
 
 impl Table {
+    /// The request that competes for a name, or holds it.
+    pub(super) fn first(&self, name: &LeaseName) -> Option<&Request> {
+        self.requests.get(&self.queues.get(name)?.first)
+    }
+
     /// Removes a request whose election is over or has not started. Returns the request that is first in its
     /// place.
     pub(super) fn remove(&mut self, id: RequestId) -> Option<RequestId> {
@@ -235,11 +240,6 @@ impl Locks {
         buffer.drain(..).for_each(Waker::wake);
         self.changed.notify_waiters();
         end
-    }
-
-    /// Whether a task of this client holds the lock, asks for it, or is releasing it.
-    pub(crate) fn is_in_use(&self, name: &LeaseName) -> bool {
-        self.table().queues.contains_key(name)
     }
 
     /// Lets the callers that wait for a lock see that the client is closing. The close may be waiting for

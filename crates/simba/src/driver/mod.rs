@@ -31,6 +31,7 @@ mod registration;
 mod registry;
 mod renewals;
 mod shared;
+mod slot_counts;
 mod store_calls;
 mod task;
 mod terms;

@@ -92,7 +92,14 @@ async fn call_store(
             Reply::KeepAlive(backend.keep_alive(session, known, limit).await?)
         }
         Request::Acquire { session, names } => {
-            Reply::Acquired(backend.acquire_or_queue(session, &names, once, limit).await?)
+            let counts = shared.wanted_counts(&names);
+            if counts.is_empty() {
+                return backend.acquire_or_queue(session, &names, once, limit).await.map(Reply::Acquired);
+            }
+
+            let report = backend.acquire_and_read(session, &names, once, &counts, limit).await?;
+            shared.deliver_counts(session, &names, &report);
+            Reply::Acquired(report.acquired)
         }
         Request::Release(release) => {
             let report = backend.release_and_report(release.session(), release.grants(), limit).await?;

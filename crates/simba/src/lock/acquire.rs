@@ -1,6 +1,6 @@
 //! Waiting for a lock: first in the queue of this client's tasks, then at the store.
 
-use simba_backend::LeaseName;
+use simba_backend::{LeaseName, PlannedInstant};
 use simba_core::{Instant, Wait};
 use std::{
     future::{Future, IntoFuture, poll_fn},
@@ -267,7 +267,35 @@ impl IntoFuture for Acquire {
     }
 }
 
+/// The outcome of a single attempt for the slot of a semaphore.
+pub(crate) enum SlotAttempt {
+    Won(LockTerm),
+    /// With the count, if the store has read it too.
+    Refused(Option<PlannedInstant>),
+    /// Another task of this client uses the slot.
+    Collided,
+}
+
 impl Lock {
+    /// Like [`try_acquire`](Self::try_acquire), with what a semaphore's search needs to know of a refusal.
+    pub(crate) async fn try_slot(&self) -> Result<SlotAttempt, LockError> {
+        if self.drained().is_some() {
+            return Ok(SlotAttempt::Refused(None));
+        }
+
+        let begun = self.client.now();
+        let request = self.request_once(begun);
+        match request.outcome().await? {
+            Ok(term) => Ok(SlotAttempt::Won(self.held(request, term))),
+            Err(Obstacle::Queue) => Ok(SlotAttempt::Collided),
+            Err(Obstacle::Attempt(FailedAttempt::Refused(_))) => {
+                Ok(SlotAttempt::Refused(request.count_after(None)))
+            }
+            Err(_) if self.drained().is_some() => Ok(SlotAttempt::Refused(None)),
+            Err(obstacle) => Err(self.timed_out(obstacle, begun)),
+        }
+    }
+
     /// Makes one attempt, which the store has one lease duration to answer.
     async fn try_once(&self, begun: Instant) -> Result<LockTerm, LockError> {
         let busy = |in_the_way| {
@@ -309,7 +337,18 @@ impl Lock {
     }
 
     pub(super) fn demand(&self, wait: Wait, begun: Instant, limit: Option<Duration>) -> Demand {
-        Demand { name: self.name.clone(), kind: self.kind, wait, begun, limit, observes: self.observes }
+        // A standby retries for days, and is in no hurry when it wins.
+        let reads_count = self.is_slot && self.kind == LockKind::Task;
+
+        Demand {
+            name: self.name.clone(),
+            kind: self.kind,
+            wait,
+            begun,
+            limit,
+            observes: self.observes,
+            reads_count,
+        }
     }
 
     fn request_once(&self, begun: Instant) -> LockRequest {

@@ -20,8 +20,8 @@ mod many;
 mod term;
 mod together;
 
-pub(crate) use acquire::wait_span;
 pub use acquire::{Acquire, Lock};
+pub(crate) use acquire::{SlotAttempt, wait_span};
 pub use error::{InTheWay, LockError};
 pub use joint::JointTerm;
 pub use many::{AcquireAll, LockAll, LockTerms};

@@ -4,7 +4,7 @@ use futures_util::{StreamExt, stream::FuturesUnordered};
 use simba_backend::{Expiry, Failure, LeaseName};
 use simba_core::{
     Instant, RevokeReason, SessionStatus,
-    semaphore::{Count, Search, Step, record_name, slot_name},
+    semaphore::{Count, OwnUse, Search, Step, record_name, slot_name},
 };
 use std::{
     future::pending,
@@ -21,7 +21,7 @@ use crate::{
     count,
     counters::Outcome,
     error::Error,
-    lock::{InTheWay, Lock, LockError, LockTerm},
+    lock::{InTheWay, Lock, LockError, LockTerm, SlotAttempt},
     wait::lock,
 };
 
@@ -34,6 +34,22 @@ const MAX_REMEMBERED_COUNTS: usize = 10_000;
 
 /// A slot, and the lock on its lease.
 type Won = (u32, LockTerm);
+
+/// What the last attempt of a search has brought.
+#[derive(Default)]
+struct Found {
+    won: Option<Won>,
+    /// The count, if the store has read it behind that attempt.
+    count: Option<Count>,
+}
+
+impl Found {
+    fn win(&mut self, search: &mut Search, (slot, held): Won) -> Step {
+        self.count = held.request().count_after(Some(held.token())).map(count::decode);
+        self.won = Some((slot, held));
+        search.tried(Some(slot))
+    }
+}
 
 /// The slots of a semaphore, as one handle expects them.
 #[derive(Clone, Debug)]
@@ -161,52 +177,48 @@ impl Slots {
         }
         self.client.shared().check()?;
 
-        let mut step = Step::Read;
-        let mut won: Option<Won> = None;
         let is_count_known: bool =
             lock(&self.client.shared().slot_counts).get(&self.name) == Some(&self.count);
-        if is_count_known && !waiter.as_ref().is_some_and(Waiter::is_behind_others) {
-            let first = self.avoid_own(search.try_first(), search)?;
-            if let Step::Try(slots) = first {
-                won = self.try_slots(slots, false).await?;
-                step = search.tried(won.as_ref().map(|(slot, _)| *slot));
-            }
-        }
+        let mut step = if is_count_known { search.try_first() } else { Step::Read };
+        let mut found = Found::default();
 
         loop {
             // A winner leaves the queue at once, so that the next task searches while this one reads the
             // count.
-            if won.is_some() {
+            if found.won.is_some() {
                 waiter = None;
             }
 
-            step = match self.avoid_own(step, search)? {
+            step = match self.avoid_own(step, search) {
                 Step::Read => {
-                    let count = self.read_count().await?;
+                    // The attempt may be older than this task, so only a new read refuses it.
+                    let count = match found.count.take() {
+                        Some(count) if count.value == self.count => count,
+                        Some(_) | None => self.read_count().await?,
+                    };
                     self.take_count(search, seen, count);
                     search.read(count)
                 }
-                Step::List => self.list(search, won.is_some(), obstacle).await?,
-                Step::Try(_) if waiter.as_ref().is_some_and(Waiter::is_behind_others) => Step::Wait,
-                Step::Try(slots) => {
-                    won = self.try_slots(slots, false).await?;
-                    search.tried(won.as_ref().map(|(slot, _)| *slot))
-                }
+                Step::List => self.list(search, found.won.is_some(), obstacle).await?,
+                Step::Try(_) if waiter.as_ref().is_some_and(Waiter::is_behind_others) => search.give_way(),
+                Step::Try(slots) => self.try_slots(search, slots, false, &mut found).await?,
                 // Only now that no slot is free is it worth waiting for a holder that seems to have crashed.
-                Step::Full if won.is_none() && self.client.expiry() == Expiry::Observed => {
-                    won = self.try_slots((0..self.count).collect(), true).await?;
-                    let Some((slot, _)) = &won else { return Ok(None) };
-                    search.tried(Some(*slot))
+                Step::Full if found.won.is_none() && self.client.expiry() == Expiry::Observed => {
+                    let next = self.try_slots(search, (0..self.count).collect(), true, &mut found).await?;
+                    if found.won.is_none() {
+                        return Ok(None);
+                    }
+                    next
                 }
                 Step::Wait => {
                     *obstacle = Obstacle::Full;
                     let Some(waiter) = &waiter else { return Ok(None) };
-                    won = tokio::select! {
+                    let won = tokio::select! {
                         biased;
-                        first = waiter.first_free(|slot| self.lock(slot)) => Some(first?),
+                        first = waiter.first_free(|slot| self.lock(slot)) => first?,
                         recorded = self.resized(search, seen) => return Err(self.differs(recorded)),
                     };
-                    search.tried(won.as_ref().map(|(slot, _)| *slot))
+                    found.win(search, won)
                 }
                 Step::Admit => break,
                 Step::Full => return Ok(None),
@@ -215,7 +227,7 @@ impl Slots {
         }
 
         *lock(&self.drained) = search.drained();
-        match won {
+        match found.won {
             Some((_, held)) if !held.is_valid() => {
                 Err(held.lost(held.end_reason().unwrap_or(RevokeReason::DeadlinePassed)))
             }
@@ -223,16 +235,14 @@ impl Slots {
         }
     }
 
-    /// Draws again while the step is to try a slot that this client uses. That costs no round trip.
-    fn avoid_own(&self, mut step: Step, search: &mut Search) -> Result<Step, Error> {
-        while let Step::Try(slots) = &step
-            && let [slot] = slots[..]
-            && self.client.shared().locks.is_in_use(self.lock(slot)?.name())
-        {
-            let Some(other) = search.redraw(slot) else { break };
-            step = other;
-        }
-        Ok(step)
+    fn avoid_own(&self, step: Step, search: &mut Search) -> Step {
+        let Step::Try(slots) = &step else { return step };
+        let [slot] = slots[..] else { return step };
+
+        // The try reports an error.
+        let own_use =
+            |slot| self.lock(slot).map_or(OwnUse::Unused, |lock| self.client.shared().own_use(lock.name()));
+        search.avoid_own(slot, own_use)
     }
 
     fn remember(&self, count: Count) -> Count {
@@ -274,20 +284,32 @@ impl Slots {
         Ok(step)
     }
 
-    async fn try_slots(&self, slots: Vec<u32>, observes: bool) -> Result<Option<Won>, LockError> {
+    async fn try_slots(
+        &self,
+        search: &mut Search,
+        slots: Vec<u32>,
+        observes: bool,
+        found: &mut Found,
+    ) -> Result<Step, LockError> {
         let attempt = |slot: u32| async move {
-            Ok::<_, LockError>(
-                self.lock(slot)?.observing(observes).try_acquire().await?.map(|held| (slot, held)),
-            )
+            let attempt = self.lock(slot)?.observing(observes).try_slot().await?;
+            Ok::<_, LockError>((slot, attempt))
         };
 
+        let mut is_refused = false;
         let mut attempts: FuturesUnordered<_> = slots.into_iter().map(attempt).collect();
         while let Some(result) = attempts.next().await {
-            if let Some(won) = result? {
-                return Ok(Some(won));
+            match result? {
+                (slot, SlotAttempt::Won(held)) => return Ok(found.win(search, (slot, held))),
+                (_, SlotAttempt::Refused(count)) => {
+                    found.count = count.map(count::decode);
+                    is_refused = true;
+                }
+                (_, SlotAttempt::Collided) => {}
             }
         }
-        Ok(None)
+
+        Ok(if is_refused { search.tried(None) } else { search.collided() })
     }
 
     /// Returns whether the search goes on under this count. The first task that goes on after a raise logs

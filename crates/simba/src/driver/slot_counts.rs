@@ -1,0 +1,47 @@
+//! Lets the acquire of a semaphore's slot read the count too, and passes that to the slot's request.
+
+use simba_backend::{AcquireReport, Acquired, LeaseName, Outcome, SessionId};
+use simba_core::semaphore::{record_name, slot_of};
+use std::collections::BTreeSet;
+
+use super::{lock_mailbox::CountRead, shared::Shared};
+use crate::wait::lock;
+
+/// The name under which the count of a slot's semaphore is recorded.
+fn record_of(slot: &LeaseName) -> Option<LeaseName> {
+    let (semaphore, _) = slot_of(slot.as_str())?;
+    LeaseName::new(&record_name(semaphore)).ok()
+}
+
+impl Shared {
+    /// The counts to read behind an acquire of these names.
+    pub(super) fn wanted_counts(&self, names: &[LeaseName]) -> Vec<LeaseName> {
+        let table = self.locks.table();
+        let reads_count = |name: &&LeaseName| table.first(name).is_some_and(|first| first.demand.reads_count);
+
+        let records: BTreeSet<LeaseName> = names.iter().filter(reads_count).filter_map(record_of).collect();
+        records.into_iter().collect()
+    }
+
+    /// Call it before the engine gets the reply, so that a caller finds the count with its outcome.
+    pub(super) fn deliver_counts(&self, session: SessionId, names: &[LeaseName], report: &AcquireReport) {
+        let Acquired::Judged { outcomes, .. } = &report.acquired else { return };
+        let table = self.locks.table();
+
+        // After a loss of data, another session may have had the same token.
+        if lock(&self.engine).session().id != Some(session) {
+            return;
+        }
+
+        for (name, outcome) in names.iter().zip(outcomes) {
+            let Some((request, record)) = table.first(name).zip(record_of(name)) else { continue };
+            let claim = report.claims.iter().find(|(name, _)| *name == record);
+            let after = match outcome {
+                Outcome::Won { token } => Some(*token),
+                Outcome::Held(_) => None,
+            };
+
+            lock(&request.mailbox).count = claim.map(|(_, claim)| CountRead { after, count: claim.planned });
+        }
+    }
+}
