@@ -26,15 +26,15 @@ use crate::{
     time::Instant,
 };
 
-/// The length of a streak. The pause after it costs a thirteenth of the throughput at most. It is a time and
-/// not a number of turns, because long turns gain little, and leave a polling node few chances anyway.
+/// The mean length of a streak. The pause after it costs about 7% of the throughput. It is a time and not a
+/// number of turns, because long turns gain little, and leave a polling node few chances anyway.
 const STREAK_ROUND_TRIPS: u32 = 12;
 
 /// The turns of a lock between which it has not been free. The driver keeps one for each lock in use, and
 /// replaces it when an election ends without having [vacated](Engine::vacate) its name.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Streak {
-    since: Option<Instant>,
+    ends_at: Option<Instant>,
 }
 
 impl Engine {
@@ -46,9 +46,11 @@ impl Engine {
             return false;
         }
 
-        let since = *streak.since.get_or_insert(now);
-        let longest = self.flow.latency.baseline().saturating_mul(STREAK_ROUND_TRIPS);
-        if now.saturating_since(since) > longest {
+        // It is random, so that a node which polls at a fixed interval cannot miss every pause.
+        let mean = self.flow.latency.baseline().saturating_mul(STREAK_ROUND_TRIPS);
+        let ends_at =
+            *streak.ends_at.get_or_insert_with(|| now.saturating_add(mean / 2 + self.rng.below(mean)));
+        if now > ends_at {
             return false;
         }
 

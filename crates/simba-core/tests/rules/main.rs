@@ -15,6 +15,7 @@ mod quarantine;
 mod queues;
 mod rig;
 mod sessions;
+mod succession;
 mod takeover;
 mod timing;
 mod waiting;

@@ -34,6 +34,7 @@ mod prompt;
 mod redis;
 mod release;
 mod repair;
+mod round_trips;
 mod schedule;
 mod stage;
 mod suite;

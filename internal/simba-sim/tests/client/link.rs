@@ -4,10 +4,11 @@ use std::{fmt, future::pending, sync::Arc, time::Duration};
 
 use simba::{Builder, Simba};
 use simba_backend::{
-    Acquired, Admission, Backend, BoxFuture, Capabilities, Claim, Claimed, Effect, Examination, Expiry,
-    Failure, FailureKind, FencingToken, Forced, Grant, GuardedClaim, Hint, HintSink, IfRecords, InspectQuery,
-    Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner, PlannedInstant, Profile, RecordPage,
-    RecordQuery, RecordVersion, RecordWrite, Released, Repeat, SessionId, Turnstile, Version,
+    AcquireReport, Acquired, Admission, Backend, BoxFuture, Capabilities, Claim, Claimed, Effect,
+    Examination, Expiry, Failure, FailureKind, FencingToken, Forced, Grant, GuardedClaim, Hint, HintSink,
+    IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner, PlannedInstant,
+    Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released, Repeat, SessionId, Turnstile,
+    Version,
 };
 use tokio::{
     sync::{Mutex, mpsc, oneshot},
@@ -35,15 +36,23 @@ pub(crate) struct Link {
     setup: Setup,
     node: usize,
     connection: Arc<Mutex<()>>,
+    /// Keeps the order of an ordered link, in each direction.
+    wire: Arc<[Mutex<()>; 2]>,
 }
 
 impl Site {
     /// Adds a node, and returns its number.
     pub(crate) fn add_node(&self) -> (usize, Builder) {
+        let setup = self.state().setup;
+        self.add_node_with(setup)
+    }
+
+    /// Adds a node that reaches the store in a way of its own, as one behind a pooler does.
+    pub(crate) fn add_node_with(&self, setup: Setup) -> (usize, Builder) {
         let mut state = self.state();
         let node = state.nodes.len();
         state.nodes.push(Node::default());
-        let link = Link { site: self.clone(), setup: state.setup, node, connection: Arc::default() };
+        let link = Link { site: self.clone(), setup, node, connection: Arc::default(), wire: Arc::default() };
         let builder = Simba::builder(link).node(format!("n{node}")).seed(state.rng.next()).drainable(false);
         (node, builder.clock(Arc::new(self.time)).ambient_runtime())
     }
@@ -116,6 +125,15 @@ impl Link {
         sleep(ms(delay)).await;
     }
 
+    /// Timers of the same instant fire in any order, so the messages of an ordered link queue up.
+    async fn travel_on(&self, wire: &Mutex<()>) {
+        if self.setup.is_ordered {
+            drop(tokio::join!(wire.lock(), self.travel()));
+        } else {
+            self.travel().await;
+        }
+    }
+
     async fn die_if_dead(&self) {
         if self.site.state().nodes[self.node].is_dead {
             pending::<()>().await;
@@ -140,7 +158,7 @@ impl Link {
         if self.setup.reads_first && what == "acquire" {
             sleep(ms(self.setup.round_trip())).await;
         }
-        self.travel().await;
+        self.travel_on(&self.wire[0]).await;
         let (per_call, per_lease) = self.setup.service;
         if !per_call.is_zero() {
             let wait = {
@@ -152,7 +170,7 @@ impl Link {
             sleep(wait).await;
         }
         let reply = self.site.state().execute(self.node, what, act);
-        self.travel().await;
+        self.travel_on(&self.wire[1]).await;
         self.die_if_dead().await;
         self.site.state().count("reply");
         running.0.take();
@@ -253,8 +271,19 @@ impl Backend for Link {
         session: SessionId,
         names: &[LeaseName],
         once: &[LeaseName],
-        _: Duration,
+        limit: Duration,
     ) -> Reply<Acquired> {
+        Ok(self.acquire_and_read(session, names, once, &[], limit).await?.acquired)
+    }
+
+    async fn acquire_and_read(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        once: &[LeaseName],
+        claims: &[LeaseName],
+        _: Duration,
+    ) -> Reply<AcquireReport> {
         let (node, setup, leases, names, once) =
             (self.node, self.setup, names.len(), names.to_vec(), once.to_vec());
         let acquire = move |state: &mut State| {
@@ -273,7 +302,16 @@ impl Backend for Link {
             }
             reply
         };
-        self.call("acquire", leases, acquire).await
+
+        let mut claims = claims.to_vec();
+        let acquire_and_read = move |state: &mut State| {
+            let acquired = acquire(state);
+            claims.retain(|_| state.rng.chance(setup.reads_behind));
+
+            let read = |name: &LeaseName| Some((name.clone(), state.store.last_claim(name)?));
+            AcquireReport::new(acquired, claims.iter().filter_map(read).collect())
+        };
+        self.call("acquire", leases, acquire_and_read).await
     }
 
     async fn leave_queues(&self, session: SessionId, names: &[LeaseName], _: Duration) -> Reply<()> {

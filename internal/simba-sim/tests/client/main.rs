@@ -8,6 +8,7 @@ mod load;
 mod mixed;
 #[path = "../../src/rng.rs"]
 mod rng;
+mod round_trips;
 mod site;
 mod world;
 

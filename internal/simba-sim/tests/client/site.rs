@@ -51,8 +51,12 @@ pub(crate) struct Setup {
     pub(crate) is_serial: bool,
     /// Whether all its other calls use that connection too, as on MySQL.
     pub(crate) is_all_serial: bool,
+    /// Whether calls overlap, but keep their order unless they meet a fault, as on Redis.
+    pub(crate) is_ordered: bool,
     /// Whether an acquire reads before it writes, as on ZooKeeper.
     pub(crate) reads_first: bool,
+    /// So many of a thousand acquires read the claims that they are asked for.
+    pub(crate) reads_behind: u64,
     /// The server's time for a call, and for each of its leases.
     pub(crate) service: (Duration, Duration),
 }

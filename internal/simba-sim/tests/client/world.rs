@@ -87,6 +87,10 @@ pub(crate) fn simulate(seed: u64, traces: bool) -> Report {
     setup.profile.overlaps_from = rng.pick(&[None, None, Some(1), Some(2)]);
     setup.profile.pipelines = rng.chance(600);
     setup.profile.max_batch = rng.pick(&[None, None, Some(4)]);
+    // Also where calls overtake each other, which must cost only time.
+    setup.profile.acquires_behind_releases = setup.keeps_queues() && !seed.is_multiple_of(4);
+    setup.is_ordered = seed % 4 == 1;
+    setup.reads_behind = [0, 700, 1_000][usize::try_from(seed % 3).unwrap()];
     if wakes == Wakes::Polling {
         setup.profile.min_poll_interval = ms(rng.pick(&[0, 200, 1_000]));
         setup.profile.expiry = rng.pick(&[Expiry::Server, Expiry::Observed]);
@@ -128,6 +132,11 @@ impl World<'_> {
             self.site.time.sleep_until(calm_at).await;
             let most = self.rng.pick(&[1, 1_000, LEASE]);
             sleep(ms(self.rng.below(most))).await;
+        }
+        if self.repeats == Some(true) {
+            // A burst rarely hits the leader during a run.
+            self.site.time.sleep_until(self.site.time.elapsed().next_multiple_of(PERIOD) + PERIOD / 6).await;
+            self.restart(0).await;
         }
         self.finish().await;
     }
