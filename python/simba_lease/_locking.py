@@ -75,7 +75,7 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
     ) -> _All:
         """Like `lock`, for all these keys or none. It gives the term of each key; one loss ends them all.
 
-        Every caller acquires the keys in the same order, so opposite transfers cannot deadlock.
+        A caller keeps a key only with all that sort before it, so opposite transfers cannot deadlock.
         """
         options = lock_options(wait, hold_at_most, idle_timeout, raise_on_loss)
         if not isinstance(keys, Iterable) and callable(keys):
