@@ -99,12 +99,12 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         self.acquire(session, names, limit)
     }
 
-    /// Like [`acquire_or_queue`](Self::acquire_or_queue), and reads the [last claim](Self::last_claim) of each
-    /// of `claims` in the same round trip. Semaphores keep their counts there.
+    /// Like [`acquire_or_queue`](Self::acquire_or_queue), and reads the [last claim](Self::last_claim) of
+    /// each of `claims` in the same round trip. Semaphores keep their counts there.
     ///
-    /// Report a claim only if the store has certainly read it **after** all grants in the reply, except those of
-    /// keyed locks, were visible to other sessions. The order in which two requests were sent does not prove
-    /// that. The default reports none, and the client reads a missing one with another call.
+    /// Report a claim only if the store has certainly read it **after** all grants in the reply, except those
+    /// of keyed locks, were visible to other sessions. The order in which two requests were sent does not
+    /// prove that. The default reports none, and the client reads a missing one with another call.
     ///
     /// # Errors
     /// As for [`acquire`](Self::acquire). A read that fails or blocks should not fail the acquire.

@@ -345,7 +345,8 @@ impl Engine {
         for grant in grants {
             self.floors.confirm(&grant.name, grant.token, next_call);
 
-            // The refusal of a later attempt is not out of date. Repeating it would race with the next waiter.
+            // The refusal of a later attempt is not out of date. Repeating it would race with the next
+            // waiter.
             let phase = self.elections.by_name(&grant.name).and_then(|index| self.phase(index));
             if matches!(phase, Some(Phase::Attempting(attempt)) if attempt.call > id) {
                 continue;

@@ -1,7 +1,8 @@
 //! Reads claims in the request of an acquire.
 //!
-//! The server runs the statements of one request in order, and the procedure commits before it returns. So the
-//! read begins after the grants. If an acquire has several requests, only the read of the last one counts.
+//! The server runs the statements of one request in order, and the procedure commits before it returns. So
+//! the read begins after the grants. If an acquire has several requests, only the read of the last one
+//! counts.
 
 use std::time::Duration;
 

@@ -82,7 +82,8 @@ impl LockSteps<'_> {
         self.start_first(next);
     }
 
-    /// Refuses the requests after one that finds its lock busy in this client. Their caller could not keep them.
+    /// Refuses the requests after one that finds its lock busy in this client. Their caller could not keep
+    /// them.
     pub(super) fn join_all(&mut self, requests: Vec<(RequestId, Demand, Mailbox)>) {
         let mut requests = requests.into_iter();
         for (id, demand, mailbox) in requests.by_ref() {

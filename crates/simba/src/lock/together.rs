@@ -5,9 +5,9 @@
 //! each. Older versions do that, and share the store.
 //!
 //! # The idea
-//! A task waits for its first missing lock, and tries the later ones once, in the same call. It **keeps a lock
-//! only if it has all earlier ones**, and releases any other at once. So it never waits while it holds a later
-//! lock, whatever delays the earlier one, and in whichever order the store runs the attempts.
+//! A task waits for its first missing lock, and tries the later ones once, in the same call. It **keeps a
+//! lock only if it has all earlier ones**, and releases any other at once. So it never waits while it holds a
+//! later lock, whatever delays the earlier one, and in whichever order the store runs the attempts.
 
 use simba_backend::Expiry;
 use simba_core::Wait;

@@ -29,6 +29,10 @@ use crate::{
 /// the life of a semaphore.
 const COUNT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// For so long after another task's win, a task begins to wait without a read of the count. Otherwise the
+/// reads would slow a full semaphore down on a serial connection, and keep it full.
+const MOVING_QUEUE: Duration = Duration::from_secs(1);
+
 /// The most semaphores whose counts a client remembers.
 const MAX_REMEMBERED_COUNTS: usize = 10_000;
 
@@ -177,9 +181,7 @@ impl Slots {
         }
         self.client.shared().check()?;
 
-        let is_count_known: bool =
-            lock(&self.client.shared().slot_counts).get(&self.name) == Some(&self.count);
-        let mut step = if is_count_known { search.try_first() } else { Step::Read };
+        let mut step = if self.is_count_known() { search.try_first() } else { Step::Read };
         let mut found = Found::default();
 
         loop {
@@ -191,10 +193,9 @@ impl Slots {
 
             step = match self.avoid_own(step, search) {
                 Step::Read => {
-                    // The attempt may be older than this task, so only a new read refuses it.
-                    let count = match found.count.take() {
-                        Some(count) if count.value == self.count => count,
-                        Some(_) | None => self.read_count().await?,
+                    let count = match self.count_at_hand(&mut found, waiter.is_some(), seen) {
+                        Some(count) => count,
+                        None => self.read_count().await?,
                     };
                     self.take_count(search, seen, count);
                     search.read(count)
@@ -243,6 +244,30 @@ impl Slots {
         let own_use =
             |slot| self.lock(slot).map_or(OwnUse::Unused, |lock| self.client.shared().own_use(lock.name()));
         search.avoid_own(slot, own_use)
+    }
+
+    /// Whether the count was this handle's own when the client last read it.
+    fn is_count_known(&self) -> bool {
+        lock(&self.client.shared().slot_counts).get(&self.name) == Some(&self.count)
+    }
+
+    /// The count, if the task needs no call for it. A winner takes only the one that came with its slot.
+    fn count_at_hand(&self, found: &mut Found, waits: bool, seen: &SeenCounts) -> Option<Count> {
+        let now = self.client.now();
+        let carried = found.count.take();
+
+        // The attempt may be older than this task, so only a new read refuses it.
+        let own = carried.filter(|count| count.value == self.count);
+        if found.won.is_some() {
+            *lock(&seen.with_last_win) = own.map(|count| (now, count));
+            return own;
+        }
+        if carried.is_some() || !waits || !self.is_count_known() {
+            return own;
+        }
+
+        let (won_at, count) = (*lock(&seen.with_last_win))?;
+        (now.saturating_since(won_at) < MOVING_QUEUE).then_some(count)
     }
 
     fn remember(&self, count: Count) -> Count {

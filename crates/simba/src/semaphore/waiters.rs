@@ -5,6 +5,7 @@
 //! which leaves the queues.
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use simba_core::{Instant, semaphore::Count};
 use std::{
     any::Any,
     future::IntoFuture,
@@ -35,6 +36,8 @@ pub(super) struct SeenCounts {
     pub(super) own: AtomicU64,
     /// With a higher number, under which they have continued.
     pub(super) raised: AtomicU64,
+    /// The last count that came with a slot, and when.
+    pub(super) with_last_win: std::sync::Mutex<Option<(Instant, Count)>>,
 }
 
 struct Pending {

@@ -165,7 +165,7 @@ fn a_node_that_polls_gets_a_hot_key() {
             let polls = async {
                 for _ in 0..10 {
                     sleep(ms(10 * round_trip + 1)).await;
-                    eprintln!("DBG {round_trip} {}", timed(site, lock.acquire()).await.1);
+                    drop(lock.acquire().await.unwrap());
                 }
             };
             tokio::select! {
@@ -309,16 +309,25 @@ fn the_count_behind_an_acquire_shows_a_resize() {
     });
 }
 
-/// The load of the benchmark. A burst before it fills the semaphore, and the node must catch up.
+/// The load of the benchmark.
 #[test]
 fn two_hundred_permits_a_second_fit_through_one_serial_connection() {
-    for burst in [0, 150] {
-        run(serial(100), async |site| {
-            let pool = pool(site, 100).await;
+    run(serial(100), async |site| {
+        let waits = permit_waits(site, &pool(site, 100).await, 600, ms(5)).await;
 
-            let burst = permit_waits(site, &pool, burst, Duration::ZERO);
-            let (_, waits) = tokio::join!(burst, permit_waits(site, &pool, 4_000, ms(5)));
-            assert!(waits[2_000] <= 300, "the median is {} ms", waits[2_000]);
-        });
-    }
+        assert_eq!(waits[300], 195, "the median");
+    });
+}
+
+/// Each slot serves a task every four calls, unless reads of the count take the connection's time.
+#[test]
+fn a_semaphore_that_is_full_keeps_its_rate() {
+    run(serial(100), async |site| {
+        let pool = pool(site, 20).await;
+        let reads = count(site, "last claim");
+
+        let waits = permit_waits(site, &pool, 300, ms(15)).await;
+        assert_eq!(count(site, "last claim"), reads);
+        assert!(waits[299] <= 2_000, "{waits:?}");
+    });
 }

@@ -1,8 +1,9 @@
 //! Reads claims in the round trip of an acquire.
 //!
 //! The read cannot be a part of the acquire's statement: it must begin after the commit. So it is a second
-//! statement, sent right behind the first. A spare connection or a repeated acquire can break that order. So the
-//! read also returns the session's tokens, from the same snapshot, and counts only if it has seen every grant.
+//! statement, sent right behind the first. A spare connection or a repeated acquire can break that order. So
+//! the read also returns the session's tokens, from the same snapshot, and counts only if it has seen every
+//! grant.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -44,7 +45,8 @@ impl PostgresBackend {
         let read = tokio::spawn(self.clone().read(session, leases, self.keys(claims.iter()), limit));
         let acquired = acquire.await?;
 
-        // A locked ledger must not hold up the grants. After this time, another call would have been as quick.
+        // A locked ledger must not hold up the grants. After this time, another call would have been as
+        // quick.
         let took = limit.saturating_sub(deadline.left());
         let grace = took.max(MIN_GRACE).min(deadline.left() / 2);
         let Ok(Ok(Ok(rows))) = timeout(grace, read).await else { return Ok(acquired.into()) };
