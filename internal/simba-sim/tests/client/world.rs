@@ -366,7 +366,8 @@ impl Task<'_> {
             Kind::Permit => (SLOTS.start..SLOTS.start + slots, Wants::Any),
             Kind::Election => (one(ELECTION), Wants::One),
         };
-        let tries_once = self.patience == Patience::Once && self.kind != Kind::Election;
+        let tries_once =
+            matches!(self.patience, Patience::Once | Patience::Limit(0)) && self.kind != Kind::Election;
         let (begun, mut caller) =
             (site.time.elapsed(), Caller::begin(site, self.node, leases, wants, tries_once));
         let result = match self.patience {
