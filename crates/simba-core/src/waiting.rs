@@ -112,6 +112,14 @@ impl Engine {
         }
     }
 
+    /// Lets an election with [`Wait::Once`] report a reserved lease as refused, instead of asking again.
+    pub fn skip_rechecks(&mut self, election: ElectionId) {
+        let Some(index) = self.elections.find(election) else { return };
+        if let Some(waiter) = self.waiting.waiters.get_mut(&index) {
+            waiter.rechecks = u8::MAX;
+        }
+    }
+
     /// Takes the next action. Only an engine [with a store](Self::with_store) has any.
     pub fn poll_wait(&mut self) -> Option<WaitAction> {
         self.waiting.actions.pop_front()

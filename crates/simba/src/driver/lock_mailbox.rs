@@ -32,6 +32,8 @@ pub(crate) struct Demand {
     pub(crate) wait: Wait,
     /// Whether a single try waits for an owner that seems to have crashed.
     pub(crate) observes: bool,
+    /// Whether a single try waits out the reservation for another waiter.
+    pub(crate) rechecks: bool,
     /// Whether the lock is a slot whose attempts also read the count of its semaphore.
     pub(crate) reads_count: bool,
     pub(crate) begun: Instant,

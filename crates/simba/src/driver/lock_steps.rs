@@ -148,7 +148,7 @@ impl LockSteps<'_> {
         let shared = self.shared;
         let table = &mut *self.table;
         let request = table.requests.get_mut(&id).ok_or(Error::Closed)?;
-        let Demand { name, kind, wait, .. } = &request.demand;
+        let Demand { name, kind, wait, rechecks, .. } = &request.demand;
         if lock(&shared.names).contains_key(name) {
             return Err(Error::AlreadyStarted(name.clone()));
         }
@@ -162,6 +162,10 @@ impl LockSteps<'_> {
         let election = shared.with_engine(|engine, now| {
             let election = engine.start(now, name.clone(), StartOptions { work: true })?;
             engine.set_wait(election, *wait);
+            if !rechecks {
+                engine.skip_rechecks(election);
+            }
+
             // Nobody waits for this step-down, because there is no term yet.
             let _ticket = pause.map(|left| engine.step_down(now, election, left));
             Ok(election)

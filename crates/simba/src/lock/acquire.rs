@@ -347,6 +347,7 @@ impl Lock {
             begun,
             limit,
             observes: self.observes,
+            rechecks: true,
             reads_count,
         }
     }

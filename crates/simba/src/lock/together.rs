@@ -14,7 +14,11 @@ use simba_core::Wait;
 use std::{collections::VecDeque, future::poll_fn, iter::once, pin::pin, task::Poll, time::Duration};
 
 use super::{acquire::Lock, error::LockError, term::LockTerm};
-use crate::{client::Simba, counters::Outcome, driver::LockRequest};
+use crate::{
+    client::Simba,
+    counters::Outcome,
+    driver::{Demand, LockRequest},
+};
 
 /// How often a task tries all its missing locks. Then it takes them one by one, so that the attempts for many
 /// contended locks do not grow with the square of their number.
@@ -53,7 +57,8 @@ async fn round(
     shared.check()?;
 
     let begun = shared.clock.now();
-    let tries = later.iter().map(|lock| lock.demand(Wait::Once, begun, limit));
+    // The task queues for a reserved lock in the next round, which is sooner than the end of the reservation.
+    let tries = later.iter().map(|lock| Demand { rechecks: false, ..lock.demand(Wait::Once, begun, limit) });
     let demands = once(first.waiting_demand(begun, limit)).chain(tries);
     let mut requests: VecDeque<LockRequest> = LockRequest::join_all(shared, demands).into();
 

@@ -213,6 +213,22 @@ fn a_task_that_waits_for_a_key_holds_only_those_before_it() {
 }
 
 #[test]
+fn a_task_queues_for_a_later_key_that_is_reserved() {
+    run(pipelined(2), async |site| {
+        let [owner, dead, simba] = [node(site).await, node(site).await, node(site).await];
+        let held = owner.keyed_lock("user", "b").unwrap().acquire().await.unwrap();
+        tokio::spawn(dead.keyed_lock("user", "b").unwrap().acquire().into_future());
+        sleep(ms(100)).await;
+        site.state().nodes[1].is_dead = true;
+        held.release().await.unwrap();
+
+        // A single attempt would ask again after 150 ms.
+        let (_held, took) = timed(site, simba.keyed_lock_all("user", ["a", "b"]).unwrap().acquire()).await;
+        assert!((100..150).contains(&took), "{took} ms");
+    });
+}
+
+#[test]
 fn overlapping_sets_of_keys_never_deadlock() {
     let mut unordered = Setup { delay: (1, TRIP), is_ordered: false, ..pipelined(TRIP) };
     unordered.profile.max_batch = Some(2);
