@@ -54,7 +54,7 @@ use crate::{
 
 /// Commands.
 impl Engine {
-    fn phase(&self, index: u32) -> Option<&Phase> {
+    pub(crate) fn phase(&self, index: u32) -> Option<&Phase> {
         self.elections.get(index).map(|election| election.phase())
     }
 
@@ -88,11 +88,18 @@ impl Engine {
 
     fn remove_election(&mut self, index: u32, ticket: Option<Ticket>) {
         self.stop_waiting(index);
+        self.placements.remove(index);
         self.elections.remove(index);
         self.finish(ticket);
     }
 
     pub(crate) fn step_down_election(&mut self, index: u32, until: Instant, ticket: Option<Ticket>) {
+        self.placements.stepped_down(index, until);
+        self.cool_down(index, until, ticket);
+    }
+
+    /// Gives up the term, if there is one, and does not contend before `until`.
+    pub(crate) fn cool_down(&mut self, index: u32, until: Instant, ticket: Option<Ticket>) {
         match self.phase(index) {
             Some(Phase::Holding(_)) => {
                 self.give_up_term(index, RevokeReason::SteppedDown, After::CoolDown(until), ticket);
@@ -122,6 +129,8 @@ impl Engine {
 
     pub(crate) fn resume_election(&mut self, index: u32) {
         let now = self.now;
+        self.placements.resumed(index, now);
+
         match self.phase(index) {
             Some(Phase::CoolingDown { .. }) => self.contend(index),
             // The election still waits for its work and its release.
@@ -233,7 +242,7 @@ impl Engine {
         self.queue_handover(index);
     }
 
-    fn contend_from(&mut self, index: u32, until: Instant) {
+    pub(crate) fn contend_from(&mut self, index: u32, until: Instant) {
         if until > self.now {
             self.elections.set_phase(index, Phase::CoolingDown { until });
         } else {
@@ -452,6 +461,7 @@ impl Engine {
         match handover.then {
             After::Remove => self.remove_election(index, None),
             After::CoolDown(until) => {
+                let until = self.placements.released(index, self.now).unwrap_or(until);
                 if running {
                     self.elections.set_phase(index, Phase::Draining(Box::new(Draining { serial, until })));
                 } else {

@@ -12,6 +12,7 @@ use simba_backend::{FencingToken, LeaseName, NodeLabel, PlannedInstant};
 use crate::{
     calendar::Calendar,
     last_run::{LastRun, RunEnd},
+    moved::Moved,
 };
 
 /// How a run ended.
@@ -231,6 +232,15 @@ pub struct RecordedPlan {
     pub node: Option<NodeLabel>,
     /// A short hash of the job's definition on that node, if it has given one.
     pub definition: Option<String>,
+    /// Set when that leader hands the schedule over to a better node.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
+    pub moved: Option<Moved>,
+    /// The time of that leader's first run, if it continues a fixed delay after a move.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "first_run_ms", default, skip_serializing_if = "Option::is_none")
+    )]
+    pub first_run: Option<PlannedInstant>,
 }
 
 impl RecordedPlan {
@@ -248,6 +258,8 @@ impl RecordedPlan {
             max_restarts: None,
             node: None,
             definition: None,
+            moved: None,
+            first_run: None,
         }
     }
 }
@@ -396,6 +408,19 @@ impl History {
     pub fn set_waiting(&mut self, token: FencingToken, waiting: Option<Waiting>) {
         if self.plan.as_ref().is_some_and(|plan| plan.token == token) {
             self.waiting = waiting.map(|waiting| (token, waiting));
+        }
+    }
+
+    /// The move with which the last leader has left the schedule.
+    #[must_use]
+    pub fn moved(&self) -> Option<Moved> {
+        self.plan.as_ref()?.moved
+    }
+
+    /// Records that the term with this token moves the schedule, or does not after all.
+    pub fn set_moved(&mut self, token: FencingToken, moved: Option<Moved>) {
+        if let Some(plan) = self.plan.as_mut().filter(|plan| plan.token == token) {
+            plan.moved = moved;
         }
     }
 

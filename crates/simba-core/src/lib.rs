@@ -29,6 +29,7 @@
 //! | `progress` | when a leader whose work hangs steps down |
 //! | [`batch`] | which calls go out together |
 //! | [`group`] | which member owns which partition |
+//! | [`placement`] | when a leader hands over to a better candidate |
 //! | [`schedule`] | which scheduled run is next |
 //! | [`semaphore`] | which slot a task tries, and when it is a permit |
 //!
@@ -60,12 +61,14 @@ mod handover;
 mod history;
 mod last_run;
 mod mark;
+mod moved;
 mod name_index;
 mod name_key;
 mod notice;
 mod output;
 mod pause;
 mod pending;
+pub mod placement;
 mod progress;
 mod progress_cell;
 mod progress_state;

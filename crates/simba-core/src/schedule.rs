@@ -44,6 +44,7 @@ pub use crate::calendar::Calendar;
 pub use crate::{
     history::{History, RecordedPlan, Run, RunOutcome, Waiting},
     last_run::{LastRun, RunEnd},
+    moved::Moved,
     pause::Pause,
     retry::Retries,
 };
@@ -157,6 +158,8 @@ pub struct Agenda<C> {
     pause: KnownPause,
     /// No time up to this one is due.
     installed: Option<PlannedInstant>,
+    /// The move whose delay this term has yet to make up for.
+    moved: Option<Moved>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -209,6 +212,7 @@ impl<C: Calendar> Agenda<C> {
             superseded: None,
             pause: KnownPause::default(),
             installed: None,
+            moved: None,
         };
         if let Some(last) = last {
             agenda.found(last);
@@ -257,6 +261,17 @@ impl<C: Calendar> Agenda<C> {
     /// since collapse into one run, unless the policy is [`Missed::UpTo`].
     pub const fn keep_due(&mut self, planned: PlannedInstant) {
         self.kept = Some(planned);
+    }
+
+    /// Continues after a move: every time that has passed since then runs, one after the other.
+    pub fn continue_after(&mut self, moved: Moved, now: PlannedInstant) {
+        self.moved = Some(moved).filter(|moved| moved.owes(moved.next_run, now));
+    }
+
+    /// The time from which a successor would continue, right after a run.
+    #[must_use]
+    pub fn next_run(&self, now: PlannedInstant) -> Option<PlannedInstant> {
+        if self.moved.is_some() { self.first_unclaimed() } else { self.calendar.next_after(now) }
     }
 
     /// The instant that marks the beginning of a schedule. It lies within a second, which tells it from
@@ -315,13 +330,18 @@ impl<C: Calendar> Agenda<C> {
             return Step::Ahead { claimed: base, next };
         }
         let Some(first) = next else { return Step::Never };
+        self.moved.take_if(|moved| first > now || (first >= moved.next_run && !moved.owes(first, now)));
+        if self.moved.is_some_and(|moved| moved.owes(first, now)) {
+            return Step::Claim { planned: first, missed: passed };
+        }
         if first > now {
             self.awaited = Some(first);
             return Step::Wait(first);
         }
 
         // Whatever the calendar returns, due instants lie after the base.
-        let last = self.calendar.last_until(now).map_or(first, |last| last.max(first));
+        let cutoff = self.moved.and_then(|moved| moved.cutoff(first, now));
+        let last = self.calendar.last_until(cutoff.unwrap_or(now)).map_or(first, |last| last.max(first));
         let late = Duration::from_millis(now.as_millis() - first.as_millis());
         let is_kept = self.kept.is_some_and(|kept| (first..=last).contains(&kept));
         let awaited = self.awaited == Some(first) && late <= Self::LATE && !is_kept;

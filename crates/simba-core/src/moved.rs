@@ -1,0 +1,44 @@
+//! What a leader leaves to its successor when a schedule [moves](crate::placement).
+
+use simba_backend::PlannedInstant;
+
+/// A move that takes longer is an outage, and the schedule's policy for missed runs applies.
+const LONGEST_MILLIS: u64 = 60_000;
+
+/// The handover of a schedule between two runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Moved {
+    /// When it began.
+    #[cfg_attr(feature = "serde", serde(rename = "at_ms"))]
+    pub at: PlannedInstant,
+    /// When the leader would have started its next run.
+    #[cfg_attr(feature = "serde", serde(rename = "next_run_ms"))]
+    pub next_run: PlannedInstant,
+}
+
+impl Moved {
+    /// A move that begins `at` this time.
+    #[must_use]
+    pub const fn new(at: PlannedInstant, next_run: PlannedInstant) -> Self {
+        Self { at, next_run }
+    }
+
+    /// Whether the successor may still be about to take over.
+    #[must_use]
+    pub const fn is_recent(self, now: PlannedInstant) -> bool {
+        now.as_millis().abs_diff(self.at.as_millis()) <= LONGEST_MILLIS
+    }
+
+    /// Whether a scheduled time runs whatever the policy, because only the move has made it late.
+    pub(crate) fn owes(self, time: PlannedInstant, now: PlannedInstant) -> bool {
+        time >= self.next_run && now.as_millis().saturating_sub(time.as_millis()) <= LONGEST_MILLIS
+    }
+
+    /// The last instant that is left to the policy, if the unclaimed times begin before the move.
+    pub(crate) fn cutoff(self, first: PlannedInstant, now: PlannedInstant) -> Option<PlannedInstant> {
+        let before = PlannedInstant::from_millis(self.next_run.as_millis().checked_sub(1)?)?;
+        (first <= before).then_some(before.min(now))
+    }
+}

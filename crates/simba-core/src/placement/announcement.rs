@@ -1,0 +1,89 @@
+//! What a node tells the others, and its text in the store.
+//!
+//! A line is `offer,PRIORITY,BALANCE,READY` or `move,SESSION`, followed by the names that it applies to.
+//! Readers ignore other lines, and further values after those.
+
+use alloc::{
+    collections::BTreeMap,
+    format,
+    string::{String, ToString},
+    vec::Vec,
+};
+
+use simba_backend::{LeaseName, Record, SessionId};
+
+/// So many of the longest names fit into a record.
+const NAMES_PER_LINE: usize = 100;
+
+/// A node's offer to lead one election.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct Offer {
+    /// The node's priority.
+    pub priority: Option<u32>,
+    /// Whether it takes a share among the nodes of the same priority.
+    pub balance: bool,
+    /// Whether a leader may hand over to it.
+    pub is_ready: bool,
+}
+
+/// The offers and moves of one node, or a part of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Announcement {
+    /// The leases for which it has a preference.
+    pub offers: BTreeMap<Offer, Vec<LeaseName>>,
+    /// The leases that it is handing over, by the session of their successor.
+    pub moves: BTreeMap<SessionId, Vec<LeaseName>>,
+}
+
+impl Announcement {
+    /// Returns the texts to publish. Each fits into a record, and can be read without the others.
+    #[must_use]
+    pub fn pages(&self) -> Vec<String> {
+        let offers = self.offers.iter().map(|(Offer { priority, balance, is_ready }, names)| {
+            let priority = priority.as_ref().map(ToString::to_string).unwrap_or_default();
+            (format!("offer,{priority},{balance},{is_ready}"), names)
+        });
+        let moves = self.moves.iter().map(|(successor, names)| (format!("move,{successor}"), names));
+
+        let mut pages: Vec<String> = Vec::new();
+        for (head, names) in offers.chain(moves) {
+            for names in names.chunks(NAMES_PER_LINE) {
+                let line = format!("{head} {}\n", names.join(" "));
+                match pages.last_mut() {
+                    Some(page) if page.len() + line.len() <= Record::MAX_SIZE => page.push_str(&line),
+                    _ => pages.push(line),
+                }
+            }
+        }
+        pages
+    }
+
+    /// Reads one page.
+    #[must_use]
+    pub fn parse(page: &str) -> Self {
+        let mut announcement = Self::default();
+        for (head, names) in page.lines().filter_map(|line| line.split_once(' ')) {
+            if let Some(list) = announcement.list_for(head) {
+                list.extend(names.split(' ').filter_map(|name| LeaseName::stored(name).ok()));
+            }
+        }
+        announcement
+    }
+
+    fn list_for(&mut self, head: &str) -> Option<&mut Vec<LeaseName>> {
+        match head.split(',').collect::<Vec<_>>()[..] {
+            ["offer", priority, balance, is_ready, ..] => {
+                let offer = Offer {
+                    priority: priority.parse().ok(),
+                    balance: balance.parse().ok()?,
+                    is_ready: is_ready.parse().ok()?,
+                };
+                Some(self.offers.entry(offer).or_default())
+            }
+            ["move", successor, ..] => Some(self.moves.entry(successor.parse().ok()?).or_default()),
+            _ => None,
+        }
+    }
+}
