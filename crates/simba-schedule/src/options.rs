@@ -37,6 +37,12 @@ pub struct ScheduleOptions {
     pub lock: Option<LeaseName>,
     /// Makes that lock a semaphore with this number of slots.
     pub slots: Option<u32>,
+    /// Whether the schedule is spread over the nodes, together with other such schedules.
+    pub balance: bool,
+    /// This node's priority.
+    pub priority: Option<u32>,
+    /// How long this node stands by before a leader hands over to it.
+    pub preempt_delay: Option<Duration>,
 }
 
 /// One option by its type, so that a reader of settings or a binding needs code for each type only.
@@ -85,6 +91,9 @@ keys! {
     timeout: Duration,
     lock: Name,
     slots: Count,
+    balance: Flag,
+    priority: Count,
+    preempt_delay: Duration,
 }
 
 impl ScheduleOptions {

@@ -215,6 +215,7 @@ mod count;
 
 pub mod group;
 pub mod keyed;
+pub mod placement;
 pub mod presence;
 pub mod schedule;
 pub mod semaphore;

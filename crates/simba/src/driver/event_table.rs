@@ -169,6 +169,13 @@ events! {
             .says(format!("the work reported no progress for {}; stepping down", Roughly(*idle)))
             .term(name, token);
     }
+    Moving = "moving" {
+        { name, to } => INFO(lease = %name, %to), Info.says(format!("handing over to {to}")).lease(name);
+    }
+    PlacementUnavailable = "placement_unavailable" {
+        { why } => WARN(%why),
+            Warning.says("priority and balance have no effect without the store's records").cause(why);
+    }
     NotAdvertised = "not_advertised" {
         { name, why } => WARN(lease = %name, %why),
             Warning.says("cannot publish the advertised address; retrying").cause(why).lease(name);

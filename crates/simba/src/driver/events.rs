@@ -1,7 +1,9 @@
 //! Events for logs, metrics and people. No decision depends on one, so losing one changes nothing.
 
 use futures_core::Stream;
-use simba_backend::{Failure, FencingToken, Held, LeaseName, Owner, PlannedInstant, SessionId, StoreId};
+use simba_backend::{
+    Failure, FencingToken, Held, LeaseName, NodeLabel, Owner, PlannedInstant, SessionId, StoreId,
+};
 use simba_core::{Notice, RevokeReason, SessionEnd};
 use std::{
     fmt,
@@ -381,6 +383,20 @@ pub enum Event {
         name: LeaseName,
         /// The token of the term.
         token: FencingToken,
+    },
+    /// This node steps down for a candidate with a higher [priority](crate::ElectionBuilder::priority), or to
+    /// [balance](crate::schedule::Schedule::balance) the schedules.
+    Moving {
+        /// The lease.
+        name: LeaseName,
+        /// The node that should take over.
+        to: NodeLabel,
+    },
+    /// The store keeps no records, or this user may not use them. Priorities and balancing have no effect on
+    /// this node, which competes as usual.
+    PlacementUnavailable {
+        /// The reason, and what to do.
+        why: Arc<str>,
     },
 }
 

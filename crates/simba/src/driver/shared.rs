@@ -121,6 +121,13 @@ impl Shared {
         act(&mut engine, now)
     }
 
+    /// Gives the engine a command from outside the driver, which then executes its outputs.
+    pub(crate) fn command<T>(&self, act: impl FnOnce(&mut Engine, Instant) -> T) -> T {
+        let result = self.with_engine(act);
+        self.send(Input::Nudge);
+        result
+    }
+
     /// Whether the caller is the process that built this client.
     pub(super) fn check_process(&self) -> Result<(), Error> {
         if self.process.is_forked() { Err(Error::Forked { parent: self.process.id }) } else { Ok(()) }

@@ -1,7 +1,7 @@
 //! Starting an election.
 
 use simba_backend::LeaseName;
-use simba_core::Wait;
+use simba_core::{Wait, placement::Preference};
 use std::{fmt, future::Future, sync::Arc, time::Duration};
 
 use super::{
@@ -20,10 +20,10 @@ use super::{
 use crate::{
     blocking::block_on,
     client::Simba,
-    driver::Input,
+    driver::{Input, Registration},
     error::{Error, LeadError},
     executor::Task,
-    runtime,
+    placement, runtime,
 };
 
 /// An election that has not started yet: choose its options, then one way to run it.
@@ -34,7 +34,15 @@ pub struct ElectionBuilder {
     name: LeaseName,
     policy: Policy,
     finishes: Finishes,
-    pub(crate) progress_timeout: Option<Duration>,
+    options: Options,
+}
+
+/// What applies once the election has started.
+#[derive(Clone, Copy, Debug, Default)]
+struct Options {
+    progress_timeout: Option<Duration>,
+    priority: Option<u32>,
+    preempt_delay: Option<Duration>,
 }
 
 impl Simba {
@@ -51,7 +59,13 @@ impl Simba {
 
 impl ElectionBuilder {
     pub(crate) fn new(client: Simba, name: LeaseName) -> Self {
-        Self { client, name, policy: Policy::default(), finishes: Finishes::Nothing, progress_timeout: None }
+        Self {
+            client,
+            name,
+            policy: Policy::default(),
+            finishes: Finishes::Nothing,
+            options: Options::default(),
+        }
     }
 
     /// Sets what happens to async work when its term ends. The default is [`Interrupt::Drop`].
@@ -80,7 +94,25 @@ impl ElectionBuilder {
     /// competes again two renew intervals after that deadline, and not before the work has returned. Simba
     /// cannot kill a thread: if blocking work may hang forever, exit the process on that event.
     pub const fn progress_timeout(mut self, timeout: Duration) -> Self {
-        self.progress_timeout = Some(timeout);
+        self.options.progress_timeout = Some(timeout);
+        self
+    }
+
+    /// Gives this node a priority. While it leads, it [steps down](Election::step_down) for a candidate with
+    /// a higher one, after that candidate's [`preempt_delay`](Self::preempt_delay). So set one on every node:
+    /// a leader without a priority never hands over.
+    ///
+    /// A free lease still goes to any candidate, so a failover takes no longer. The election keeps its client
+    /// open until it stops. A priority has no effect on work that [ends by itself](Self::ends_by_itself).
+    pub const fn priority(mut self, priority: u32) -> Self {
+        self.options.priority = Some(priority);
+        self
+    }
+
+    /// Sets how long this node must have competed before a leader hands over to it. The default is 60
+    /// seconds. The delay starts again after a lost session, a drain or any other step-down.
+    pub const fn preempt_delay(mut self, delay: Duration) -> Self {
+        self.options.preempt_delay = Some(delay);
         self
     }
 
@@ -119,7 +151,7 @@ impl ElectionBuilder {
 
     fn start_with(self, wait: Wait) -> Result<Election, Error> {
         let contender = Reporter::start(self.client.shared(), self.name, None, self.finishes, wait)?;
-        watch_progress_and_advertise(&self.client, &contender, self.progress_timeout);
+        apply_options(&self.client, &contender, self.options);
         Ok(Election::new(contender, self.client, true))
     }
 
@@ -197,7 +229,7 @@ impl ElectionBuilder {
         E: fmt::Display,
     {
         let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
-        watch_progress_and_advertise(&self.client, mailbox.contender(), self.progress_timeout);
+        apply_options(&self.client, mailbox.contender(), self.options);
 
         let client = self.client.shared().id;
         let work = |term, guard| Box::pin(begin_async(client, term, guard, &mut work));
@@ -307,7 +339,7 @@ impl ElectionBuilder {
         run: impl FnOnce(Mailbox, u64) -> Result<(), Error>,
     ) -> Result<Election, Error> {
         let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
-        watch_progress_and_advertise(&self.client, mailbox.contender(), self.progress_timeout);
+        apply_options(&self.client, mailbox.contender(), self.options);
 
         let contender = Arc::clone(mailbox.contender());
         run(mailbox, self.client.shared().id)?;
@@ -315,13 +347,14 @@ impl ElectionBuilder {
     }
 }
 
-/// Sets the progress timeout of a started election, and publishes the client's address for its terms.
-fn watch_progress_and_advertise(
-    client: &Simba,
-    contender: &Arc<Contender>,
-    progress_timeout: Option<Duration>,
-) {
-    if let Some(timeout) = progress_timeout {
+/// Applies the options of a started election, and publishes the client's address for its terms.
+fn apply_options(client: &Simba, contender: &Arc<Contender>, options: Options) {
+    if options.priority.is_some() && !contender.is_task() {
+        let preference = Preference::new(options.priority, false, options.preempt_delay);
+        placement::set_preference(client, contender, preference);
+    }
+
+    if let Some(timeout) = options.progress_timeout {
         client.shared().send(Input::ProgressTimeout(Arc::clone(&contender.id), timeout));
     }
 

@@ -2,7 +2,7 @@
 //! share.
 
 use simba_backend::{BoxFuture, FencingToken, Held, LeaseName};
-use simba_core::{Instant, RevokeReason};
+use simba_core::{ElectionId, Engine, Instant, RevokeReason};
 use std::{
     fmt,
     sync::{Arc, Mutex, OnceLock},
@@ -12,7 +12,7 @@ use tokio::sync::{Notify, futures::Notified, mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    finish::{Finishes, HeldBack},
+    finish::{Finishes, HeldBack, Runs},
     term::Term,
 };
 use crate::{
@@ -159,6 +159,17 @@ impl Contender {
 
     pub(crate) fn stop(&self) {
         self.shared.send(Input::Stop(Arc::clone(&self.id)));
+    }
+
+    /// Gives the engine a command for this election. Returns `None` if the driver has yet to start it.
+    pub(crate) fn command<T>(&self, act: impl FnOnce(&mut Engine, Instant, ElectionId) -> T) -> Option<T> {
+        let id = *self.id.get()?;
+        Some(self.shared.command(|engine, now| act(engine, now, id)))
+    }
+
+    /// The runs, if this is a schedule.
+    pub(crate) fn runs(&self) -> Option<&Runs> {
+        if let Finishes::Run(runs) = &self.finishes { Some(runs) } else { None }
     }
 
     /// Waits for a schedule's run in progress, and holds later runs back.

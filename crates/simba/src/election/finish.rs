@@ -24,6 +24,8 @@ pub(crate) enum Finishes {
 #[derive(Debug, Default)]
 pub(crate) struct Runs {
     pub(crate) counters: Arc<RunCounters>,
+    /// Notified while the schedule should move to another node.
+    pub(crate) move_due: Notify,
     state: Mutex<RunState>,
     changed: Notify,
 }

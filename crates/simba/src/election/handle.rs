@@ -22,6 +22,7 @@ use super::{
 use crate::{
     client::Simba,
     error::Error,
+    placement,
     wait::{Completion, lock},
 };
 
@@ -181,6 +182,15 @@ impl Election {
     /// soon as the lease that it gives up is released. Without a cooldown nothing changes.
     pub fn resume(&self) {
         self.0.contender.resume();
+    }
+
+    /// Says whether this node can do the work, which it can by default. While it cannot, no leader hands over
+    /// to it for its [priority](crate::ElectionBuilder::priority). It still competes for a free lease, and
+    /// keeps a term that it has. For a schedule, use [`check`](crate::schedule::Schedule::check).
+    pub fn set_eligible(&self, is_eligible: bool) {
+        if self.0.client.shared().check().is_ok() {
+            placement::set_eligible(&self.0.contender, is_eligible);
+        }
     }
 
     /// Resolves when the election has finished: after a stop, when its work is done, or when the client

@@ -171,7 +171,9 @@ impl Group {
         let group = self.name.clone();
         let start: Start = Box::new(move |index| {
             let mut election = client.election(&partition_name(group.as_str(), index))?;
-            election.progress_timeout = progress_timeout;
+            if let Some(timeout) = progress_timeout {
+                election = election.progress_timeout(timeout);
+            }
             let election = election.interrupt(interrupt).on_error(on_error);
             election.run_while_leader(Arc::clone(&context), move |term, context| run(index, term, context))
         });

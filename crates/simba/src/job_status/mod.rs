@@ -146,9 +146,10 @@ impl Facts<'_> {
         let is_paused = self.pause.is_some_and(|pause| pause.is_active(now));
         let running = runs.iter().find(|run| run.outcome == RunOutcome::Running);
         let overdue = self.due().filter(|_| !is_paused).map_or(Duration::ZERO, |due| between(due, now));
+        let is_moving = self.history.moved().is_some_and(|moved| moved.is_recent(now));
         let state = match running {
             _ if is_paused => State::Paused,
-            _ if self.led_for.is_none() => State::NoLeader,
+            _ if self.led_for.is_none() && !is_moving => State::NoLeader,
             _ if *failures > 0 => State::Failing,
             Some(run) if !run.awaits_retry() && between(start(run), now) > self.longest_run() + GRACE => {
                 State::Overdue
@@ -238,7 +239,7 @@ impl Facts<'_> {
             let next = match last.filter(|run| run.token == plan.token) {
                 Some(run) if run.outcome == RunOutcome::Running => return None,
                 Some(run) => later(end(run), delay)?,
-                None => later(elected, plan.initial_delay.unwrap_or(delay))?,
+                None => plan.first_run.or(later(elected, plan.initial_delay.unwrap_or(delay)))?,
             };
             // The leader counts delays during a pause too.
             let (paused, step) =

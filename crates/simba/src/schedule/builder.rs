@@ -166,6 +166,31 @@ impl Schedule {
         self
     }
 
+    /// Spreads this schedule and the other balanced ones over the nodes that have them. By default the first
+    /// node to start leads them all.
+    ///
+    /// A schedule moves only between two runs. Its new leader skips the
+    /// [`initial_delay`](Self::initial_delay), and runs every time that has passed during the move. Simba
+    /// counts schedules, and does not measure their load. Nodes with the same label split one share.
+    pub const fn balance(mut self) -> Self {
+        self.options.balance = true;
+        self
+    }
+
+    /// Gives this node a [priority](ElectionBuilder::priority). The schedule moves as with
+    /// [`balance`](Self::balance), which then spreads it over the nodes with the highest one.
+    pub const fn priority(mut self, priority: u32) -> Self {
+        self.options.priority = Some(priority);
+        self
+    }
+
+    /// Sets the [preemption delay](ElectionBuilder::preempt_delay) for [`balance`](Self::balance) and
+    /// [`priority`](Self::priority). The default is 60 seconds.
+    pub const fn preempt_delay(mut self, delay: Duration) -> Self {
+        self.options.preempt_delay = Some(delay);
+        self
+    }
+
     /// Describes the job by a text that should be equal on all nodes, such as its command and settings.
     /// Operators [see the standbys](super::ScheduleRecord::other_definitions) whose text differs from the
     /// leader's. The store gets only 16 bits of a hash, too few to identify a password in the text.
@@ -206,7 +231,9 @@ impl Schedule {
     /// can run the scheduled time. It competes again after two renew intervals, and later after 20 seconds if
     /// that is longer. Events report the error.
     ///
-    /// Keep the check short: it must not block.
+    /// Keep the check short: it must not block. With [`balance`](Self::balance) or a
+    /// [`priority`](Self::priority), every node also calls it once per renew interval, and no leader hands
+    /// over to a node on which it fails.
     pub fn check<E: fmt::Display>(
         mut self,
         check: impl Fn() -> Result<(), E> + Send + Sync + 'static,
@@ -372,7 +399,9 @@ impl Schedule {
             .runs(Arc::clone(&context.runs))
             .interrupt(self.interrupt)
             .on_error(OnError::Restart);
-        election.progress_timeout = self.options.progress_timeout;
+        if let Some(timeout) = self.options.progress_timeout {
+            election = election.progress_timeout(timeout);
+        }
 
         let plan = self.into_plan(work).map_err(Error::Schedule)?;
         let started = Started::new(context, plan, is_blocking);

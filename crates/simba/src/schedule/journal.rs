@@ -16,7 +16,7 @@ use simba_backend::{
 };
 use simba_core::{
     Instant,
-    schedule::{History, RecordedPlan, Run, RunOutcome, Waiting},
+    schedule::{History, Moved, RecordedPlan, Run, RunOutcome, Waiting},
 };
 use tokio::sync::watch;
 
@@ -43,12 +43,14 @@ const LONGEST_BACKOFF: Duration = Duration::from_secs(300);
 #[derive(Clone, Debug)]
 pub(super) enum Change {
     /// A term begins with this plan, and has found this run in the last claim.
-    Leads(Term, RecordedPlan, Option<Run>),
+    Leads(Term, Box<RecordedPlan>, Option<Run>),
     Run(Run),
     /// This standby has had another expression than the leader since this time.
     StandsBy(String, PlannedInstant),
     /// A run of this term waits for its turn, or waits no more.
     Waits(FencingToken, Option<Waiting>),
+    /// This term hands over to a better node, or does not after all.
+    Moves(FencingToken, Option<Moved>),
     /// A hung run blocks the times from this one on, and that has been reported.
     Blocks(PlannedInstant),
     /// The job is switched off on this node, or was until this time.
@@ -62,12 +64,13 @@ impl Change {
             // write is refused.
             Self::Leads(term, plan, claimed) if term.is_valid() => {
                 history.settle(claimed.clone(), |token| token == plan.token);
-                history.lead(plan.clone());
+                history.lead(RecordedPlan::clone(plan));
             }
             Self::Leads(..) => {}
             Self::StandsBy(pattern, started) => history.stand_by(pattern, *started),
             Self::Run(run) => history.record(run.clone()),
             Self::Waits(token, waiting) => history.set_waiting(*token, waiting.clone()),
+            Self::Moves(token, moved) => history.set_moved(*token, *moved),
             Self::Blocks(first) => history.blocked = Some(*first),
             Self::SwitchedOff(node, until) => history.switch_off(node, *until),
         }
@@ -160,6 +163,11 @@ impl Journal {
     /// The history with the changes that are not written yet.
     pub(super) fn history(&self) -> History {
         lock(&self.state).history()
+    }
+
+    /// The move that the next leader would read.
+    pub(super) fn stored_move(&self) -> Option<Moved> {
+        stored::history(lock(&self.state).stored.as_ref()).moved()
     }
 
     /// Reads one of the schedule's records.

@@ -57,6 +57,7 @@ mod cancel;
 mod companion;
 mod definition;
 mod failure_streak;
+mod fitness;
 mod journal;
 mod local;
 mod memory;
@@ -84,7 +85,7 @@ pub use operator::{PauseOptions, Paused};
 pub use patterns::is_note;
 pub use records::{OtherPattern, ScheduleRecord};
 pub use simba_core::schedule::{
-    Calendar, History, LastRun, Missed, Pause, RecordedPlan, Run, RunEnd, RunOutcome, Waiting,
+    Calendar, History, LastRun, Missed, Moved, Pause, RecordedPlan, Run, RunEnd, RunOutcome, Waiting,
 };
 pub use simba_schedule::{ScheduleError, ScheduleOptions, When};
 pub use tick::{StopReason, Tick};

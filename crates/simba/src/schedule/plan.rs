@@ -6,7 +6,10 @@ use std::{
 };
 
 use simba_backend::{PlannedInstant, Repeat};
-use simba_core::schedule::{Policy, Retries};
+use simba_core::{
+    placement::Preference,
+    schedule::{Policy, Retries},
+};
 use simba_schedule::{ScheduleOptions, When};
 use tokio_util::sync::CancellationToken;
 
@@ -52,6 +55,10 @@ impl Plan {
     pub(super) const fn policy(&self) -> Policy {
         let repeat = if self.options.at_least_once { Repeat::Unfinished } else { Repeat::Never };
         Policy { missed: self.options.missed, repeat }
+    }
+
+    pub(super) fn preference(&self) -> Option<Preference> {
+        Preference::new(self.options.priority, self.options.balance, self.options.preempt_delay)
     }
 
     pub(super) fn retries(&self) -> Retries {

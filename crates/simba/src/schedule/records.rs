@@ -16,6 +16,7 @@ use crate::{
     client::{Inspector, or_none},
     error::Error,
     job_status::{Facts, Status},
+    placement::{self, Candidate},
 };
 
 /// How many held leases are asked whether they are schedules of an older version, which announces no pattern.
@@ -48,6 +49,8 @@ pub struct ScheduleRecord {
     pub pause: Option<Pause>,
     /// What does not work on some nodes, such as a hook.
     pub warnings: Vec<Warning>,
+    /// The processes that have a priority for it, or balance it. Only [`Inspector::schedules`] reads them.
+    pub candidates: Vec<Candidate>,
     /// The token of the leader.
     token: Option<FencingToken>,
 }
@@ -148,9 +151,15 @@ impl Inspector {
         for record in &warnings {
             found.entry(record.name.as_str()).and_modify(|found| found.warnings = Some(record));
         }
-        let mut all = Vec::new();
+        let mut all: Vec<ScheduleRecord> = Vec::new();
         for (name, found) in found {
             all.extend(self.describe(LeaseName::new(name)?, &found).await?);
+        }
+
+        let markers = if prefix.is_empty() { leases } else { self.leases(placement::PREFIX).await? };
+        let mut candidates = self.candidates(&markers).await?;
+        for schedule in &mut all {
+            schedule.candidates = candidates.remove(&schedule.name).unwrap_or_default();
         }
         Ok(all)
     }
@@ -256,6 +265,7 @@ impl Inspector {
             history,
             pause: stored::pause(found.pause),
             warnings: warnings::current(found.warnings, self.wall_clock()),
+            candidates: Vec::new(),
             token,
         }))
     }

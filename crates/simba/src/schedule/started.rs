@@ -10,12 +10,15 @@ use simba_backend::LeaseName;
 
 use super::{
     companion::Companion,
+    fitness,
     plan::{Context, Plan},
     runner,
 };
 use crate::{
     driver::{Input, Shared},
     election::{Contender, Flow, Term},
+    executor::Executor,
+    placement,
     wait::lock,
 };
 
@@ -25,6 +28,8 @@ type Registry = Mutex<BTreeMap<LeaseName, Weak<Started>>>;
 pub(super) struct Started {
     pub(super) context: Arc<Context>,
     pub(super) is_blocking: bool,
+    /// Where the work of an async schedule runs.
+    executor: Option<Arc<dyn Executor>>,
     /// The newest definition. An older one may still be finishing its run.
     plan: Mutex<Arc<Plan>>,
     /// As the engine has it.
@@ -34,6 +39,7 @@ pub(super) struct Started {
 impl Started {
     pub(super) fn new(context: Context, plan: Plan, is_blocking: bool) -> Arc<Self> {
         Arc::new(Self {
+            executor: context.client.executor("run").ok().filter(|_| !is_blocking),
             context: Arc::new(context),
             is_blocking,
             progress_timeout: Mutex::new(plan.options.progress_timeout),
@@ -50,7 +56,14 @@ impl Started {
         self.context.contender.get_or_init(|| Arc::clone(contender));
         lock(&contender.shared.extension::<Registry>()).insert(contender.name.clone(), Arc::downgrade(self));
 
-        Companion::start(&self.context, contender, &self.plan());
+        self.accompany(contender, &self.plan());
+    }
+
+    /// Starts what a definition needs on standbys too.
+    fn accompany(&self, contender: &Arc<Contender>, plan: &Plan) {
+        Companion::start(&self.context, contender, plan);
+        placement::set_preference(&self.context.client, contender, plan.preference());
+        fitness::watch(self.executor.as_deref(), contender, plan);
     }
 
     pub(super) fn plan(&self) -> Arc<Plan> {
@@ -64,7 +77,9 @@ impl Started {
         let former = std::mem::replace(&mut *lock(&self.plan), Arc::clone(&plan));
         former.replaced.cancel();
 
-        Companion::start(&self.context, contender, &plan);
+        // The new definition may have fixed what failed.
+        contender.command(|engine, now, id| engine.withdraw_until(id, now));
+        self.accompany(contender, &plan);
     }
 
     /// The leader's work.

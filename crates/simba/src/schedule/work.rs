@@ -25,6 +25,10 @@ impl Check {
         Self(Some(Arc::new(move || caught_sync(&text).unwrap_or_else(|panic| Some(panic_text(&panic))))))
     }
 
+    pub(super) const fn is_set(&self) -> bool {
+        self.0.is_some()
+    }
+
     pub(super) fn unfit(&self) -> Option<String> {
         self.0.as_ref().and_then(|check| check())
     }

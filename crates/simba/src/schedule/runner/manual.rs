@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use simba_backend::PlannedInstant;
 use simba_core::schedule::{Agenda, Calendar};
 use simba_schedule::When;
 
@@ -29,7 +30,7 @@ impl Lead<'_> {
         loop {
             self.plan.member.step_aside();
             let left = until.saturating_since(self.shared.clock.now());
-            self.wait_or_serve(agenda.as_deref_mut(), left).await?;
+            self.wait_or_serve(agenda.as_deref_mut(), left, None).await?;
 
             if self.shared.clock.now() >= until {
                 return Ok(());
@@ -37,11 +38,13 @@ impl Lead<'_> {
         }
     }
 
-    /// Waits for this long, or until a run is triggered, and runs that.
+    /// Waits for this long, or until a run is triggered, and runs that. With the time of the `next_run` the
+    /// schedule is idle, and may move.
     pub(super) async fn wait_or_serve(
         &self,
         agenda: Option<&mut Agenda<When>>,
         time: Duration,
+        next_run: Option<PlannedInstant>,
     ) -> Result<(), Over> {
         self.still_leads()?;
         tokio::select! {
@@ -50,6 +53,7 @@ impl Lead<'_> {
             // Boxed, so that an idle schedule takes little memory.
             () = self.context.requests.asked() => Box::pin(self.serve(agenda)).await,
             slept = self.sleep(time) => slept,
+            () = self.move_wanted(next_run) => Box::pin(self.move_if_due(agenda, next_run)).await,
         }
     }
 

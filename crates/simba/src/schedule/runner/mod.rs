@@ -20,6 +20,7 @@ mod admission;
 mod attempts;
 mod ledger;
 mod manual;
+mod moves;
 mod supervisor;
 mod takeover;
 
@@ -106,14 +107,14 @@ impl Drop for Lead<'_> {
 
 impl Lead<'_> {
     async fn run_with_delay(&self, delay: Duration) -> Endless {
-        self.take_over_delay().await?;
+        let mut rest_of_delay = self.take_over_delay().await?;
 
         // The first run that the current pause has skipped, and their number.
         let mut skipped = None;
         let mut wait = self.options.initial_delay.unwrap_or(delay);
         loop {
             let jitter = random_delay(self.options.jitter.unwrap_or_default());
-            self.sleep_and_serve(None, wait.saturating_add(jitter)).await?;
+            self.idle_for(rest_of_delay.take().unwrap_or(wait.saturating_add(jitter))).await?;
             wait = delay;
 
             let turn = self.wait_for_turn(self.now(), Purpose::Scheduled).await?;
@@ -142,11 +143,13 @@ impl Lead<'_> {
         // Until it has read the ledger, this schedule may have missed any time.
         self.plan.member.set(Stage::Idle, PlannedInstant::default());
         let is_replacement = *lock(&self.journal.memory.last_term) == Some(self.term.token());
-        let mut agenda = self.take_over().await?;
+        let (mut agenda, moved) = self.take_over().await?;
 
         let unclaimed = lock(&self.journal.memory.unclaimed).take();
         if is_replacement {
             self.keep_due_across_replacement(&mut agenda, unclaimed);
+        } else if let Some(moved) = moved {
+            agenda.continue_after(moved, self.now());
         } else if let Some(delay) = self.options.initial_delay {
             self.sleep_and_serve(Some(&mut agenda), delay).await?;
         }
@@ -178,7 +181,9 @@ impl Lead<'_> {
                         Some(self.shared.clock.now().saturating_add(self.shared.timing.lease()));
 
                     // A schedule that is always late never waits.
-                    self.wait_or_serve(Some(&mut agenda), Duration::ZERO).await?;
+                    let next_run = agenda.next_run(self.now());
+                    Box::pin(self.move_if_due(Some(&mut agenda), next_run)).await?;
+                    self.wait_or_serve(Some(&mut agenda), Duration::ZERO, None).await?;
                 }
                 Step::Wait(until) => self.idle_until(&mut agenda, until).await?,
                 Step::Ahead { claimed, next } => {
@@ -310,7 +315,7 @@ impl Lead<'_> {
     /// Waits until a scheduled time, the next reading of the wall clock, or the end of a manual run.
     async fn idle_until(&self, agenda: &mut Agenda<When>, until: PlannedInstant) -> Result<(), Over> {
         self.plan.member.set(Stage::Idle, until);
-        self.wait_or_serve(Some(agenda), self.time_until(until)).await
+        self.wait_or_serve(Some(agenda), self.time_until(until), Some(until)).await
     }
 
     /// Waits while a handover is about to end the term, so that it interrupts no run.
@@ -361,6 +366,7 @@ impl Lead<'_> {
             return Err(Over(Flow::StepDown(Duration::ZERO)));
         }
 
+        self.withdraw_after(run);
         let Some(failures) = run.failures else { return Ok(()) };
         self.held_up(format!(
             "the last {failures} runs failed on this node; stepping down so that another node can lead, then retrying"

@@ -1,21 +1,29 @@
 //! The start of a term: what the earlier leaders have left, and since when this node's expression counts.
 
+use std::time::Duration;
+
 use simba_backend::{Claim, PlannedInstant, Repeat};
 use simba_core::schedule::{
-    Agenda, Calendar, History, LastRun, Missed, Policy, RecordedPlan, Run, RunOutcome, Step,
+    Agenda, Calendar, History, LastRun, Missed, Moved, Policy, RecordedPlan, Run, RunOutcome, Step,
 };
 use simba_schedule::When;
 
 use super::{Lead, Over};
-use crate::{driver::Event, schedule::journal::Change, wait::lock};
+use crate::{
+    driver::Event,
+    job_status::{between, later},
+    schedule::journal::Change,
+    wait::lock,
+};
 
 /// How long the change from one definition to the next may take on a busy host. It needs no call to the
 /// store.
 const REPLACEMENT_MILLIS: u64 = 1_000;
 
 impl Lead<'_> {
-    /// Reads the ledger and the records, reports what did not run, and returns this term's agenda.
-    pub(super) async fn take_over(&self) -> Result<Agenda<When>, Over> {
+    /// Reads the ledger and the records, reports what did not run, and returns this term's agenda, and the
+    /// move that has brought the schedule here.
+    pub(super) async fn take_over(&self) -> Result<(Agenda<When>, Option<Moved>), Over> {
         let mut last = self.restore_ledger().await?;
         let mut history = self.read_history().await?;
 
@@ -39,7 +47,7 @@ impl Lead<'_> {
         self.report_interrupted(&history, |run| !run.manual && agenda.restarts(run.scheduled));
 
         let off_until = self.switched_off_until(&history).filter(|until| Some(*until) > installed);
-        self.record_plan(claimed, off_until.or(installed));
+        self.record_plan(claimed, off_until.or(installed), None);
         if let Some(until) = off_until {
             self.skip_while_off(&mut agenda, until);
         }
@@ -61,11 +69,17 @@ impl Lead<'_> {
         }
 
         self.learn_pause(&mut agenda).await?;
-        Ok(agenda)
+        Ok((agenda, self.moved(&history)))
     }
 
-    /// The same for a schedule with a fixed delay, which has no ledger.
-    pub(super) async fn take_over_delay(&self) -> Result<(), Over> {
+    /// The last leader's move, if it had the same expression.
+    fn moved(&self, history: &History) -> Option<Moved> {
+        history.moved().filter(|_| self.former_plan(history).is_none())
+    }
+
+    /// The same for a schedule with a fixed delay, which has no ledger. After a move it returns the rest of
+    /// the delay.
+    pub(super) async fn take_over_delay(&self) -> Result<Option<Duration>, Over> {
         let mut history = self.read_history().await?;
 
         // Only the history says that a run has finished, and a handover may overtake that write.
@@ -77,8 +91,12 @@ impl Lead<'_> {
 
         history.settle(None, |term| term == self.term.token());
         self.report_interrupted(&history, |_| false);
-        self.record_plan(None, self.switched_off_until(&history));
-        Ok(())
+
+        // The last leader's clock may have been ahead.
+        let rest = self.moved(&history).map(|moved| between(moved.at.max(self.now()), moved.next_run));
+        let first_run = rest.and_then(|rest| later(self.now(), rest));
+        self.record_plan(None, self.switched_off_until(&history), first_run);
+        Ok(rest)
     }
 
     /// A new definition in the same term misses nothing: neither the time that the old one left `unclaimed`,
@@ -199,17 +217,23 @@ impl Lead<'_> {
     }
 
     /// Starts this term's part of the history. `claimed` is the run of the last claim.
-    fn record_plan(&self, claimed: Option<Run>, installed: Option<PlannedInstant>) {
+    fn record_plan(
+        &self,
+        claimed: Option<Run>,
+        installed: Option<PlannedInstant>,
+        first_run: Option<PlannedInstant>,
+    ) {
         let mut plan = RecordedPlan::new(self.plan.when.to_string(), self.now(), self.term.token());
         // A clock that was ahead must not prevent later leaders from catching up.
         plan.installed = installed.min(Some(self.now()));
         plan.spread = self.options.jitter.filter(|jitter| !jitter.is_zero());
         plan.initial_delay = self.options.initial_delay;
+        plan.first_run = first_run;
         plan.timeout = self.options.timeout.or(self.plan.extras.recorded_timeout);
         plan.max_restarts = self.options.max_restarts;
         plan.node = Some(self.shared.node.clone());
         plan.definition.clone_from(&self.plan.extras.definition_hash);
 
-        self.journal.change(Change::Leads(self.term.clone(), plan, claimed));
+        self.journal.change(Change::Leads(self.term.clone(), Box::new(plan), claimed));
     }
 }
