@@ -93,7 +93,8 @@ pub(crate) async fn lease(State(app): State<App>, uri: Uri) -> Response {
         let (address, text) = (scan.addresses.get(&name).map(ToString::to_string), name.as_str());
         let lease =
             or_expiring(scan, Lease::new(&name, scan.lease(text))).with_semaphore(scan.semaphore(text));
-        json!(Lease { address, keys: view::leases(scan.keys(text), true), ..lease })
+        let candidates = scan.candidates(&name).iter().map(view::Candidate::from).collect();
+        json!(Lease { address, candidates, keys: view::leases(scan.keys(text), true), ..lease })
     };
     from_store(&app, lease).await
 }

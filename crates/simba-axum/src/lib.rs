@@ -45,6 +45,7 @@
 
 mod actions;
 mod api;
+mod candidates;
 mod changes;
 mod event_text;
 mod journal;

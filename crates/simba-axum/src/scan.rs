@@ -11,6 +11,7 @@ use simba::{
     clock::{BootClock, Clock},
     group::GroupRecord,
     keyed::{self, Family},
+    placement::Candidate,
     presence::{DrainedNode, drained},
     schedule::ScheduleRecord,
     semaphore::{SemaphoreRecord, slot_of},
@@ -37,6 +38,7 @@ pub(crate) struct Scan {
     pub(crate) families: Vec<Family>,
     pub(crate) addresses: BTreeMap<LeaseName, Arc<str>>,
     pub(crate) drained: Vec<DrainedNode>,
+    candidates: BTreeMap<LeaseName, Vec<Candidate>>,
 }
 
 impl Scan {
@@ -45,7 +47,19 @@ impl Scan {
         leases.sort_by(|one, other| one.name.cmp(&other.name));
         let now = PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or(PlannedInstant::MAX);
         let (groups, jobs, semaphores, families, addresses, drained) = Default::default();
-        Self { at, now, leases, expiring: Vec::new(), groups, jobs, semaphores, families, addresses, drained }
+        Self {
+            at,
+            now,
+            leases,
+            expiring: Vec::new(),
+            groups,
+            jobs,
+            semaphores,
+            families,
+            addresses,
+            drained,
+            candidates: BTreeMap::new(),
+        }
     }
 
     pub(crate) async fn read(store: &Inspector, at: Instant) -> Result<Self, simba::Error> {
@@ -56,6 +70,7 @@ impl Scan {
         scan.semaphores = store.semaphores(&scan.leases).await?;
         scan.addresses = store.addresses(&scan.leases).await?;
         scan.drained = drained(store, &scan.leases).await?;
+        scan.candidates = store.candidates(&scan.leases).await?;
         let keyed = store.leases(LeaseName::KEYED).await?;
         scan.families = keyed::families(&keyed);
         scan.leases.extend(keyed.into_iter().filter(|record| record.held.is_some()));
@@ -68,6 +83,10 @@ impl Scan {
 
     pub(crate) fn lease(&self, name: &str) -> Option<&LeaseRecord> {
         self.leases.binary_search_by(|lease| lease.name.as_str().cmp(name)).ok().map(|at| &self.leases[at])
+    }
+
+    pub(crate) fn candidates(&self, name: &LeaseName) -> &[Candidate] {
+        self.candidates.get(name).map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn semaphore(&self, name: &str) -> Option<&SemaphoreRecord> {
@@ -108,7 +127,7 @@ impl Scan {
     }
 
     /// Tells elections from locks, which look alike in the store. A service such as `simba lead` holds the
-    /// lease, or its owner advertises an address, or it is held for long.
+    /// lease, or its owner advertises an address, or it has priorities, or it is held for long.
     pub(crate) fn is_election(&self) -> impl Fn(&LeaseRecord) -> bool {
         let places = self.leases.iter().filter(|lease| lease.name.as_str().starts_with(PLACES));
         let services: BTreeSet<_> = places.filter_map(|lease| Some(lease.held.as_ref()?.session)).collect();
@@ -117,6 +136,7 @@ impl Scan {
                 services.contains(&held.session)
                     || held.held_for >= LONG_TERM
                     || self.addresses.contains_key(&lease.name)
+                    || self.candidates.contains_key(&lease.name)
             })
         }
     }

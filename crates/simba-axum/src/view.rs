@@ -14,15 +14,18 @@ use simba::{
     schedule::{self, LastRun, OtherPattern, Pause, RunEnd, RunOutcome, ScheduleRecord, When, is_note},
 };
 
+pub use crate::candidates::{Candidate, candidates_in_words};
+
 /// Each service that runs `simba lead`, `every` or `join` holds one of the leases `simba.node:1`,
 /// `simba.node:2` and so on, so that it is listed even as a standby.
 pub const PLACES: &str = simba::presence::PREFIX;
 
-/// Whether this lease is internal bookkeeping: schedule or semaphore metadata, or a [node
+/// Whether this lease is internal bookkeeping: schedule, semaphore or placement metadata, or a [node
 /// registration](PLACES).
 #[must_use]
 pub fn is_bookkeeping(lease: &LeaseName) -> bool {
-    let place = lease.as_str().strip_prefix(PLACES);
+    let place =
+        [PLACES, simba::placement::PREFIX].iter().find_map(|prefix| lease.as_str().strip_prefix(prefix));
     (is_note(lease) && !lease.is_keyed())
         || simba::semaphore::is_record(lease)
         || place.is_some_and(|number| number.parse::<u32>().is_ok())
@@ -145,6 +148,9 @@ pub struct Lease {
     /// one lease read them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<Self>,
+    /// The processes that have a priority for it, or balance it. Listings omit them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub candidates: Vec<Candidate>,
 }
 
 /// A semaphore.
@@ -185,6 +191,7 @@ impl Lease {
             address: None,
             semaphore: None,
             keys: Vec::new(),
+            candidates: Vec::new(),
         }
     }
 
@@ -436,6 +443,9 @@ pub struct Job {
     pub pause: Option<Pause>,
     /// What does not work on some nodes, such as a hook.
     pub warnings: Vec<schedule::Warning>,
+    /// The processes that have a priority for it, or balance it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub candidates: Vec<Candidate>,
 }
 
 /// The last run of a schedule.
@@ -486,6 +496,7 @@ impl Job {
             pattern: job.pattern.as_deref().map(pattern),
             last,
             warnings: job.warnings.clone(),
+            candidates: job.candidates.iter().map(Candidate::from).collect(),
             next: next.map(instant),
             next_ms: next.map(PlannedInstant::as_millis),
             leader: job.leader.as_ref().map(Owner::from),

@@ -23,6 +23,7 @@ pub(crate) const REPORTED: &[&str] = &[
     "OpenFailed",
     "PatternCaution",
     "PatternsDiffer",
+    "PlacementUnavailable",
     "ReleaseFailed",
     "RunAbandoned",
     "RunCutOff",
@@ -81,8 +82,9 @@ impl Reporter {
             | Event::RunAbandoned { .. }
             | Event::HistoryNotSaved { .. }
             | Event::ScheduleNotice { .. }
+            | Event::PlacementUnavailable { .. }
             | Event::Lagged(_) => print(event, log::warn),
-            Event::Drained { .. } => print(event, log::info),
+            Event::Drained { .. } | Event::Moving { .. } => print(event, log::info),
             Event::Undrainable { .. } if self.is_service => print(event, log::warn),
             Event::ScheduleHeldUp { name, why } | Event::NotAdvertised { name, why, .. }
                 if self.held_up.get(name).is_none_or(|last| **last != **why) =>

@@ -98,6 +98,12 @@ impl Fleet {
         self.scan.addresses.get(lease).map(|address| &**address)
     }
 
+    /// The priorities of the candidates for this lease, in words.
+    #[must_use]
+    pub fn candidates(&self, lease: &LeaseName) -> Option<String> {
+        crate::view::candidates_in_words(self.scan.candidates(lease))
+    }
+
     pub(crate) fn lease(&self, name: &str) -> Option<&LeaseRecord> {
         self.scan.lease(name)
     }

@@ -11,7 +11,7 @@ use simba::{
 };
 
 use super::show;
-use crate::view::{instant, last_run, local, pattern, result_in_words};
+use crate::view::{candidates_in_words, instant, last_run, local, pattern, result_in_words};
 
 /// A schedule.
 #[derive(Clone, Debug)]
@@ -111,6 +111,10 @@ fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String 
         parts.push(format!("defined differently on {}", nodes.join(" and ")));
     }
     parts.extend(warnings(job));
+    if job.leader.is_none() && job.history.moved().is_some_and(|moved| moved.is_recent(now)) {
+        parts.push("moving to another node".to_owned());
+    }
+    parts.extend(candidates_in_words(&job.candidates));
     parts.join(", ")
 }
 

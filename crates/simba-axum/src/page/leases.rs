@@ -36,11 +36,17 @@ impl Page<'_> {
         html.raw("</table></section>");
     }
 
-    /// The owner of a lease, and its advertised address.
+    /// The owner of a lease, its advertised address, and the priorities.
     pub(super) fn owner(&self, html: &mut Html, fleet: &Fleet, record: &LeaseRecord) {
         self.nodes().owner(html, record.held.as_ref());
         if let Some(address) = fleet.address(&record.name) {
             html.element("<small class='address'>", address, "</small>");
+        }
+        // A job has them among its details.
+        if let Some(text) =
+            fleet.candidates(&record.name).filter(|_| fleet.job(record.name.as_str()).is_none())
+        {
+            html.element("<small class='address'>", text, "</small>");
         }
     }
 

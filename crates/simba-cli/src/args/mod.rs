@@ -17,7 +17,7 @@ use simba::{
 pub(crate) use self::{
     global::Global,
     operations::*,
-    schedules::{CancelArgs, CronArgs, PauseArgs, ScheduleArgs},
+    schedules::{CancelArgs, CronArgs, PauseArgs, PlacementArgs, ScheduleArgs},
 };
 use crate::{address::Address, duration, exit::BUSY, mail};
 
@@ -404,6 +404,13 @@ pub(crate) struct LeadArgs {
     /// What to do when the command exits.
     #[arg(long, value_enum, default_value_t, value_name = "ACTION")]
     pub(crate) on_exit: OnExit,
+    /// While leading, stop the command and hand over to a host with a higher priority. Set one on every host:
+    /// a leader without a priority never hands over.
+    #[arg(long, value_name = "NUMBER", conflicts_with = "slots")]
+    pub(crate) priority: Option<u32>,
+    /// With --priority: stand by for this long before a leader hands over to this host. [default: 60s]
+    #[arg(long, value_name = "DURATION", requires = "priority", value_parser = duration::parse)]
+    pub(crate) preempt_delay: Option<Duration>,
     #[command(flatten)]
     pub(crate) page: ListenArgs,
     #[command(flatten)]
@@ -543,6 +550,8 @@ pub(crate) struct EveryArgs {
     #[arg(long, value_name = "COUNT")]
     pub(crate) next: Option<u32>,
     #[command(flatten)]
+    pub(crate) placement: PlacementArgs,
+    #[command(flatten)]
     pub(crate) page: ListenArgs,
     #[command(flatten)]
     pub(crate) command: CommandArgs,
@@ -561,6 +570,9 @@ impl EveryArgs {
         options.progress_timeout = self.command.progress_timeout;
         options.lock = self.lock.clone();
         options.slots = self.slots;
+        options.balance = self.placement.balance;
+        options.priority = self.placement.priority;
+        options.preempt_delay = self.placement.preempt_delay;
         options
     }
 }

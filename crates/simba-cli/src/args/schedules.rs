@@ -40,7 +40,25 @@ pub(crate) struct CronArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) jitter: Option<Duration>,
     #[command(flatten)]
+    pub(crate) placement: PlacementArgs,
+    #[command(flatten)]
     pub(crate) page: ListenArgs,
+}
+
+// Which host leads a job.
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub(crate) struct PlacementArgs {
+    /// Spread the jobs that have this option over their hosts. A job moves only between runs.
+    #[arg(long)]
+    pub(crate) balance: bool,
+    /// Between runs, hand over to a host with a higher priority. Set one on every host: a leader without a
+    /// priority never hands over.
+    #[arg(long, value_name = "NUMBER")]
+    pub(crate) priority: Option<u32>,
+    /// With balancing or a priority: stand by for this long before a leader hands over to this host.
+    /// [default: 60s]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) preempt_delay: Option<Duration>,
 }
 
 #[derive(Debug, Args)]

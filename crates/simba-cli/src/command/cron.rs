@@ -1,6 +1,6 @@
 //! `simba cron FILE`: runs all jobs of a file with one session.
 
-use std::{path::Path, process::ExitCode, rc::Rc, time::Duration};
+use std::{process::ExitCode, rc::Rc, time::Duration};
 
 use rustix::process::{Signal, geteuid};
 use serde::Serialize;
@@ -37,7 +37,7 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, Exit> {
     if let Some(job) = &args.test_alert {
-        return test_alert(&settings, &args.file, job.as_ref());
+        return test_alert(&settings, args, job.as_ref());
     }
     if args.require_store {
         require_store(&settings)?;
@@ -47,7 +47,7 @@ pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, 
     block_on(LocalSet::new().run_until(async {
         // Also under `nohup`. A reload that comes before the store is reachable waits for it.
         let hangups = unix::signal(SignalKind::hangup())?;
-        let jobs = load(&args.file, &settings, None).await?;
+        let jobs = load(args, &settings, None).await?;
         settings.timing = jobs.timing;
 
         http::begin(&args.page, &settings)?;
@@ -64,7 +64,7 @@ pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, 
             biased;
             signal = signals.ending() => (signal, Exit::by_signal(signal)),
             exit = node.locked_out() => (Signal::TERM, exit),
-            Err(exit) = stand_by(&mut roster, jobs, hangups, &args.file, &node) => (Signal::TERM, exit),
+            Err(exit) = stand_by(&mut roster, jobs, hangups, args, &node) => (Signal::TERM, exit),
         };
 
         let stopped = stop(roster, signal, args.grace, &mut signals).await;
@@ -88,11 +88,11 @@ fn require_store(settings: &Settings) -> Result<(), Exit> {
     Err(Exit::new(CONFIG, format!("{problem} (for a single host, to \"sqlite:/var/lib/simba.db\")")))
 }
 
-fn test_alert(settings: &Settings, path: &Path, only: Option<&LeaseName>) -> Result<ExitCode, Exit> {
-    let mut all = file::load(path, settings, None)?.jobs;
+fn test_alert(settings: &Settings, args: &CronArgs, only: Option<&LeaseName>) -> Result<ExitCode, Exit> {
+    let mut all = file::load(&args.file, settings, args.placement, None)?.jobs;
     let jobs = match only {
         Some(name) => {
-            let unknown = || Exit::new(USAGE, format!("{} has no job \"{name}\"", path.display()));
+            let unknown = || Exit::new(USAGE, format!("{} has no job \"{name}\"", args.file.display()));
             vec![all.remove(name).ok_or_else(unknown)?]
         }
         None => all.into_values().filter(|job| job.enabled).collect(),
@@ -108,12 +108,13 @@ pub(crate) fn import(args: &CronArgs) -> Result<ExitCode, Exit> {
 }
 
 /// Reads the file on another thread, because the running commands need this one.
-async fn load(path: &Path, settings: &Settings, running: Option<Timing>) -> Result<JobsFile, Exit> {
-    let path = path.to_owned();
+async fn load(args: &CronArgs, settings: &Settings, running: Option<Timing>) -> Result<JobsFile, Exit> {
+    let path = args.file.clone();
+    let flags = args.placement;
     let settings = settings.clone();
 
     let read = move || {
-        let file = file::load(&path, &settings, running)?;
+        let file = file::load(&path, &settings, flags, running)?;
         // `--check` only warns of this, so that anybody can validate a file.
         for job in file.jobs.values().filter(|job| job.enabled) {
             if let Some(launch) = job.plan.launch.as_ref().filter(|_| !geteuid().is_root()) {
@@ -130,10 +131,10 @@ async fn stand_by(
     roster: &mut Roster,
     jobs: JobsFile,
     mut hangups: unix::Signal,
-    path: &Path,
+    args: &CronArgs,
     node: &Node,
 ) -> Result<(), Exit> {
-    let file = path.display();
+    let file = args.file.display();
     let status = |roster: &Roster| {
         let jobs = output::count(roster.enabled(), "job", "jobs");
         match roster.leading() {
@@ -152,7 +153,7 @@ async fn stand_by(
             biased;
             advanced = roster.advance() => advanced?,
             Some(()) = hangups.recv() => {
-                let loaded = load(path, &node.settings, Some(node.settings.timing)).await;
+                let loaded = load(args, &node.settings, Some(node.settings.timing)).await;
                 match loaded.and_then(|jobs| roster.check(jobs)) {
                     Ok(jobs) => {
                         log::info(format!("reloaded {file}: {}", roster.replace(jobs)?));
@@ -224,7 +225,7 @@ struct JobJson<'a> {
 }
 
 pub(crate) fn check(settings: &Settings, args: &CronArgs, format: Format) -> Result<ExitCode, Exit> {
-    let file = file::load(&args.file, settings, None)?;
+    let file = file::load(&args.file, settings, args.placement, None)?;
 
     let mut jobs = Vec::new();
     for (name, job) in &file.jobs {

@@ -2,7 +2,7 @@
 
 use std::{ops::ControlFlow, process::ExitCode, time::Duration};
 
-use simba::{Error, Interrupt, LockError, RevokeReason, Term};
+use simba::{Election, Error, Interrupt, LockError, RevokeReason, Term};
 use tokio::sync::mpsc;
 
 use crate::{
@@ -10,7 +10,7 @@ use crate::{
     clock::boot_nanos,
     duration::show,
     exit::Exit,
-    keeper::{self, FailureStreak, Handoff, Keeper, Outcome},
+    keeper::{self, FailureStreak, Handoff, Keeper, Outcome, Program},
     log,
     sd_notify::{ready, status},
     settings::Settings,
@@ -35,7 +35,18 @@ async fn stand_by(keeper: &Keeper, args: &LeadArgs, signals: &mut Signals) -> Re
     if let Some(timeout) = args.command.progress_timeout {
         election = election.progress_timeout(timeout);
     }
+    if let Some(priority) = args.priority {
+        election = election.priority(priority);
+    }
+    if let Some(delay) = args.preempt_delay {
+        election = election.preempt_delay(delay);
+    }
+
     let election = election.run_while_leader(to, keeper::hand_off)?;
+    if args.priority.is_some() {
+        tokio::spawn(watch_program(election.clone(), keeper.program()));
+    }
+
     log::info(format!("standing by for {name:?}"));
     ready("standing by");
     let mut failure_streak = FailureStreak::new(keeper.client.timing().renew());
@@ -61,6 +72,21 @@ async fn stand_by(keeper: &Keeper, args: &LeadArgs, signals: &mut Signals) -> Re
         if let Some(code) = end.report(name, reason) {
             return Ok(code);
         }
+    }
+}
+
+/// Keeps leaders from handing over to this host while it lacks the program.
+async fn watch_program(election: Election, program: Program) {
+    let mut could_start = true;
+    loop {
+        let problem = program.check().err();
+        if let Some(exit) = problem.as_ref().filter(|_| could_start) {
+            log::warn(format!("{}; until that is fixed, no leader hands over to this host", exit.message));
+        }
+
+        could_start = problem.is_none();
+        election.set_eligible(could_start);
+        tokio::time::sleep(election.client().timing().renew()).await;
     }
 }
 

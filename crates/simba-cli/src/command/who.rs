@@ -2,7 +2,7 @@
 
 use std::{process::ExitCode, sync::Arc, time::Duration};
 
-use simba::{HeldRecord, Inspector, LeaseName, LeaseRecord, backend::Level};
+use simba::{HeldRecord, Inspector, LeaseName, LeaseRecord, backend::Level, placement};
 use simba_axum::view::{self, Lease};
 
 use super::leases::{describe, describe_expiring, describe_semaphore, holder, inspect, owner};
@@ -24,6 +24,7 @@ const MOST_KEYS: usize = 20;
 
 pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result<ExitCode, Exit> {
     let (mut keys, mut expiring) = (Vec::new(), None);
+    let mut candidates = Vec::new();
     let (record, address, blockers, semaphore) = inspect(settings, async |inspector| {
         let (record, address) = read(&inspector, args).await?;
         let blockers = match record.as_ref().filter(|_| args.field.is_none()) {
@@ -40,6 +41,10 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         if args.field.is_none() && record.as_ref().is_none_or(|lease| lease.held.is_none()) {
             keys = args.key.meant(&inspector, &args.name).await;
             expiring = inspector.expiring(args.name.as_str()).await?;
+        }
+        if args.field.is_none() && !args.name.is_keyed() {
+            // The answer stands if this fails.
+            candidates = read_candidates(&inspector, &args.name).await.unwrap_or_default();
         }
         Ok((record, address, blockers, semaphore))
     })?;
@@ -65,6 +70,7 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         lease.blockers = blockers.collect();
         lease.address = address.as_deref().map(str::to_owned);
         lease.keys = view::leases(&keys, true);
+        lease.candidates = candidates.iter().map(view::Candidate::from).collect();
         output::json(&lease);
     } else {
         // The plain lease is not called free while a slot or a key of its name is held.
@@ -79,6 +85,9 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         if let Some(address) = address {
             output::line(format!("  address {address}"));
         }
+        if let Some(text) = view::candidates_in_words(&candidates) {
+            output::line(format!("  {text}"));
+        }
         for blocker in blockers {
             output::line(format!("  {blocker}"));
         }
@@ -88,6 +97,11 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         show_keys(&args.name, &keys);
     }
     Ok(if holders.is_empty() { ExitCode::from(NO) } else { ExitCode::SUCCESS })
+}
+
+async fn read_candidates(inspector: &Inspector, name: &LeaseName) -> Option<Vec<placement::Candidate>> {
+    let markers = inspector.leases(placement::PREFIX).await.ok()?;
+    inspector.candidates(&markers).await.ok()?.remove(name)
 }
 
 fn show_keys(name: &LeaseName, keys: &[LeaseRecord]) {

@@ -18,7 +18,7 @@ use simba::{
 
 use super::{Job, ownership::trusted};
 use crate::{
-    args::{CommandArgs, OnLoss},
+    args::{CommandArgs, OnLoss, PlacementArgs},
     duration,
     exit::{Exit, USAGE},
     guard::{Launch, signal_from_name},
@@ -52,6 +52,9 @@ const KEYS: &[&str] = &[
 
 /// The keys above the first table, which apply to the whole process.
 const PROCESS_KEYS: [&str; 3] = ["lease", "renew", "max_running"];
+
+/// The keys in which the hosts of a job may differ.
+const HOST_KEYS: [&str; 3] = ["enabled", "priority", "preempt_delay"];
 
 /// Flags of `simba every` whose keys have other names.
 const ALIASES: [(&str, &str); 3] = [("offset", "at"), ("after", "delay"), ("spread", "jitter")];
@@ -110,7 +113,7 @@ impl Table<'_> {
     /// Hosts compare this text, so its form must stay the same between versions.
     fn definition(&self) -> String {
         let mut values: BTreeMap<_, _> = self.values.iter().map(|(key, (value, _))| (*key, value)).collect();
-        values.remove("enabled");
+        values.retain(|key, _| !HOST_KEYS.contains(key));
         serde_json::to_string(&(values, &self.env)).unwrap_or_default()
     }
 
@@ -128,8 +131,14 @@ impl Table<'_> {
     }
 }
 
-/// Reads and validates the whole file. A process that is `running` cannot change its timing.
-pub(crate) fn load(path: &Path, settings: &Settings, running: Option<Timing>) -> Result<JobsFile, Exit> {
+/// Reads and validates the whole file. A process that is `running` cannot change its timing. The `flags`
+/// apply where the file lacks their keys.
+pub(crate) fn load(
+    path: &Path,
+    settings: &Settings,
+    flags: PlacementArgs,
+    running: Option<Timing>,
+) -> Result<JobsFile, Exit> {
     let shown = path.display().to_string();
     let unread = |error| Exit::new(USAGE, format!("cannot use {shown}: {error}"));
     // In a multi-line command, the shell would take a carriage return for part of a word.
@@ -139,7 +148,7 @@ pub(crate) fn load(path: &Path, settings: &Settings, running: Option<Timing>) ->
 
     let path = path::absolute(path).map_err(unread)?;
     let directory = path.parent().unwrap_or(&path);
-    let mut reader = Reader { settings: settings.clone(), directory, faults: BTreeSet::new() };
+    let mut reader = Reader { settings: settings.clone(), flags, directory, faults: BTreeSet::new() };
 
     // The jobs are checked against the timing, so it comes first.
     let process = reader.process_keys(&entries);
@@ -165,6 +174,7 @@ pub(crate) fn load(path: &Path, settings: &Settings, running: Option<Timing>) ->
 
 struct Reader<'a> {
     settings: Settings,
+    flags: PlacementArgs,
     directory: &'a Path,
     /// By the length of the origin first, which sorts them by line. An error in the defaults appears once.
     faults: BTreeSet<(usize, String)>,
@@ -314,7 +324,11 @@ impl Reader<'_> {
         }
         let plan = self.plan(entry, &table, &command);
 
-        let (scheduled, options) = schedule.ok()?;
+        let (scheduled, mut options) = schedule.ok()?;
+        options.balance |= self.flags.balance && table.text("balance").is_none();
+        options.priority = options.priority.or(self.flags.priority);
+        options.preempt_delay = options.preempt_delay.or(self.flags.preempt_delay);
+
         if let Err(why) = options.check_lock(all.iter().map(|job| job.key.as_str())) {
             self.fault(table.values["lock"].1, why);
         }

@@ -56,6 +56,13 @@ impl Job {
         self.plan.launch.as_ref()
     }
 
+    /// Whether a reload leaves the job as it is.
+    fn is_same_as(&self, other: &Self) -> bool {
+        self.definition == other.definition
+            && self.options == other.options
+            && self.launch() == other.launch()
+    }
+
     fn has_alerts(&self) -> bool {
         self.on_alert.is_some() || !self.mail_to.is_empty()
     }

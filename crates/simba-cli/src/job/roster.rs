@@ -124,7 +124,7 @@ impl Roster {
         let mut changed = 0;
         for (name, job) in &enabled {
             match before.get(name) {
-                Some(old) if old.definition == job.definition && old.launch() == job.launch() => continue,
+                Some(old) if old.is_same_as(job) => continue,
                 Some(_) => changed += 1,
                 None => added += 1,
             }

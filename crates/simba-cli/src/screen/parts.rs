@@ -122,13 +122,15 @@ fn time_left(fleet: &Fleet, held: &HeldRecord) -> Piece {
 
 fn row(fleet: &Fleet, lease: &LeaseRecord, owner: Line) -> [Line; 6] {
     let held = lease.held.as_ref();
+    let candidates = fleet.candidates(&lease.name);
+    let notes: Vec<_> = fleet.address(&lease.name).into_iter().chain(candidates.as_deref()).collect();
     [
         vec![Piece::new(&lease.name, Look::Strong)],
         owner,
         held.map(|held| time_left(fleet, held)).into_iter().collect(),
         vec![faint(format_args!("token {}", lease.token))],
         held.map(|held| faint(format_args!("held for {}", show(held.held_for)))).into_iter().collect(),
-        fleet.address(&lease.name).map(faint).into_iter().collect(),
+        (!notes.is_empty()).then(|| faint(notes.join(", "))).into_iter().collect(),
     ]
 }
 

@@ -44,6 +44,7 @@ mod observed;
 mod one_run;
 mod page;
 mod password_command;
+mod placement;
 mod progress;
 mod remedies;
 mod results;

@@ -1,0 +1,54 @@
+//! The priorities of a lease's candidates, as JSON and in words.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use simba::placement;
+
+use crate::view::Owner;
+
+/// A process that competes with a priority, or for a balanced schedule.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Candidate {
+    /// The process.
+    pub owner: Owner,
+    /// Its priority.
+    pub priority: Option<u32>,
+    /// Whether it balances the schedule.
+    pub balance: bool,
+    /// Whether a leader may hand over to it.
+    pub ready: bool,
+}
+
+impl From<&placement::Candidate> for Candidate {
+    fn from(candidate: &placement::Candidate) -> Self {
+        let placement::Candidate { priority, balance, is_ready, .. } = *candidate;
+        Self { owner: Owner::from(&candidate.held), priority, balance, ready: is_ready }
+    }
+}
+
+/// Describes the candidates of a lease, such as `priority db-1=10 web-1=1, not ready: db-1`. `None` if there
+/// are none.
+#[must_use]
+pub fn candidates_in_words(candidates: &[placement::Candidate]) -> Option<String> {
+    let mut parts = Vec::new();
+    if candidates.iter().any(|candidate| candidate.balance) {
+        parts.push("balanced".to_owned());
+    }
+
+    let priority = |one: &placement::Candidate| Some(format!("{}={}", one.held.owner.node, one.priority?));
+    let mut priorities: Vec<_> = candidates.iter().filter_map(priority).collect();
+    priorities.dedup();
+    if !priorities.is_empty() {
+        parts.push(format!("priority {}", priorities.join(" ")));
+    }
+
+    let waiting = candidates.iter().filter(|candidate| !candidate.is_ready);
+    let waiting: BTreeSet<_> = waiting.map(|candidate| candidate.held.owner.node.as_str()).collect();
+    if !waiting.is_empty() {
+        parts.push(format!("not ready: {}", Vec::from_iter(waiting).join(" ")));
+    }
+
+    (!parts.is_empty()).then(|| parts.join(", "))
+}
