@@ -131,6 +131,9 @@ class BaseClient:
         retry_delay: Duration = 10,
         lock: str | None = None,
         slots: int | None = None,
+        balance: bool = False,
+        priority: int | None = None,
+        preempt_delay: Duration = 60,
     ) -> Callable[[JobT], JobT]:
         """Registers the decorated function, which runs on one node at each scheduled time after `start`.
 
@@ -151,6 +154,9 @@ class BaseClient:
             retry_delay: The time from a failed attempt to its retry.
             lock: A lock that each run waits for and holds, so that jobs which share it never overlap.
             slots: Makes that lock a semaphore, so that this many jobs run at a time.
+            balance: Spreads the jobs that set this over their nodes. A job moves only between runs.
+            priority: Between runs, a leader that has one hands over to a node with a higher one.
+            preempt_delay: How long this node stands by before a leader hands over to it.
         """
         if not isinstance(name, str):
             raise TypeError('the first argument is the name; write @client.schedule("NAME", cron="..")')
@@ -158,6 +164,8 @@ class BaseClient:
             raise ValueError("max_restarts= limits the restarts of at_least_once=True; set that, too")
         if retries < 0:
             raise ValueError(f"retries={retries} is negative; use 0 for no retries")
+        if priority is not None and priority < 0:
+            raise ValueError(f"priority={priority} is negative; use 0 for the lowest")
         zone = _zone_name(tz) if isinstance(tz, tzinfo) else tz
         schedule = _native.Schedule(
             name,
@@ -175,6 +183,9 @@ class BaseClient:
             retry_delay=retry_delay,
             lock=lock,
             slots=slots,
+            balance=balance,
+            priority=priority,
+            preempt_delay=preempt_delay,
         )
 
         def register(job: JobT) -> JobT:
@@ -262,6 +273,8 @@ class Client(BaseClient, Locking, Jobs):
         *,
         progress_timeout: Duration | None = None,
         graceful: bool = False,
+        priority: int | None = None,
+        preempt_delay: Duration = 60,
     ) -> Worker:
         """Starts an election, and calls `work` on a thread in each term of this process.
 
@@ -270,10 +283,13 @@ class Client(BaseClient, Locking, Jobs):
 
         The end of a term cancels an `async def`. If it is `graceful`, a handover lets it finish instead,
         until the deadline at most.
+
+        A leader that has a `priority` hands over to a node with a higher one, once that node has stood by
+        for its `preempt_delay`.
         """
         check_work(work)
         session = self._session()
-        native = _native.Worker.election(session.native, name, progress_timeout)
+        native = _native.Worker.election(session.native, name, progress_timeout, priority, preempt_delay)
         return Worker(Runner(self, session, native, work, graceful))
 
     def join(
@@ -354,12 +370,15 @@ class AsyncClient(BaseClient, AsyncLocking, AsyncJobs):
         *,
         progress_timeout: Duration | None = None,
         graceful: bool = False,
+        priority: int | None = None,
+        preempt_delay: Duration = 60,
     ) -> None:
         """Like `Client.lead`, until the work returns, the client shuts down, or you cancel this call."""
         with logging_mistakes("lead", name):
             check_work(work)
             session = self._session()
-            native = session.elections[name] = _native.Worker.election(session.native, name, progress_timeout)
+            native = _native.Worker.election(session.native, name, progress_timeout, priority, preempt_delay)
+            session.elections[name] = native
         try:
             await start_task(Runner(self, session, native, work, graceful))
         finally:

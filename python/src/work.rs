@@ -170,11 +170,22 @@ impl Worker {
 #[pymethods]
 impl Worker {
     #[staticmethod]
-    fn election(client: &Client, name: &str, progress_timeout: Option<Seconds>) -> PyResult<Self> {
+    fn election(
+        client: &Client,
+        name: &str,
+        progress_timeout: Option<Seconds>,
+        priority: Option<i64>,
+        preempt_delay: Seconds,
+    ) -> PyResult<Self> {
         let mut election = client.get()?.election(name).map_err(of_client)?.interrupt(INTERRUPT);
         if let Some(timeout) = progress_timeout {
             election = election.progress_timeout(timeout.0);
         }
+        if let Some(priority) = priority {
+            let refuse = |_| invalid(format!("priority={priority} is out of range; use 0 to {}", u32::MAX));
+            election = election.priority(priority.try_into().map_err(refuse)?).preempt_delay(preempt_delay.0);
+        }
+
         let work = |term, calls| call(calls, term, None, None);
         Self::start(|calls| election.run_while_leader(calls, work).map(Handle::Election))
     }
