@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     fault::Fault,
-    history::{Event, Goal, LEASE, LOGIN_WITHIN, Record, after},
+    history::{Event, Goal, LEASE, LOGIN_WITHIN, PREFERRED, Record, after},
 };
 
 #[cfg(test)]
@@ -212,12 +212,25 @@ pub(crate) fn unmet_progress(history: &[Record]) -> Vec<String> {
             Goal::Term | Goal::Process => "new term",
             Goal::Write => "accepted write",
             Goal::Run => "run",
+            Goal::Preferred => "term as the preferred leader",
+            Goal::Spread => "runs on different nodes",
         };
+
+        let mut first_to_run = BTreeMap::new();
         let reaches = |record: &Record| match (goal, &record.event) {
             (Goal::Term, Event::Valid { lease, since, .. }) => lease == name && *since >= start,
             (Goal::Process, Event::Valid { since, .. }) => record.process == *name && *since >= start,
             (Goal::Write, Event::Accepted { lease, .. }) | (Goal::Run, Event::Run { lease, .. }) => {
                 lease == name && record.time >= start
+            }
+            (Goal::Preferred, Event::Valid { lease, .. }) => {
+                lease == PREFERRED && record.process == *name && record.time >= start
+            }
+            (Goal::Spread, Event::Run { lease, scheduled })
+                if lease.starts_with(name) && record.time >= start =>
+            {
+                let first = first_to_run.entry(*scheduled).or_insert_with(|| record.process.clone());
+                *first != record.process
             }
             _ => false,
         };

@@ -9,6 +9,9 @@ use simba::clock::{BootClock, Clock};
 /// The lease duration of every node.
 pub(crate) const LEASE: Duration = Duration::from_secs(2);
 
+/// The election in which the nodes have priorities.
+pub(crate) const PREFERRED: &str = "preferred";
+
 /// How soon after a fault the bystander must have logged in. It allows for three attempts that fail.
 pub(crate) const LOGIN_WITHIN: Duration = Duration::from_secs(4);
 
@@ -72,15 +75,21 @@ pub(crate) enum Goal {
     Process,
     /// The bystander logs in soon after each fault.
     Login,
+    /// After the faults, this process leads [`PREFERRED`].
+    Preferred,
+    /// After the faults, different processes run the schedules with this prefix for one time.
+    Spread,
 }
 
-const GOALS: [(Goal, &str); 6] = [
+const GOALS: [(Goal, &str); 8] = [
     (Goal::Fault, "fault"),
     (Goal::Term, "term"),
     (Goal::Write, "write"),
     (Goal::Run, "run"),
     (Goal::Process, "process"),
     (Goal::Login, "login"),
+    (Goal::Preferred, "preferred"),
+    (Goal::Spread, "spread"),
 ];
 
 impl fmt::Display for Record {

@@ -1,4 +1,4 @@
-"""A node in Python, with the locks, the election, the group and the schedule of workload.rs."""
+"""A node in Python, with the locks, the elections, the group and the schedules of workload.rs."""
 
 import asyncio
 import socket
@@ -54,6 +54,11 @@ def run(tick):
         threading.Thread(target=work, args=[tick.term], daemon=True).start()
 
 
+def run_balanced(tick):
+    send(now(), "run", tick.term.name, round(tick.planned.timestamp() * 1000))
+    work(tick.term, 4 * STEP)
+
+
 async def take_locks():
     while True:
         for name in ("lock.0", "lock.1"):
@@ -65,7 +70,11 @@ async def take_locks():
             await asyncio.sleep(2 * STEP)
 
 
+for job in ("balanced-a", "balanced-b"):
+    client.schedule(job, every=LEASE / 2, balance=True, preempt_delay=LEASE / 2)(run_balanced)
+
 client.start()
+client.lead("preferred", work, priority=int(PROCESS[1]), preempt_delay=LEASE / 2)
 client.lead("election", lead)
 client.join("group", 4, lambda partition: work(partition.term))
 asyncio.run(take_locks())

@@ -1,4 +1,5 @@
-//! A node process: short locks, a semaphore, an election, a group and a schedule, all through the public API.
+//! A node process: short locks, a semaphore, an election, a group, a schedule, a preferred leader and
+//! balanced jobs, all through the public API.
 
 use std::{
     convert::Infallible,
@@ -17,7 +18,10 @@ use simba::{
 };
 use tokio::{task::JoinHandle, time::sleep};
 
-use crate::history::{Event, Goal, LEASE, Record, after, now};
+use crate::{
+    history::{Event, Goal, LEASE, PREFERRED, Record, after, now},
+    nodes::node_of,
+};
 
 /// Two named locks, and two keyed ones of one family.
 const LOCKS: [&str; 4] = ["lock.0", "~keyed=0", "lock.1", "~keyed=1"];
@@ -26,9 +30,12 @@ const SEMAPHORE: &str = "semaphore";
 const SLOTS: [&str; 2] = ["semaphore.s:0", "semaphore.s:1"];
 const ELECTION: &str = "election";
 const SCHEDULE: &str = "schedule";
+/// With fewer jobs than nodes, each belongs on a node of its own.
+const BALANCED: [&str; 2] = ["balanced-a", "balanced-b"];
 
 /// The leases whose terms are long enough to aim a fault at their owner.
-pub(crate) const LONG_LEASES: [&str; 6] = [ELECTION, SCHEDULE, "group.0", "group.1", "group.2", "group.3"];
+pub(crate) const LONG_LEASES: [&str; 7] =
+    [ELECTION, SCHEDULE, PREFERRED, "group.0", "group.1", "group.2", "group.3"];
 
 /// The time between the check of a term and the write that relies on it. Nearly every pause falls into it.
 const STEP: Duration = Duration::from_millis(25);
@@ -46,7 +53,8 @@ pub(crate) fn goals(url: &str) -> impl Iterator<Item = (Goal, &'static str)> + u
     let writes = locks.clone().chain(LONG_LEASES).map(|lease| (Goal::Write, lease));
     let terms = locks.chain([ELECTION]).map(|lease| (Goal::Term, lease));
     let permits = SLOTS.into_iter().map(|lease| (Goal::Term, lease));
-    writes.chain(terms).chain(permits).chain([(Goal::Run, SCHEDULE)])
+    let runs = [SCHEDULE].into_iter().chain(BALANCED).map(|lease| (Goal::Run, lease));
+    writes.chain(terms).chain(permits).chain(runs).chain([(Goal::Spread, "balanced")])
 }
 
 /// The connection to the recorder and the fenced resource.
@@ -108,6 +116,7 @@ pub(crate) fn run(name: &str, url: &str, recorder: &Path) -> Result<Infallible, 
         elect(&simba, reporter.clone())?;
         join_group(&simba, reporter.clone())?;
         schedule(&simba, reporter.clone())?;
+        place(&simba, &reporter)?;
         tokio::spawn(take_permits(simba.semaphore(SEMAPHORE, 2)?, reporter.clone()));
         take_locks(&simba, &locks(url).collect::<Vec<_>>(), &reporter).await
     })
@@ -151,6 +160,24 @@ fn schedule(simba: &Simba, reporter: Reporter) -> Result<(), Box<dyn Error>> {
     // A new leader catches up on missed runs, so a forgotten claim shows as a repeat.
     let every = When::every(Duration::from_millis(250))?;
     Ok(simba.schedule(SCHEDULE, every)?.missed(up_to(40)).run(reporter, run).map(drop)?)
+}
+
+/// A node's priority is its number.
+fn place(simba: &Simba, reporter: &Reporter) -> Result<(), Box<dyn Error>> {
+    let priority = u32::try_from(node_of(&reporter.process).ok_or("not the name of a node")?)?;
+    let election = simba.election(PREFERRED)?.priority(priority).preempt_delay(LEASE / 2).graceful();
+    let lead = |term, reporter: Reporter| reporter.work(term, Duration::MAX);
+    election.run_while_leader(reporter.clone(), lead)?.detach();
+
+    for name in BALANCED {
+        let run = move |tick: Tick, reporter: Reporter| {
+            reporter.send(now(), Event::Run { lease: name.into(), scheduled: tick.planned_millis() });
+            reporter.work(tick.term().clone(), 4 * STEP)
+        };
+        let job = simba.schedule(name, When::every(LEASE / 2)?)?.balance().preempt_delay(LEASE / 2);
+        job.run(reporter.clone(), run)?.detach();
+    }
+    Ok(())
 }
 
 async fn take_locks(

@@ -114,6 +114,18 @@ fn every_workload_must_resume_after_the_faults() {
         ("process n0", "103 n0 valid a 1 101", "103 n1 valid a 1 102", "103 n0 valid a 1 102"),
         ("write a", "101 n0 accepted a 1", "102 n0 accepted b 1", "102 n0 accepted a 1"),
         ("run a", "101 n0 run a 250", "102 n0 run b 250", "102 n0 run a 250"),
+        (
+            "preferred n0",
+            "101 n0 valid preferred 1 9",
+            "102 n1 valid preferred 1 9",
+            "102 n0 valid preferred 1 9",
+        ),
+        (
+            "spread a",
+            "101 n0 run a1 250; 101 n1 run a2 250",
+            "102 n0 run a1 250; 102 n0 run a2 250",
+            "102 n0 run a1 250; 102 n1 run a2 250",
+        ),
     ] {
         let goal = format!("0 harness expect {goal}");
         breaks(&[&goal, too_early], &["progress"]);
