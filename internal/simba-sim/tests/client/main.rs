@@ -6,6 +6,7 @@ mod account;
 mod link;
 mod load;
 mod mixed;
+mod placement;
 #[path = "../../src/rng.rs"]
 mod rng;
 mod round_trips;
