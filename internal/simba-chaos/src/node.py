@@ -42,21 +42,16 @@ def lead(term):
     raise RuntimeError("failed work steps down")
 
 
-tokens = set()
+terms = set()
 
 
 @client.schedule("schedule", every=0.25, missed="last=40")
 def run(tick):
-    send(now(), "run", "schedule", round(tick.planned.timestamp() * 1000))
-    # The first run of each term starts the writes of that term.
-    if tick.token not in tokens:
-        tokens.add(tick.token)
-        threading.Thread(target=work, args=[tick.term], daemon=True).start()
-
-
-def run_balanced(tick):
     send(now(), "run", tick.term.name, round(tick.planned.timestamp() * 1000))
-    work(tick.term, 4 * STEP)
+    # The first run of each term starts the writes of that term.
+    if (tick.term.name, tick.token) not in terms:
+        terms.add((tick.term.name, tick.token))
+        threading.Thread(target=work, args=[tick.term], daemon=True).start()
 
 
 async def take_locks():
@@ -71,7 +66,7 @@ async def take_locks():
 
 
 for job in ("balanced-a", "balanced-b"):
-    client.schedule(job, every=LEASE / 2, balance=True, preempt_delay=LEASE / 2)(run_balanced)
+    client.schedule(job, every=LEASE / 2, balance=True, preempt_delay=LEASE / 2)(run)
 
 client.start()
 client.lead("preferred", work, priority=int(PROCESS[1]), preempt_delay=LEASE / 2)

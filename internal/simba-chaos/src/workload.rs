@@ -14,7 +14,7 @@ use std::{
 use simba::{
     Flow, Interrupt, Semaphore, Simba, Term, Timing,
     group::Partition,
-    schedule::{Tick, When, up_to},
+    schedule::{Schedule, Tick, When, up_to},
 };
 use tokio::{task::JoinHandle, time::sleep};
 
@@ -147,9 +147,17 @@ fn join_group(simba: &Simba, reporter: Reporter) -> Result<(), simba::Error> {
 }
 
 fn schedule(simba: &Simba, reporter: Reporter) -> Result<(), Box<dyn Error>> {
+    // A new leader catches up on missed runs, so a forgotten claim shows as a repeat.
+    let every = When::every(Duration::from_millis(250))?;
+    Ok(report_runs(simba.schedule(SCHEDULE, every)?.missed(up_to(40)), reporter)?)
+}
+
+fn report_runs(schedule: Schedule, reporter: Reporter) -> Result<(), simba::Error> {
     let current = Mutex::new(None::<Term>);
     let run = move |tick: Tick, reporter: Reporter| {
-        reporter.send(now(), Event::Run { lease: SCHEDULE.into(), scheduled: tick.planned_millis() });
+        let lease = tick.term().name().to_string();
+        reporter.send(now(), Event::Run { lease, scheduled: tick.planned_millis() });
+
         // The first run of each term starts the writes of that term.
         let mut current = current.lock().expect("a panic exits the process");
         if !current.as_ref().is_some_and(Term::is_valid) {
@@ -157,9 +165,7 @@ fn schedule(simba: &Simba, reporter: Reporter) -> Result<(), Box<dyn Error>> {
         }
         async {}
     };
-    // A new leader catches up on missed runs, so a forgotten claim shows as a repeat.
-    let every = When::every(Duration::from_millis(250))?;
-    Ok(simba.schedule(SCHEDULE, every)?.missed(up_to(40)).run(reporter, run).map(drop)?)
+    schedule.run(reporter, run).map(drop)
 }
 
 /// A node's priority is its number.
@@ -170,12 +176,8 @@ fn place(simba: &Simba, reporter: &Reporter) -> Result<(), Box<dyn Error>> {
     election.run_while_leader(reporter.clone(), lead)?.detach();
 
     for name in BALANCED {
-        let run = move |tick: Tick, reporter: Reporter| {
-            reporter.send(now(), Event::Run { lease: name.into(), scheduled: tick.planned_millis() });
-            reporter.work(tick.term().clone(), 4 * STEP)
-        };
         let job = simba.schedule(name, When::every(LEASE / 2)?)?.balance().preempt_delay(LEASE / 2);
-        job.run(reporter.clone(), run)?.detach();
+        report_runs(job, reporter.clone())?;
     }
     Ok(())
 }
