@@ -179,7 +179,13 @@ class Call:
 @final
 class Worker:
     @staticmethod
-    def election(client: Client, name: str, progress_timeout: _Duration | None, priority: int | None, preempt_delay: _Duration) -> Worker: ...
+    def election(
+        client: Client,
+        name: str,
+        progress_timeout: _Duration | None,
+        priority: int | None,
+        preempt_delay: _Duration,
+    ) -> Worker: ...
     @staticmethod
     def group(
         client: Client, name: str, partitions: int, grace: _Duration, progress_timeout: _Duration | None
