@@ -27,6 +27,7 @@ mod losses;
 mod metrics;
 mod nights;
 mod observed;
+mod placement;
 mod plain;
 mod progress;
 #[cfg(all(feature = "macros", feature = "cron"))]
