@@ -2,8 +2,8 @@
 //!
 //! # The problem
 //! Every read in InnoDB spins while another thread registers a transaction. If hundreds of nodes ask for one
-//! lease at the same instant, that thread is preempted, and the readers starve it for seconds. Calls time out,
-//! and their nodes log in again, which keeps the server busy until sessions expire.
+//! lease at the same instant, that thread is preempted, and the readers starve it for seconds. Calls time
+//! out, and their nodes log in again, which keeps the server busy until sessions expire.
 //!
 //! # The idea
 //! An attempt first takes one of a few named locks, in the same request. If it cannot get that soon, it
