@@ -107,6 +107,7 @@ impl From<simba::Error> for Exit {
             | simba::Error::Partitions { .. }
             | simba::Error::Slots { .. }
             | simba::Error::Schedule(_)
+            | simba::Error::NoPlacement
             | simba::Error::GroupName(_) => Self::new(USAGE, error.to_string()),
             simba::Error::NoSchedule(_) => Self::new(USAGE, error.to_string()),
             simba::Error::NoKeyedLocks => Self::new(

@@ -139,6 +139,11 @@ pub enum Error {
     /// A schedule cannot run with its options.
     #[error(transparent)]
     Schedule(simba_schedule::ScheduleError),
+    /// A priority or a balanced schedule would be too costly on this store, such as a bucket.
+    #[error(
+        "this store does not support priority and balance, because they would need too many requests; remove them, or use another store"
+    )]
+    NoPlacement,
 }
 
 /// What kind of thing went wrong, for code that maps errors to status codes or exceptions.
@@ -196,6 +201,7 @@ impl Error {
             | Self::NamedTwice(_)
             | Self::SlotsDiffer { .. }
             | Self::NoKeyedLocks
+            | Self::NoPlacement
             | Self::NoRuntime { .. }
             | Self::InAsyncContext
             | Self::NoRecords(_)

@@ -65,11 +65,12 @@ async def take_locks():
             await asyncio.sleep(2 * STEP)
 
 
-for job in ("balanced-a", "balanced-b"):
-    client.schedule(job, every=LEASE / 2, balance=True, preempt_delay=LEASE / 2)(run)
+if not URL.startswith(("s3:", "az:")):
+    client.lead("preferred", work, priority=int(PROCESS[1]), preempt_delay=LEASE / 2)
+    for job in ("balanced-a", "balanced-b"):
+        client.schedule(job, every=LEASE / 2, balance=True, preempt_delay=LEASE / 2)(run)
 
 client.start()
-client.lead("preferred", work, priority=int(PROCESS[1]), preempt_delay=LEASE / 2)
 client.lead("election", lead)
 client.join("group", 4, lambda partition: work(partition.term))
 asyncio.run(take_locks())

@@ -87,7 +87,9 @@ fn drive(topology: Topology, seed: u64, duration: Duration, python_nodes: usize,
     for (goal, name) in processes.chain(goals.map(|(goal, name)| (goal, name as &str))) {
         recorder.record(Event::Expect { goal, name: name.into() });
     }
-    recorder.record(Event::Expect { goal: Goal::Preferred, name: nodes[NODES - 1].name.clone() });
+    if workload::has_placement(&servers.store.url_of(0)) {
+        recorder.record(Event::Expect { goal: Goal::Preferred, name: nodes[NODES - 1].name.clone() });
+    }
     recorder.record(Event::Healed);
     let give_up = after(now(), PATIENCE);
     while !wait_for(LEASE * 3, || checker::unmet_progress(&recorder.records()).is_empty()) && now() < give_up

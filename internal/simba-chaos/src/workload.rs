@@ -34,8 +34,7 @@ const SCHEDULE: &str = "schedule";
 const BALANCED: [&str; 2] = ["balanced-a", "balanced-b"];
 
 /// The leases whose terms are long enough to aim a fault at their owner.
-pub(crate) const LONG_LEASES: [&str; 7] =
-    [ELECTION, SCHEDULE, PREFERRED, "group.0", "group.1", "group.2", "group.3"];
+pub(crate) const LONG_LEASES: [&str; 6] = [ELECTION, SCHEDULE, "group.0", "group.1", "group.2", "group.3"];
 
 /// The time between the check of a term and the write that relies on it. Nearly every pause falls into it.
 const STEP: Duration = Duration::from_millis(25);
@@ -53,8 +52,14 @@ pub(crate) fn goals(url: &str) -> impl Iterator<Item = (Goal, &'static str)> + u
     let writes = locks.clone().chain(LONG_LEASES).map(|lease| (Goal::Write, lease));
     let terms = locks.chain([ELECTION]).map(|lease| (Goal::Term, lease));
     let permits = SLOTS.into_iter().map(|lease| (Goal::Term, lease));
-    let runs = [SCHEDULE].into_iter().chain(BALANCED).map(|lease| (Goal::Run, lease));
-    writes.chain(terms).chain(permits).chain(runs).chain([(Goal::Spread, "balanced")])
+    let balanced = BALANCED.into_iter().map(|lease| (Goal::Run, lease)).chain([(Goal::Spread, "balanced")]);
+    let balanced = has_placement(url).then_some(balanced).into_iter().flatten();
+    writes.chain(terms).chain(permits).chain([(Goal::Run, SCHEDULE)]).chain(balanced)
+}
+
+/// Buckets refuse priorities and balanced jobs.
+pub(crate) fn has_placement(url: &str) -> bool {
+    !url.starts_with("s3:") && !url.starts_with("az:")
 }
 
 /// The connection to the recorder and the fenced resource.
@@ -116,7 +121,8 @@ pub(crate) fn run(name: &str, url: &str, recorder: &Path) -> Result<Infallible, 
         elect(&simba, reporter.clone())?;
         join_group(&simba, reporter.clone())?;
         schedule(&simba, reporter.clone())?;
-        place(&simba, &reporter)?;
+        let placed = place(&simba, &reporter);
+        assert_eq!(placed.is_ok(), has_placement(url), "{placed:?}");
         tokio::spawn(take_permits(simba.semaphore(SEMAPHORE, 2)?, reporter.clone()));
         take_locks(&simba, &locks(url).collect::<Vec<_>>(), &reporter).await
     })

@@ -91,6 +91,12 @@ impl Roster {
     /// Refuses a file that turns a lock into a job, or a job into a lock. The client would refuse that job,
     /// after other parts of the file have taken effect.
     pub(crate) fn check(&self, file: JobsFile) -> Result<JobsFile, Exit> {
+        let is_placed =
+            |job: &Arc<Job>| job.enabled && (job.options.balance || job.options.priority.is_some());
+        if file.jobs.values().any(is_placed) && !self.node.client.supports_placement() {
+            return Err(simba::Error::NoPlacement.into());
+        }
+
         let changed =
             roles_in(&file).find(|(name, role)| self.roles.get(name).is_some_and(|old| old != role));
         let Some((name, _)) = changed else { return Ok(file) };

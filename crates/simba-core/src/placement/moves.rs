@@ -20,6 +20,10 @@ use crate::{
     time::Instant,
 };
 
+/// A store that may be polled only this rarely bills or limits its requests, as a bucket does. There each
+/// listing reads every marker, so the requests would grow with the square of the nodes.
+const COSTLY_POLL: Duration = Duration::from_secs(1);
+
 /// What follows from a round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -41,6 +45,12 @@ struct View<'a> {
 
 /// Commands.
 impl Engine {
+    /// Whether the store can bear the rounds of placement.
+    #[must_use]
+    pub fn supports_placement(&self) -> bool {
+        self.profile.min_poll_interval < COSTLY_POLL
+    }
+
     /// Sets or clears the preference of an election. While it is not eligible it competes, but attracts
     /// nothing.
     pub fn set_preference(

@@ -150,6 +150,7 @@ impl ElectionBuilder {
     }
 
     fn start_with(self, wait: Wait) -> Result<Election, Error> {
+        placement::check_store(&self.client, self.options.priority.is_some())?;
         let contender = Reporter::start(self.client.shared(), self.name, None, self.finishes, wait)?;
         apply_options(&self.client, &contender, self.options);
         Ok(Election::new(contender, self.client, true))
@@ -228,6 +229,7 @@ impl ElectionBuilder {
         Fut: Future<Output = Result<Flow<T>, E>>,
         E: fmt::Display,
     {
+        placement::check_store(&self.client, self.options.priority.is_some())?;
         let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
         apply_options(&self.client, mailbox.contender(), self.options);
 
@@ -338,6 +340,7 @@ impl ElectionBuilder {
         self,
         run: impl FnOnce(Mailbox, u64) -> Result<(), Error>,
     ) -> Result<Election, Error> {
+        placement::check_store(&self.client, self.options.priority.is_some())?;
         let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
         apply_options(&self.client, mailbox.contender(), self.options);
 

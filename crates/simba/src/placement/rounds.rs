@@ -48,6 +48,22 @@ impl State {
     }
 }
 
+impl Simba {
+    /// Whether this client's store supports priorities and balanced schedules. A bucket does not.
+    #[must_use]
+    pub fn supports_placement(&self) -> bool {
+        lock(&self.shared().engine).supports_placement()
+    }
+}
+
+/// Fails if an election wants placement on a store that does not support it.
+pub(crate) fn check_store(client: &Simba, is_wanted: bool) -> Result<(), Error> {
+    if is_wanted && !client.supports_placement() {
+        return Err(Error::NoPlacement);
+    }
+    Ok(())
+}
+
 /// Sets or clears the preference of a started election.
 pub(crate) fn set_preference(client: &Simba, contender: &Arc<Contender>, preference: Option<Preference>) {
     let rounds = client.shared().extension::<Rounds>();

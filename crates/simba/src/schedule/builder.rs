@@ -29,6 +29,7 @@ use crate::{
     client::Simba,
     election::{Election, ElectionBuilder, Interrupt, OnError, WorkOutput},
     error::Error,
+    placement,
 };
 
 /// A schedule that has not started yet: choose its options, then start it with its work.
@@ -372,7 +373,7 @@ impl Schedule {
             .ok_or_else(|| Error::Schedule(ScheduleError::NotReplaceable(self.name.clone())))?;
 
         let work = Work::new(move |tick| work(tick, state.clone()));
-        started.replace(contender, self.into_plan(work).map_err(Error::Schedule)?);
+        started.replace(contender, self.into_plan(work)?);
         Ok(())
     }
 
@@ -403,22 +404,24 @@ impl Schedule {
             election = election.progress_timeout(timeout);
         }
 
-        let plan = self.into_plan(work).map_err(Error::Schedule)?;
+        let plan = self.into_plan(work)?;
         let started = Started::new(context, plan, is_blocking);
         let election = run(election, Arc::clone(&started))?;
         started.attach(election.contender());
         Ok(election)
     }
 
-    fn into_plan(self, work: Work) -> Result<Plan, ScheduleError> {
+    fn into_plan(self, work: Work) -> Result<Plan, Error> {
         let Self { client, name, when, options, extras, .. } = self;
-        options.check()?;
+        options.check().map_err(Error::Schedule)?;
+        placement::check_store(&client, options.balance || options.priority.is_some())?;
 
         let shared = client.shared();
         let replaced = CancellationToken::new();
         let ending = replaced.child_token();
         let memory = Memory::of(shared, &name);
-        let member = Member::join(shared.extension(), name, &when, &options, memory, ending.clone())?;
+        let member = Member::join(shared.extension(), name, &when, &options, memory, ending.clone())
+            .map_err(Error::Schedule)?;
         Ok(Plan { when, started_at: shared.clock.wall(), options, extras, work, member, replaced, ending })
     }
 }
