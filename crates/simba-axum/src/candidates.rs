@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
-use simba::placement;
+use simba::{HeldRecord, placement};
 
 use crate::view::Owner;
 
@@ -31,7 +31,10 @@ impl From<&placement::Candidate> for Candidate {
 /// Describes the candidates of a lease, such as `priority db-1=10 web-1=1, not ready: db-1`. `None` if there
 /// are none.
 #[must_use]
-pub fn candidates_in_words(candidates: &[placement::Candidate]) -> Option<String> {
+pub fn candidates_in_words(
+    candidates: &[placement::Candidate],
+    leader: Option<&HeldRecord>,
+) -> Option<String> {
     let mut parts = Vec::new();
     if candidates.iter().any(|candidate| candidate.balance) {
         parts.push("balanced".to_owned());
@@ -48,6 +51,13 @@ pub fn candidates_in_words(candidates: &[placement::Candidate]) -> Option<String
     let waiting: BTreeSet<_> = waiting.map(|candidate| candidate.held.owner.node.as_str()).collect();
     if !waiting.is_empty() {
         parts.push(format!("not ready: {}", Vec::from_iter(waiting).join(" ")));
+    }
+
+    let has_priority = |held: &HeldRecord| {
+        candidates.iter().any(|one| one.held.session == held.session && one.priority.is_some())
+    };
+    if !priorities.is_empty() && leader.is_some_and(|leader| !has_priority(leader)) {
+        parts.push("the leader has no priority, so it ignores these".to_owned());
     }
 
     (!parts.is_empty()).then(|| parts.join(", "))

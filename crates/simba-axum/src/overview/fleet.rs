@@ -101,7 +101,8 @@ impl Fleet {
     /// The priorities of the candidates for this lease, in words.
     #[must_use]
     pub fn candidates(&self, lease: &LeaseName) -> Option<String> {
-        crate::view::candidates_in_words(self.scan.candidates(lease))
+        let leader = self.lease(lease.as_str()).and_then(|record| record.held.as_ref());
+        crate::view::candidates_in_words(self.scan.candidates(lease), leader)
     }
 
     pub(crate) fn lease(&self, name: &str) -> Option<&LeaseRecord> {

@@ -114,7 +114,7 @@ fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String 
     if job.leader.is_none() && job.history.moved().is_some_and(|moved| moved.is_recent(now)) {
         parts.push("moving to another node".to_owned());
     }
-    parts.extend(candidates_in_words(&job.candidates));
+    parts.extend(candidates_in_words(&job.candidates, job.leader.as_ref()));
     parts.join(", ")
 }
 

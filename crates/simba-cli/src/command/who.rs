@@ -85,7 +85,7 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         if let Some(address) = address {
             output::line(format!("  address {address}"));
         }
-        if let Some(text) = view::candidates_in_words(&candidates) {
+        if let Some(text) = view::candidates_in_words(&candidates, held) {
             output::line(format!("  {text}"));
         }
         for blocker in blockers {

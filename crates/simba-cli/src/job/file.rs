@@ -216,6 +216,11 @@ impl Reader<'_> {
                 "defaults" => defaults = self.table(entry),
                 "jobs" => jobs = Some(self.entries(entry)),
                 key if PROCESS_KEYS.contains(&key) => {}
+                key if SCHEDULED.iter().chain(KEYS).any(|known| *known == key) => {
+                    let text =
+                        format!("{key:?} is outside [defaults] and [jobs.NAME]; move it into one of them");
+                    self.fault(&entry.origin, text);
+                }
                 key => {
                     let advice = suggestion(key, ["defaults", "jobs"].into_iter().chain(PROCESS_KEYS))
                         .unwrap_or_else(|| "; settings of the store belong in /etc/simba.toml".to_owned());

@@ -77,6 +77,25 @@ fn balanced_jobs_spread_and_a_reload_changes_a_priority() {
 }
 
 #[test]
+fn a_leader_without_a_priority_is_pointed_out() {
+    let stage = Stage::new();
+    let _plain = stage.spawn(&["lead", "api", LONG_LEASE, OFTEN, "--", "sleep", "600"]);
+    stage.until_held("api");
+
+    let _high = start(&stage, ["lead", "api"], "high", &["--priority=5", "--", "sleep", "600"]);
+    until_who_says(&stage, "api", "priority high=5, the leader has no priority");
+}
+
+#[test]
+fn balance_above_the_defaults_is_refused_with_its_place() {
+    let stage = Stage::new();
+    write(&stage, "balance = true\n[jobs.a]\nevery = '1h'\ncommand = 'true'\n");
+
+    let ran = stage.run(&["cron", "jobs.toml", "--check"]);
+    assert!(ran.code == Some(64) && ran.err.contains("[jobs.NAME]; move it"), "{ran:?}");
+}
+
+#[test]
 fn a_drained_host_is_not_ready() {
     let stage = Stage::new();
     let _host = start(&stage, ["every", "job"], "host", &["--every=1h", "--balance", "--", "true"]);
