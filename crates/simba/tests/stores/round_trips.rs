@@ -74,6 +74,9 @@ fn an_acquire_that_overtakes_the_release_on_redis_gets_a_new_token() {
 fn a_permit_takes_one_round_trip_and_sees_a_resize<S: Server>(server: &S) {
     let (proxy, simba) = behind_proxy(server);
     wait(async {
+        // A read before the tables exist is repeated after a part of the renew interval, which is long here.
+        simba.ready(LONG).await.unwrap();
+
         let pool = simba.semaphore("pool", 3).unwrap();
         pool.with(LONG, |_, _| async {}).await.unwrap();
         proxy.delay(Direction::ToServer, millis(50));
