@@ -131,7 +131,7 @@ fn advice<D: Installer>(pool: &Pool<D>, addition: &Addition) -> String {
     )
 }
 
-async fn find_or_install<D: Installer>(
+pub(crate) async fn find_or_install<D: Installer>(
     pool: &Pool<D>,
     addition: &Addition,
     create: bool,

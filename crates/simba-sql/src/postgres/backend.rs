@@ -213,6 +213,7 @@ impl Backend for PostgresBackend {
 
         let call = |client: Arc<MarkedClient>| async move { client.query_either(OPEN, params).await };
         connection::call(&self.0.pool, self.config().create, limit, call).await?;
+        self.0.key_counts.open(session);
 
         Ok(Opened { session, granted, remaining: granted })
     }
@@ -223,6 +224,12 @@ impl Backend for PostgresBackend {
         known: Option<Version>,
         limit: Duration,
     ) -> Result<KeepAlive, Failure> {
+        let deadline = Deadline::after(limit);
+        if self.0.key_counts.is_foreign(session) {
+            self.0.key_counts.choose(&self.0.pool, session, false, limit).await?;
+        }
+        let limit = deadline.left();
+
         let known = known.and_then(|version| i64::try_from(version.0).ok());
         let params: &[Param<'_>] = &[
             (&session.to_string(), Type::TEXT),

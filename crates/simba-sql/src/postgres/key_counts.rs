@@ -11,10 +11,12 @@ use simba_backend::{Failure, FailureKind, SessionId, Version, VersionStep};
 use tokio_postgres::Row;
 
 use super::{additions, connection::ConnectionPool};
-use crate::additions::Optional;
+use crate::additions::find_or_install;
 
 #[derive(Clone, Copy)]
 enum Counting {
+    /// This backend has opened the session, which has had no keyed lock yet.
+    NotYet,
     /// In `simba_key_count`, with the last value that a reply had.
     Apart(u64),
     /// The addition is missing, and this role may not install it.
@@ -25,26 +27,41 @@ enum Counting {
 pub(super) struct KeyCounts(Mutex<HashMap<SessionId, Counting>>);
 
 impl KeyCounts {
-    /// Decides how a session counts, before its first keyed lock. Later calls return at once.
+    pub(super) fn open(&self, session: SessionId) {
+        self.0.lock().insert(session, Counting::NotYet);
+    }
+
+    /// Whether another backend has opened the session, and may have counted for it. A wrapper that replaces
+    /// its backend to change the password continues its session that way.
+    pub(super) fn is_foreign(&self, session: SessionId) -> bool {
+        !self.0.lock().contains_key(&session)
+    }
+
+    /// Decides how a session counts, before its first keyed lock or when this backend takes it over. Later
+    /// calls return at once.
     pub(super) async fn choose(
         &self,
         pool: &ConnectionPool,
         session: SessionId,
+        create: bool,
         limit: Duration,
     ) -> Result<(), Failure> {
-        if self.0.lock().contains_key(&session) {
+        if matches!(self.0.lock().get(&session), Some(Counting::Apart(_) | Counting::InSession)) {
             return Ok(());
         }
 
-        let create = pool.connector().config().create;
-        let counting = match Optional::new(&additions::KEY_COUNTS).require(pool, create, limit).await {
+        // In a box, because every call would carry its size.
+        let counting = match Box::pin(find_or_install(pool, &additions::KEY_COUNTS, create, limit)).await {
             Ok(true) => Counting::Apart(0),
             // A database may also forbid changes of its schema with a trigger.
             Ok(false) | Err(Failure { kind: FailureKind::Unsuitable, .. }) => Counting::InSession,
             Err(failure) => return Err(failure),
         };
 
-        self.0.lock().entry(session).or_insert(counting);
+        // A concurrent call may have chosen, and counted since.
+        if let undecided @ Counting::NotYet = self.0.lock().entry(session).or_insert(Counting::NotYet) {
+            *undecided = counting;
+        }
         Ok(())
     }
 
@@ -56,7 +73,7 @@ impl KeyCounts {
     pub(super) fn offset(&self, session: SessionId) -> Offset {
         match self.0.lock().get(&session) {
             Some(&Counting::Apart(count)) => Offset(count),
-            Some(Counting::InSession) | None => Offset(0),
+            Some(Counting::NotYet | Counting::InSession) | None => Offset(0),
         }
     }
 

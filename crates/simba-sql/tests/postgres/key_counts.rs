@@ -111,6 +111,19 @@ fn thorough_an_old_snapshot_does_without_key_counts() {
 }
 
 #[test]
+fn a_second_backend_that_continues_a_session_notices_a_forced_release() {
+    let database = Database::made_of(schema::sql());
+    let mut owner = Follower::new(node(&database.url()));
+    let held = owner.take("~order=a");
+
+    // This raises the version in the session's row to the one that the owner knows.
+    wait(owner.node.store.force_release(&held.name, held.token, PLENTY)).unwrap();
+    owner.node.store = Arc::new(PostgresBackend::new(config(&database.url())).unwrap());
+
+    assert_eq!(owner.renew(), Some(vec![]));
+}
+
+#[test]
 fn keys_and_named_leases_share_one_version() {
     for counts_apart in [true, false] {
         let database = Database::made_of(schema::sql());

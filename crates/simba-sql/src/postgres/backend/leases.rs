@@ -160,7 +160,7 @@ impl PostgresBackend {
 
         let deadline = Deadline::after(limit);
         let counts = &self.0.key_counts;
-        counts.choose(&self.0.pool, session, limit).await?;
+        counts.choose(&self.0.pool, session, self.config().create, limit).await?;
 
         let statements = if counts.is_apart(session) { ACQUIRE_AND_COUNT } else { ACQUIRE };
         let rows = self.query_either(deadline.left(), statements, params).await?;
