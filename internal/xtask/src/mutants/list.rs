@@ -96,8 +96,12 @@ impl Trial {
         self.suite == SIMULATION
     }
 
-    pub(super) fn package(&self) -> &str {
-        self.suite.split(':').next().unwrap_or_default()
+    /// The argument with which cargo builds its suite.
+    pub(super) fn cargo_target(&self) -> String {
+        match self.suite.rsplit(':').next().unwrap_or_default() {
+            "lib" => "--lib".into(),
+            test => format!("--test={test}"),
+        }
     }
 }
 
@@ -162,7 +166,7 @@ mod tests {
         let text = "[[mutant]]\nname = 'a'\nwhy = 'b'\nfile = 'src/x.rs'\noriginal = '1'\nmistake = '2'\n\
                     suite = 'simba-core:rules'\ntest = 'c'\n[[mutant.also]]\nfile = 'src/y.rs'\noriginal = '3'\nmistake = ''\n";
         let found = parse("crates/simba-core/tests/mutants.toml", text).expect("a list");
-        assert_eq!(found[0].trials[0].package(), "simba-core");
+        assert_eq!(found[0].trials[0].cargo_target(), "--test=rules");
         let files: Vec<_> = found[0].changes.iter().map(|change| change.file.display().to_string()).collect();
         assert_eq!(files, ["crates/simba-core/src/x.rs", "crates/simba-core/src/y.rs"]);
         let without_test = text.replace("test = 'c'\n", "");

@@ -16,7 +16,10 @@ use std::{
     thread,
 };
 
-use crate::suites::{self, ENDED_AFTER, Program};
+use crate::{
+    suites::{self, ENDED_AFTER, Program},
+    tiers::FULL_BUILD,
+};
 use edit::Edit;
 use list::{Mutant, SIMULATION, Trial};
 
@@ -85,13 +88,16 @@ fn edits(root: &Path, mutants: &[Mutant]) -> Result<BTreeMap<PathBuf, Vec<Edit>>
 /// A copy of the repository in which every mistake stands behind a switch.
 struct Copy {
     tree: PathBuf,
+    /// Where the programs go, so that they replace none without mistakes.
     target: PathBuf,
+    /// Where the tests have compiled the dependencies already.
+    cache: PathBuf,
 }
 
 impl Copy {
     fn make(root: &Path, edits: &BTreeMap<PathBuf, Vec<Edit>>) -> Result<Self, String> {
         let own = root.join("target/mutants");
-        let copy = Self { tree: own.join("tree"), target: own.join("build") };
+        let copy = Self { tree: own.join("tree"), target: own.join("build"), cache: root.join("target") };
         let files = crate::git::tracked_paths()?;
         let mut crates = BTreeSet::new();
         for file in files.iter().map(Path::new) {
@@ -166,17 +172,21 @@ impl Copy {
 
     fn build(&self, chosen: &[Chosen<'_>]) -> Result<Vec<Program>, String> {
         let adjust = |command: &mut Command| {
-            command.env("CARGO_TARGET_DIR", &self.target).env("RUSTFLAGS", "--cap-lints=allow");
+            command.env("CARGO_TARGET_DIR", &self.target).env("CARGO_BUILD_BUILD_DIR", &self.cache);
+            command.env("RUSTC_WORKSPACE_WRAPPER", concat!(env!("CARGO_MANIFEST_DIR"), "/mutant-rustc"));
             suites::lean(command);
         };
+
         let tested = chosen.iter().filter(|(_, trial)| !trial.is_simulation());
-        let packages: BTreeSet<&str> = tested.map(|(_, trial)| trial.package()).collect();
+        let targets: BTreeSet<String> = tested.map(|(_, trial)| trial.cargo_target()).collect();
         let mut programs = Vec::new();
-        if !packages.is_empty() {
-            let mut args = vec!["--all-features"];
-            args.extend(packages.iter().flat_map(|package| ["-p", package]));
+        if !targets.is_empty() {
+            // Fewer packages would have other features, and compile the dependencies again.
+            let mut args = FULL_BUILD.to_vec();
+            args.extend(targets.iter().map(String::as_str));
             programs = suites::build(&self.tree, &args, adjust)?;
         }
+
         if chosen.iter().any(|(_, trial)| trial.is_simulation()) {
             let mut command =
                 crate::steps::cargo(&["build", "--quiet", "--profile", "sim", "-p", "simba-sim"]);
