@@ -82,6 +82,7 @@ impl Drop for Page {
     }
 }
 
+#[expect(deprecated, reason = "`ring` is the only TLS provider of the workspace")]
 fn tls((cert, key): &(PathBuf, PathBuf)) -> Result<Arc<ServerConfig>> {
     let cert = CertificateDer::from_pem_file(cert).map_err(Error::other)?;
     let key = PrivateKeyDer::from_pem_file(key).map_err(Error::other)?;

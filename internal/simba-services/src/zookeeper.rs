@@ -37,10 +37,16 @@ fn loaded_classes() -> PathBuf {
 
 /// Makes a TLS handshake. Java's first one costs over ten times the CPU time of a later one, and on a loaded
 /// machine it can take longer than a client waits.
+#[expect(deprecated, reason = "`ring` is the only TLS provider of the workspace")]
 fn shows_a_certificate(port: u16) -> bool {
     let Ok(mut stream) = TcpStream::connect((Ipv4Addr::LOCALHOST, port)) else { return false };
     stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a time limit above zero");
-    let config = ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth();
+
+    let config = ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default versions")
+        .with_root_certificates(RootCertStore::empty())
+        .with_no_client_auth();
     let mut tls = ClientConnection::new(config.into(), Ipv4Addr::LOCALHOST.into()).expect("default settings");
     // The client trusts no CA, so it refuses every certificate.
     tls.complete_io(&mut stream).is_err_and(|error| {

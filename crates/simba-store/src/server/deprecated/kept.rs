@@ -18,7 +18,7 @@ use crate::server::line::{LastUse, Line, MAX_IDLE, Stays};
 
 /// Keeps a connection for calls that take it one at a time.
 #[derive(Debug)]
-#[deprecated(since = "0.1.2", note = "use `Pool`")]
+#[deprecated(since = "0.1.3", note = "use `Pool`")]
 pub struct Kept<C> {
     line: Arc<Line>,
     stays: Stays,
@@ -37,7 +37,7 @@ struct State<C> {
 
 /// Exclusive access for one call. The connection is the call's own until it puts it back.
 #[derive(Debug)]
-#[deprecated(since = "0.1.2", note = "use `Checkout`")]
+#[deprecated(since = "0.1.3", note = "use `Checkout`")]
 pub struct KeptGuard<C> {
     line: Arc<Line>,
     state: OwnedMutexGuard<State<C>>,
