@@ -6,6 +6,7 @@
 pub mod credentials;
 mod notify;
 mod pace;
+mod panic;
 pub mod platform;
 mod random;
 #[cfg(feature = "server")]
@@ -15,6 +16,7 @@ mod tokens;
 
 pub use notify::{CallAddress, Listener, read_turn};
 pub use pace::Pace;
+pub use panic::{Panic, driver_panicked, panic_text};
 pub use random::{new_session_id, random};
 #[cfg(feature = "server")]
 pub use server::*;

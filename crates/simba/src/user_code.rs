@@ -4,7 +4,8 @@
 //!
 //! Code that the library has started knows its client by a task-local, so that it does not wait for itself.
 
-use simba_backend::{Effect, Failure, FailureKind};
+use simba_backend::Failure;
+pub(crate) use simba_store::{Panic, driver_panicked, panic_text};
 use std::{future::Future, panic::AssertUnwindSafe, pin::pin, sync::Arc, task::Poll};
 
 tokio::task_local! {
@@ -46,18 +47,6 @@ pub(crate) fn within_sync<T>(client: u64, function: impl FnOnce() -> T) -> T {
     INSIDE.sync_scope(inner(client), function)
 }
 
-/// What a panic carried.
-pub(crate) type Panic = Box<dyn std::any::Any + Send>;
-
-/// A panic as text.
-pub(crate) fn panic_text(panic: &Panic) -> String {
-    panic
-        .downcast_ref::<&str>()
-        .map(|text| (*text).to_owned())
-        .or_else(|| panic.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "a panic without a message".to_owned())
-}
-
 /// Awaits a future and returns its panic as an error.
 pub(crate) async fn caught<T>(future: impl Future<Output = T>) -> Result<T, Panic> {
     let mut future = pin!(future);
@@ -74,16 +63,7 @@ pub(crate) async fn caught<T>(future: impl Future<Output = T>) -> Result<T, Pani
 
 /// Awaits a call of a store and returns its panic as a failure.
 pub(crate) async fn caught_call<T>(call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    caught(call).await.unwrap_or_else(|panic| Err(of_store(&panic)))
-}
-
-/// The failure of a call that a panic has ended.
-pub(crate) fn of_store(panic: &Panic) -> Failure {
-    let text = format!(
-        "the store's driver stopped with an internal error: {}; please report it, with anything unusual about the server or its authentication",
-        panic_text(panic)
-    );
-    Failure::new(FailureKind::Unsuitable, Effect::Unknown, text)
+    caught(call).await.unwrap_or_else(|panic| Err(driver_panicked(&panic)))
 }
 
 /// Calls a function and returns its panic as an error.

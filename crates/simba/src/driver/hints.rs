@@ -12,7 +12,7 @@ use std::{
 use tokio::task::AbortHandle;
 
 use super::{events::Event, input::Input, shared::Shared};
-use crate::user_code::{caught, of_store};
+use crate::user_code::{caught, driver_panicked};
 
 /// A backend need not report that its watch has begun. It is assumed to listen after this time, which allows
 /// for a login.
@@ -56,7 +56,7 @@ async fn one_watch(shared: &Arc<Shared>, backend: &dyn DynBackend) -> Failure {
     };
 
     tokio::select! {
-        ended = watch => ended.unwrap_or_else(|panic| of_store(&panic)),
+        ended = watch => ended.unwrap_or_else(|panic| driver_panicked(&panic)),
         never = assume_start => never,
     }
 }

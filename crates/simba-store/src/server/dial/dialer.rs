@@ -12,6 +12,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::FutureExt;
 use parking_lot::Mutex;
 use simba_backend::{BoxFuture, Failure};
 use tokio::{
@@ -23,7 +24,10 @@ use super::{
     demand::{Demand, Purpose},
     policy::{Id, LONGEST_PATIENCE, Policy, Step},
 };
-use crate::server::call::{now, wait_until};
+use crate::{
+    panic::driver_panicked,
+    server::call::{now, wait_until},
+};
 
 type AnyConnection = Box<dyn Any + Send>;
 type Login = BoxFuture<'static, Result<AnyConnection, Failure>>;
@@ -122,7 +126,11 @@ impl Server {
         *self.login.lock() = Some(wanted);
         self.changed.notify_waiters();
 
-        // The policy also learns of a task that panics, or whose runtime stops.
+        // A panic must count as a refusal. If the login only ended, its callers would start the next at once.
+        let caught = AssertUnwindSafe(login).catch_unwind();
+        let login = caught.map(|result| result.unwrap_or_else(|panic| Err(driver_panicked(&panic))));
+
+        // The policy also learns of a task whose runtime stops.
         let end = self.on_drop(End::Login(id));
         tokio::spawn(async move {
             let result = tokio::select! {
@@ -221,5 +229,33 @@ impl<T> Deref for Counted<T> {
 impl<T> DerefMut for Counted<T> {
     fn deref_mut(&mut self) -> &mut T {
         &mut self.connection
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+
+    use simba_backend::FailureKind;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_login_that_panics_fails_its_calls_and_backs_off() {
+        let dialer = Dialer::default();
+        let logins = AtomicU32::new(0);
+        let login = || {
+            assert_eq!(logins.fetch_add(1, Relaxed), 0, "a second login");
+            async { panic!("message too long") }
+        };
+
+        for _ in 0..2 {
+            // A call with more time would wait out the backoff.
+            let demand = Demand::new(Purpose::Call, Duration::from_millis(1));
+            let failure = dialer.log_in::<(), _>("db".into(), demand, login).await.unwrap_err();
+
+            assert_eq!(failure.kind, FailureKind::Unsuitable);
+            assert!(failure.message.contains("message too long"), "{failure}");
+        }
     }
 }

@@ -23,7 +23,7 @@ use crate::{
     client::{store_options::StoreOptions, usual_url::usual_url},
     clock::{BootClock, Clock},
     error::Error,
-    user_code::{caught, caught_call, of_store},
+    user_code::{caught, caught_call, driver_panicked},
 };
 
 /// The least time between two reads of the URL. A burst of denied calls then causes one read.
@@ -204,7 +204,7 @@ impl DynBackend for ReloadingStore {
     fn examine(&self, limit: Duration) -> BoxFuture<'_, Examination> {
         Box::pin(async move {
             let examined = caught(self.0.current().store.examine(limit)).await;
-            examined.unwrap_or_else(|panic| Examination::failed(of_store(&panic).message, ""))
+            examined.unwrap_or_else(|panic| Examination::failed(driver_panicked(&panic).message, ""))
         })
     }
 
@@ -215,7 +215,7 @@ impl DynBackend for ReloadingStore {
             loop {
                 let used = Arc::clone(&stores.borrow_and_update());
                 let ended = tokio::select! {
-                    ended = caught(used.store.watch(sink.clone())) => ended.unwrap_or_else(|panic| of_store(&panic)),
+                    ended = caught(used.store.watch(sink.clone())) => ended.unwrap_or_else(|panic| driver_panicked(&panic)),
                     _ = stores.changed() => continue,
                 };
                 if is_refusal(&ended) {
