@@ -207,6 +207,29 @@ pub(crate) fn a_lease_that_a_transaction_has_checked_stays_until_the_transaction
     works_under_a_lease(&Database::<B>::new().url());
 }
 
+/// For other users the mark has locked the lease already.
+pub(crate) fn a_user_who_may_not_mark_a_transaction_keeps_the_checked_lease_too<B: Brand>() {
+    let database = Database::<B>::new();
+    let owner = node(&database.url());
+    let held = owner.take("job", PLENTY).expect("a lease");
+
+    let grants = "create user unmarked identified by 'x'; \
+        grant select, update on simba_lease to unmarked; \
+        grant select on simba_session to unmarked";
+    assert_eq!(database.sql(grants), "");
+
+    let mut db = connect(&database.url().replace("simba:simba@", "unmarked:x@"));
+    let mut work = wait(db.start_transaction(TxOpts::default())).expect("a transaction");
+    let checked = wait(check_lease(&mut work, None, &name("job"), token(held)));
+    assert_eq!(checked.expect("an answer"), LeaseCheck::Owned);
+
+    let failure = owner.release("job", held, PLENTY).expect_err("the transaction keeps it");
+    assert_eq!(failure.kind, FailureKind::Busy, "{failure:?}");
+
+    wait(work.commit()).expect("a commit");
+    owner.release("job", held, PLENTY).expect("a release");
+}
+
 /// It would hold up whoever renews the session.
 pub(crate) fn a_release_that_waits_for_the_transaction_is_caught<B: Brand>() {
     let [right, wrong] =

@@ -154,7 +154,8 @@ on! { on_mariadb, MariaDb,
         the_fenced_table_passes_the_fencing_kit
         what_cannot_be_judged_is_an_error_and_not_a_stale_token
         a_stale_owner_is_told_so_in_a_transaction_that_began_before
-        a_lease_that_a_transaction_has_checked_stays_until_the_transaction_ends;
+        a_lease_that_a_transaction_has_checked_stays_until_the_transaction_ends
+        a_user_who_may_not_mark_a_transaction_keeps_the_checked_lease_too;
     logins:
         connections_are_encrypted_as_the_url_says
         a_preferred_encryption_is_left_out_where_the_server_has_none
@@ -231,6 +232,7 @@ mod thorough {
             the_fenced_table_passes_the_whole_fencing_kit
             a_stale_owner_is_told_so_in_a_transaction_that_began_before
             a_lease_that_a_transaction_has_checked_stays_until_the_transaction_ends
+            a_user_who_may_not_mark_a_transaction_keeps_the_checked_lease_too
             a_release_that_waits_for_the_transaction_is_caught;
         logins:
             connections_are_encrypted_as_the_url_says
