@@ -24,6 +24,8 @@ pub(crate) struct Election {
     early: [Option<u64>; 2],
     /// When it tries again, if the attempt under way is refused: it was called since.
     called: Option<u64>,
+    /// The time of its last turn in a queue, which stands until an attempt has used it.
+    turn_at: Option<u64>,
     /// The pauses that are left to a single attempt that finds the lease reserved, in milliseconds.
     rechecks: &'static [u64],
     all_rechecks: &'static [u64],
@@ -110,6 +112,7 @@ impl Ledger {
             cool_until: 0,
             early: [None; 2],
             called: None,
+            turn_at: None,
             rechecks: &[],
             all_rechecks: &[],
             progress_timeout: None,
@@ -277,7 +280,11 @@ impl Ledger {
             if !matches!(election.state, State::Idle { .. }) {
                 return Err(("I24", format!("an acquire of {name:?} in state {:?}", election.state)));
             }
+
+            // A turn is no hint, also if normal retries were refused before its time.
+            let used_turn = election.turn_at.take_if(|at| *at <= self.now);
             if let State::Idle { try_by: Some(by) } = election.state
+                && used_turn.is_none()
                 && self.now.saturating_add(jitter) < by
             {
                 let before_last = election.early[0];
@@ -311,6 +318,7 @@ impl Ledger {
         let at = self.now.saturating_add(nanos(turn.after));
         let name = self.index(&turn.name);
         let Some(election) = &mut self.elections[name] else { return };
+        election.turn_at = Some(at);
         match &mut election.state {
             State::Idle { try_by: Some(by) } => *by = (*by).min(at),
             State::Attempt(_) => election.called = Some(at),
