@@ -403,6 +403,13 @@ mod thorough {
         let high = FencingToken::new(last.get() + 1_000_000).unwrap();
         wait(nodes[0].simba.inspect().limit(LONG).raise_token("job", high)).unwrap();
         last = term_above(&nodes, high);
+
+        // The standby learns the token only at its next attempt.
+        let names_it =
+            |event: &Event| matches!(event, Event::Refused { held, .. } if held.token >= Some(last));
+        let knows_it = |node: &Node| node.token() >= Some(last) || node.count(names_it) > 0;
+        until("both nodes have seen the token", || nodes.iter().all(knows_it));
+
         server.0.kill();
         until("the term expires", || nodes.iter().all(|node| node.token().is_none()));
         server.0.etcd().start_from_backup();

@@ -110,13 +110,11 @@ fn steer([(_, old), (_, new)]: &Hosts) {
     let history = |host: &Shell| -> Vec<Value> {
         let history: Value =
             serde_json::from_str(&host.succeed("simba history steered --json")).expect("JSON");
-        history["runs"]
-            .as_array()
-            .expect("runs")
-            .iter()
-            .filter(|run| run["outcome"] != "missed")
-            .cloned()
-            .collect()
+
+        // The outcome does not say it: 0.1.1 shows the times that a pause has skipped as `ended`.
+        let is_skipped = |entry: &Value| entry["missed"] != 0 && entry["started"].is_null();
+        let entries = history["runs"].as_array().expect("runs");
+        entries.iter().filter(|entry| !is_skipped(entry)).cloned().collect()
     };
 
     stop_after_a_run(new, "first", lead(new, "first"));
