@@ -64,7 +64,7 @@ pub(crate) fn install(tier: Tier) -> Skips {
     if matches!(tier, Tier::Thorough)
         && let Err(why) = simba_services::install_mysql()
     {
-        skips.add(&["on_mysql"], format!("the tests on MySQL ({why}); install its server"));
+        skips.add(&["on_mysql"], format!("the tests on MySQL ({why}); install micromamba"));
     }
     if tier.covers("bucket") && Command::new("node").arg("--version").output().is_err() {
         let reason = "the tests that need Node.js; run: sudo apt-get install nodejs npm";

@@ -1,4 +1,4 @@
-//! Leases on MariaDB 10.6 or later, tested with 10.11, and on MySQL 8.0 or later, tested with 9.7.
+//! Leases on MariaDB 10.6 or later, tested with 10.11, and on MySQL 8.0 or later, tested with 9.6.
 //!
 //! ```no_run
 //! use simba_sql::mysql::{MysqlBackend, MysqlConfig};
