@@ -66,7 +66,10 @@ pub(crate) fn install(tier: Tier) -> Skips {
     {
         skips.add(&["on_mysql"], format!("the tests on MySQL ({why}); install micromamba"));
     }
-    if tier.covers("bucket") && Command::new("node").arg("--version").output().is_err() {
+    if matches!(tier, Tier::Thorough) && is_missing("curl") {
+        skips.add(&["with_curl"], "the tests that need curl; run: sudo apt-get install curl".into());
+    }
+    if tier.covers("bucket") && is_missing("node") {
         let reason = "the tests that need Node.js; run: sudo apt-get install nodejs npm";
         skips.add(&["nodejs", "azurite"], reason.into());
     }
@@ -74,6 +77,11 @@ pub(crate) fn install(tier: Tier) -> Skips {
         skips.add(&["as_root"], "the tests with as_root in their names, which need root".into());
     }
     skips
+}
+
+#[cfg(unix)]
+fn is_missing(program: &str) -> bool {
+    Command::new(program).arg("--version").output().is_err()
 }
 
 #[cfg(unix)]

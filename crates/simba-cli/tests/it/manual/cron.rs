@@ -85,7 +85,6 @@ fn the_mail_has_the_outcome_and_the_output() {
     service.end();
 }
 
-/// It needs curl.
 #[cfg(feature = "server-tests")]
 mod thorough {
     use std::{
@@ -96,7 +95,7 @@ mod thorough {
     use super::*;
 
     #[test]
-    fn the_webhook_and_the_dead_mans_switch_send_their_requests() {
+    fn the_webhook_and_the_dead_mans_switch_send_their_requests_with_curl() {
         for (recipe, command, start, end) in [
             ("Content-Type", "false", "POST /ops ", r#"{"text": "backup failed on web-1"}"#),
             ("/ping/", "true", "GET /ping/backup ", "\r\n\r\n"),
