@@ -30,7 +30,7 @@ use std::{
 };
 
 use steps::{Report, cargo};
-use tiers::{FULL_BUILD, PARTS, Tier};
+use tiers::{FULL_BUILD, PARTS, THOROUGH, Tier};
 
 const HELP: &str = "cargo xtask COMMAND
 
@@ -121,8 +121,8 @@ fn main() -> ExitCode {
         "tidy" => report.check("tidy", tidy::run),
         "size" => return size::run(rest.first().map(String::as_str)),
         "sim" if rest.first().is_some_and(|word| word == "client") => {
-            let test = ["test", "-q", "--profile=sim", "-p", "simba-sim", "--test=client", "clients_are"];
-            let mut command = cargo(&[&test[..], &["--", "--nocapture"]].concat());
+            let mut command = client_simulation("clients_are");
+            command.args(["--", "--nocapture"]);
             command.env("SIMBA_SEEDS", rest.get(1).map_or("0..10000", String::as_str));
             report.run("simulation", command);
         }
@@ -211,6 +211,7 @@ fn thorough(report: &mut Report, root: &Path) {
     old.arg("command");
     report.run("the old commands", old);
     tests(report, root, Tier::Thorough, &mut BTreeSet::new());
+    report.run("large simulations", client_simulation(THOROUGH));
 }
 
 fn everything(report: &mut Report, root: &Path) {
@@ -289,6 +290,14 @@ fn simulator(args: Vec<String>) -> std::process::Command {
     let mut command = cargo(&["run", "--quiet", "--profile", "sim", "-p", "simba-sim", "--"]);
     command.args(args);
     command
+}
+
+/// Runs the simulations of the real client that have this word in their names.
+///
+/// The build of the other tests is too slow for thousands of jobs. It is not optimized, and it has the feature
+/// `metrics`, whose feed rests in proportion to the time that it works, which is none on a virtual clock.
+fn client_simulation(word: &str) -> Command {
+    cargo(&["test", "--quiet", "--profile=sim", "-p", "simba-sim", "--test=client", word])
 }
 
 fn loom(report: &mut Report) {

@@ -136,6 +136,8 @@ impl Tier {
     pub(crate) fn runs(self, program: &Program, test: &str) -> bool {
         let path = program.path_of(test);
         match self {
+            // They run in a step of their own, in an optimized build.
+            Self::Thorough if program.name() == "simba-sim:client" => !test.contains(THOROUGH),
             Self::Thorough => true,
             _ if test.contains(THOROUGH) => false,
             Self::Ci => true,
