@@ -2,11 +2,11 @@
 //! `cargo xtask loom`.
 #![cfg(loom)]
 
+// Not loom's `Arc`: a model that fails drops it outside the model, which aborts the process.
+use std::sync::Arc;
+
 use loom::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
     thread,
 };
 use simba_core::{DeadlineCell, DeadlineWriter, Instant};
@@ -28,7 +28,7 @@ trait Read {
 }
 
 impl Latch for DeadlineWriter {
-    type Reader = std::sync::Arc<DeadlineCell>;
+    type Reader = Arc<DeadlineCell>;
     fn new(deadline: u64) -> Self {
         Self::new(at(deadline))
     }
@@ -40,7 +40,7 @@ impl Latch for DeadlineWriter {
     }
 }
 
-impl Read for std::sync::Arc<DeadlineCell> {
+impl Read for Arc<DeadlineCell> {
     fn is_valid(&self, now: u64) -> bool {
         self.valid_until(|| at(now)).is_some()
     }
