@@ -365,15 +365,28 @@ fn a_job_that_hangs_floods_or_cannot_start_leaves_the_others_alone() {
     until("the end of all commands and hooks", || stage.processes_with(&[]).is_empty().then_some(()));
 }
 
+/// Starts a job with this setting, whose hook lists its directory and says whether its user is not root.
+fn start_failing_job(stage: &Stage, setting: &str) -> Running {
+    let hook = "echo \"files: $(ls -A).\" $(test $(id -u) = 0 || echo plain) >&2";
+    write(stage, &format!("[jobs.a]\nevery = '1s'\ncommand = 'true'\non_failure = '{hook}'\n{setting}"));
+    start(stage, &[])
+}
+
 #[test]
-fn a_missing_user_or_directory_is_reported_from_an_empty_directory() {
+fn a_missing_directory_is_reported_from_an_empty_one() {
     let stage = Stage::new();
-    let jobs = "[defaults]\nevery = '1s'\ncommand = 'true'\non_failure = 'echo \"files: $(ls -A).\" $(test $(id -u) = 0 || echo plain) >&2'\n\
-                [jobs.lost]\ndirectory = 'nowhere'\n[jobs.typo]\nuser = 'no-such-user'\n";
-    write(&stage, jobs);
-    let cron = start(&stage, &[]);
-    cron.until_it_says("[lost on_failure] files: .");
-    cron.until_it_says("[typo on_failure] files: . plain");
+    let cron = start_failing_job(&stage, "directory = 'nowhere'");
+    cron.until_it_says("[a on_failure] files: .");
+    cron.end();
+}
+
+/// Anybody else is refused at the start, because only root can switch users.
+#[cfg(feature = "server-tests")]
+#[test]
+fn as_root_a_missing_user_is_reported_without_privileges_from_an_empty_directory() {
+    let stage = Stage::new();
+    let cron = start_failing_job(&stage, "user = 'no-such-user'");
+    cron.until_it_says("[a on_failure] files: . plain");
     cron.end();
 }
 
