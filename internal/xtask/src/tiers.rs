@@ -163,10 +163,13 @@ pub(crate) fn needs_server(program: &Program, test: &str) -> bool {
 mod tests {
     use super::*;
 
+    fn program(package: &str, target: &str) -> Program {
+        Program { package: package.into(), target: target.into(), path: "".into(), directory: "".into() }
+    }
+
     /// The first tier, if it has this test, and its part.
     fn tiers(package: &str, target: &str, test: &str) -> Vec<&'static str> {
-        let program =
-            Program { package: package.into(), target: target.into(), path: "".into(), directory: "".into() };
+        let program = program(package, target);
         let parts = PARTS.iter().map(|part| (part.name, Tier::Part(part)));
         let all = [("first", Tier::First)].into_iter().chain(parts);
         all.filter(|(_, tier)| tier.runs(&program, test)).map(|(name, _)| name).collect()
@@ -183,5 +186,13 @@ mod tests {
         assert_eq!(tiers("simba-lease", "stores", "on_mariadb::a"), ["mysql"]);
         assert_eq!(tiers("simba-python", "pytest", "on_redis"), ["python"]);
         assert_eq!(tiers("simba-lease", "stores", "thorough::on_redis::a"), [""; 0]);
+    }
+
+    #[test]
+    fn the_last_tier_leaves_out_only_the_large_simulations() {
+        let runs = |package: &str, test: &str| Tier::Thorough.runs(&program(package, "client"), test);
+        assert!(!runs("simba-sim", "placement::thorough_a"));
+        assert!(runs("simba-sim", "placement::a"));
+        assert!(runs("simba-lease", "thorough_a"));
     }
 }
