@@ -49,8 +49,11 @@ pub struct Release {
 }
 
 impl Release {
-    pub(crate) fn new(session: SessionId, leases: impl Iterator<Item = crate::term::Releasable>) -> Self {
-        Self { session, grants: leases.map(crate::term::Releasable::into_grant).collect() }
+    pub(crate) fn new(
+        session: SessionId,
+        leases: impl Iterator<Item = crate::election::term::Releasable>,
+    ) -> Self {
+        Self { session, grants: leases.map(crate::election::term::Releasable::into_grant).collect() }
     }
 
     /// Adds the leases of another batch of the same session.

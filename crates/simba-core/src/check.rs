@@ -5,7 +5,7 @@ use alloc::{format, string::String};
 use crate::{
     election::{Phase, Stage},
     engine::Engine,
-    session_state::Session,
+    session::state::Session,
 };
 
 impl Engine {

@@ -8,20 +8,22 @@ use simba_backend::{Failure, Hint, LeaseName, Profile, SessionId, StoreId, Turn}
 use crate::{
     Timing,
     call::{CallId, Reply, Request},
-    election::{Election, ElectionId, Elections, Phase, StartError, StartOptions, Ticket},
-    floor::Floors,
-    flow_state::Flow,
+    election::{
+        Election, ElectionId, Elections, Phase, StartError, StartOptions, Ticket,
+        floor::Floors,
+        term::{Releasable, TermId},
+    },
+    flow::state::Flow,
     mark::{Mark, Marks},
     output::Output,
     pending::{CallKind, Calls},
     placement::Placements,
-    progress_state::ProgressChecks,
+    progress::state::ProgressChecks,
     rng::Rng,
-    session_state::{Opening, Session},
+    session::state::{Opening, Session},
     snapshot::{ElectionView, Role, SessionStatus, SessionView, Snapshot},
-    term::{Releasable, TermId},
     time::Instant,
-    waiting_state::{Contention, Waiting},
+    waiting::state::{Contention, Waiting},
 };
 
 /// One client's sessions, elections and terms.

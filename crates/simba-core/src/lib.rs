@@ -39,70 +39,46 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-pub mod batch;
-mod blocked;
-mod calendar;
 mod call;
-pub mod call_queue;
-mod candidate;
 mod check;
 #[cfg(feature = "serde")]
 mod data;
-mod deadline;
-mod depth;
 mod election;
 mod engine;
 mod few;
-mod floor;
 mod flow;
-mod flow_state;
 pub mod group;
-mod handover;
-mod history;
-mod last_run;
 mod mark;
-mod moved;
-mod name_index;
-mod name_key;
 mod notice;
 mod output;
-mod pause;
 mod pending;
 pub mod placement;
 mod progress;
-mod progress_cell;
-mod progress_state;
-mod quarantine;
-mod retry;
 mod rng;
 pub mod schedule;
-mod seen;
 pub mod semaphore;
 mod session;
-mod session_state;
 mod snapshot;
-mod succession;
-mod takeover;
-mod term;
 mod time;
 mod timing;
-mod turnstile;
-mod validity;
 mod waiting;
-mod waiting_state;
-mod watch;
 
 pub use call::{CallId, Release, Reply, Request};
-pub use deadline::local_validity;
-pub use election::{ElectionId, StartError, StartOptions, Ticket};
+pub use election::{
+    ElectionId, StartError, StartOptions, Ticket,
+    succession::Streak,
+    term::{RevokeReason, Term, TermId},
+};
 pub use engine::Engine;
+pub use flow::{batch, call_queue};
 pub use mark::{Mark, Marks};
 pub use notice::{Notice, SessionEnd};
 pub use output::Output;
+pub use session::{
+    deadline::local_validity,
+    validity::{DeadlineCell, DeadlineWriter, Latched},
+};
 pub use snapshot::{ElectionView, Role, SessionStatus, SessionView, Snapshot};
-pub use succession::Streak;
-pub use term::{RevokeReason, Term, TermId};
 pub use time::Instant;
 pub use timing::{Drift, DriftError, Timing, TimingBuilder, TimingError, TimingWarning};
-pub use validity::{DeadlineCell, DeadlineWriter, Latched};
-pub use waiting_state::{Visit, Wait, WaitAction, WatchEvent};
+pub use waiting::state::{Visit, Wait, WaitAction, WatchEvent};

@@ -4,9 +4,11 @@ use core::time::Duration;
 
 use crate::{
     call::{CallId, Request},
-    election::{ElectionId, Ticket},
+    election::{
+        ElectionId, Ticket,
+        term::{RevokeReason, Term, TermId},
+    },
     notice::Notice,
-    term::{RevokeReason, Term, TermId},
 };
 
 /// Something that the driver must do. Execute all outputs in order: safety depends on the order *between*

@@ -13,14 +13,11 @@ use std::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    definition,
-    journal::Journal,
-    memory::Memory,
     metrics_source::MetricsSource,
     plan::{Context, Extras, Plan},
     queue::Member,
-    request::Requests,
     started::Started,
+    stored::{definition, history_writer::Journal, last_seen::Memory, trigger_register::Requests},
     tick::Tick,
     work::{Check, OnOutcome, Work},
 };

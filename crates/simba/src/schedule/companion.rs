@@ -12,11 +12,15 @@ use simba_schedule::When;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    definition,
-    journal::{Change, Journal},
-    memory::Memory,
-    patterns::{self, Compared},
     plan::{Context, Plan},
+    stored::{
+        definition,
+        history_writer::{Change, Journal},
+        last_seen::Memory,
+        patterns::{
+            Compared, {self},
+        },
+    },
 };
 use crate::{
     driver::Event,

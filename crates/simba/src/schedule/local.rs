@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use simba_backend::LeaseName;
 
-use super::{journal::Journal, queue::Queue, started::Started};
+use super::{queue::Queue, started::Started, stored::history_writer::Journal};
 use crate::client::Simba;
 
 impl Simba {

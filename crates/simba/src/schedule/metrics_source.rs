@@ -12,7 +12,7 @@ use simba_backend::{FencingToken, LeaseName, PlannedInstant, RecordKind};
 use simba_core::schedule::{Pause, RunOutcome};
 use simba_schedule::When;
 
-use super::{journal::Journal, stored};
+use super::stored::{history, history_writer::Journal};
 use crate::{
     client::Inspector,
     job_status::{Facts, Reported, Reports},
@@ -50,7 +50,7 @@ impl MetricsSource {
         }
 
         if let Ok(record) = self.journal.read(RecordKind::PAUSE).await {
-            *lock(&self.pause) = stored::pause(record.as_ref());
+            *lock(&self.pause) = history::pause(record.as_ref());
         }
 
         // The former leader may still record how that run really ended.

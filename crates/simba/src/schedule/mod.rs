@@ -51,43 +51,34 @@
 //!
 //! [`Tick::token`] is a fencing token. Pass it with every write of the work.
 
-mod backfill;
 mod builder;
-mod cancel;
 mod companion;
-mod definition;
 mod failure_streak;
 mod fitness;
-mod journal;
 mod local;
-mod memory;
 mod metrics_source;
 mod operator;
-mod patterns;
 mod plan;
 mod progress;
 mod queue;
-mod records;
-mod request;
 mod runner;
 mod started;
 mod stored;
 mod tick;
-mod trigger;
-mod warnings;
 mod work;
 
 pub use crate::job_status::{State, Status};
 pub use builder::{Schedule, up_to};
-pub use cancel::CancelError;
 pub use local::LocalSchedule;
-pub use operator::{PauseOptions, Paused};
-pub use patterns::is_note;
-pub use records::{OtherPattern, ScheduleRecord};
+pub use operator::{
+    cancel::CancelError,
+    commands::{PauseOptions, Paused},
+    listing::{OtherPattern, ScheduleRecord},
+    trigger::{NotStarted, Trigger, TriggerError, TriggeredRun},
+};
 pub use simba_core::schedule::{
     Calendar, History, LastRun, Missed, Moved, Pause, RecordedPlan, Run, RunEnd, RunOutcome, Waiting,
 };
 pub use simba_schedule::{ScheduleError, ScheduleOptions, When};
+pub use stored::{patterns::is_note, warnings::Warning};
 pub use tick::{StopReason, Tick};
-pub use trigger::{NotStarted, Trigger, TriggerError, TriggeredRun};
-pub use warnings::Warning;

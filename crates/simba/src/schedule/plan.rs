@@ -15,10 +15,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     failure_streak::FailureStreak,
-    journal::Journal,
     metrics_source::MetricsSource,
     queue::Member,
-    request::Requests,
+    stored::{history_writer::Journal, trigger_register::Requests},
     work::{Check, OnOutcome, Work},
 };
 use crate::{

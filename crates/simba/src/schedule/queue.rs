@@ -29,7 +29,7 @@ use simba_schedule::{ScheduleError, ScheduleOptions, When};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use super::memory::Memory;
+use super::stored::last_seen::Memory;
 use crate::{job_status::between, wait::lock};
 
 /// How far a schedule is from running.

@@ -11,7 +11,7 @@ use std::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::stored;
+use super::stored::history;
 use crate::{election::Term, wait::lock};
 
 /// Why a run must stop although its term may be valid; see [`Tick::stopped`].
@@ -112,9 +112,9 @@ impl Tick {
         };
 
         let notes = lock(&self.details.notes).join("; ");
-        run.note = (!notes.is_empty()).then(|| stored::head(&notes));
+        run.note = (!notes.is_empty()).then(|| history::head(&notes));
         run.exit_code = self.details.exit_code.get().copied().filter(|_| run.outcome == RunOutcome::Failed);
-        run.error = result.as_ref().err().map(|error| stored::head(error));
+        run.error = result.as_ref().err().map(|error| history::head(error));
         run.stderr = self.details.stderr.get().filter(|text| !text.is_empty()).cloned();
     }
 
@@ -161,7 +161,7 @@ impl Tick {
     /// Adds a remark to this run's entry in the [history](crate::Inspector::history). The first 500 bytes of
     /// all remarks are kept.
     pub fn add_note(&self, note: &str) {
-        lock(&self.details.notes).push(stored::head(note));
+        lock(&self.details.notes).push(history::head(note));
     }
 
     /// Makes the [history](crate::Inspector::history) show this run as timed out, if it returns an error.
@@ -172,7 +172,7 @@ impl Tick {
     /// Adds the last lines of a command's standard error to the [history](crate::Inspector::history), about
     /// 2,000 bytes at most. Anyone who can read the store can read them. Only the first call counts.
     pub fn set_stderr(&self, output: &str) {
-        self.details.stderr.get_or_init(|| stored::tail(output).to_owned());
+        self.details.stderr.get_or_init(|| history::tail(output).to_owned());
     }
 
     /// Whether this run was [triggered manually](crate::Simba::trigger). Then [`planned`](Self::planned) is

@@ -13,7 +13,7 @@ use crate::{
     election::{Flow, Term},
     job_status::between,
     lock::{LockError, LockTerm},
-    schedule::{failure_streak, journal::Change, queue::Stage},
+    schedule::{failure_streak, queue::Stage, stored::history_writer::Change},
 };
 
 /// A shorter wait is not recorded. A free lock takes less, so it costs no write to the history.

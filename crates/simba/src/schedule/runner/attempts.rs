@@ -17,8 +17,8 @@ use crate::{
     election::Interrupt,
     job_status::{Facts, SHORTEST_HANG, between, later},
     schedule::{
-        cancel,
-        journal::{Change, OpenRun},
+        operator::cancel,
+        stored::history_writer::{Change, OpenRun},
         tick::{StopReason, Tick},
     },
     wait::lock,

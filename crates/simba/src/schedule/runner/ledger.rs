@@ -14,14 +14,14 @@ use crate::{
     client::or_none,
     election::Flow,
     job_status::between,
-    schedule::{failure_streak, stored},
+    schedule::{failure_streak, stored::history},
 };
 
 impl Lead<'_> {
     /// Returns the pause and its version. A store without records has none.
     pub(super) async fn read_pause(&self) -> Result<(RecordVersion, Option<Pause>), Over> {
         let record = self.retried(|| async { or_none(self.journal.read(RecordKind::PAUSE).await) }).await?;
-        Ok((RecordVersion::of(record.as_ref()), stored::pause(record.as_ref())))
+        Ok((RecordVersion::of(record.as_ref()), history::pause(record.as_ref())))
     }
 
     pub(super) async fn active_pause(&self) -> Result<Option<Pause>, Over> {

@@ -1,7 +1,7 @@
 //! Manual runs, which the leader serves whenever it would sleep.
 //!
 //! A manual run follows the order of a scheduled one. Its request is taken first, so that no later term runs
-//! it again; see `request.rs`. No pause holds it. It claims nothing if that would replace the claim of a run
+//! it again; see `trigger_register.rs`. No pause holds it. It claims nothing if that would replace the claim of a run
 //! that is due, or if it is for a past time.
 
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     election::Flow,
-    schedule::{backfill::Stage, request::TakenRequest},
+    schedule::stored::{backfill::Stage, trigger_register::TakenRequest},
 };
 
 impl Lead<'_> {

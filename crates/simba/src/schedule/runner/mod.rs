@@ -32,10 +32,10 @@ use std::{sync::Arc, time::Duration};
 use self::admission::{Purpose, Turn};
 use super::{
     failure_streak,
-    journal::Journal,
     plan::{Context, Plan},
     progress::Progress,
     queue::Stage,
+    stored::history_writer::Journal,
 };
 use crate::{
     driver::{Event, Shared},

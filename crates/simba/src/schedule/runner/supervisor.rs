@@ -11,7 +11,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use crate::{
     driver::Event,
     schedule::{
-        cancel,
+        operator::cancel,
         plan::Context,
         tick::{StopReason, Tick},
     },

@@ -12,7 +12,7 @@ use super::{Lead, Over};
 use crate::{
     driver::Event,
     job_status::{between, later},
-    schedule::journal::Change,
+    schedule::stored::history_writer::Change,
     wait::lock,
 };
 

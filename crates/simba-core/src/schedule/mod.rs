@@ -1,0 +1,610 @@
+//! Schedules: which planned run is next, and which runs were missed.
+//!
+//! # The problem
+//! A job shall run at planned instants, each time on one node and at most once. That must hold when the
+//! leader dies between two runs or in one, when a run takes longer than the time to the next, and when clocks
+//! jump. If nobody led at three o'clock in the night, the next leader must report it.
+//!
+//! # Wrong answers
+//! * *Sleep, then run.* A leader runs the job at 03:00 and dies at 03:01. Its successor knows nothing of it,
+//!   and runs the job again.
+//! * *Remember the last run in the process.* It dies with the process.
+//! * *Record the last run when it is over.* A leader that dies during a run leaves no record, and the job
+//!   runs twice.
+//! * *Record it before, as a plain value.* A leader that was paused before the write overwrites the record of
+//!   its successor.
+//!
+//! # The idea
+//! The store keeps one record for each schedule: the last planned instant that was **claimed**, and the term
+//! that claimed it. Each run starts with a claim. The store grants it only to the current owner of the lease,
+//! and only for a later instant than the last. So only one of all nodes that ever believe to lead gets an
+//! instant. A new leader reads the record and continues there. Everything planned since then was missed, and
+//! [`Missed`] says what follows.
+//!
+//! The first leader claims the current instant, and runs nothing: the schedule begins there. Otherwise, if
+//! that leader died before the first run, its successor would take everything before the beginning for
+//! missed.
+//!
+//! A changed expression has times since the last claim that were never due. So only the times after its
+//! [installation](Agenda::set_installed) count.
+//!
+//! An [`Agenda`] decides all this without a clock. Its caller passes the instant, and reports the results.
+//!
+//! # Limits
+//! Planned instants are those of wall clocks, and the leader's clock decides what is due. If it jumps back,
+//! nothing runs twice. If it jumps ahead, runs start early, and do not start again when it is correct. A
+//! leader whose clock is years ahead leaves a record that lies years ahead ([`Step::Ahead`]). Instants that
+//! such a clock only passed over are planned again.
+
+mod calendar;
+mod history;
+mod last_run;
+mod moved;
+mod pause;
+mod retry;
+
+use core::{num::NonZeroU32, time::Duration};
+
+use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion, Repeat};
+
+pub use self::{
+    calendar::Calendar,
+    history::{History, RecordedPlan, Run, RunOutcome, Waiting},
+    last_run::{LastRun, RunEnd},
+    moved::Moved,
+    pause::Pause,
+    retry::Retries,
+};
+use self::{last_run::BY_HAND, pause::KnownPause};
+
+/// What to do about scheduled times that passed while nobody led, or during an earlier run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Missed {
+    /// Run once for all of them, late.
+    #[default]
+    Once,
+    /// Run none of them. A run that was due during a failover is lost.
+    Skip,
+    /// Run the last ones, at most this many, one after the other.
+    UpTo(NonZeroU32),
+    /// As [`Once`](Self::Once), but only if the last of them is at most this old.
+    YoungerThan(Duration),
+}
+
+/// How a schedule handles missed and unfinished runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Policy {
+    /// Instants that passed without a run.
+    pub missed: Missed,
+    /// Instants that another term has claimed but not finished.
+    pub repeat: Repeat,
+}
+
+/// The former name of [`Policy`].
+#[deprecated(since = "0.1.2", note = "use `Policy`")]
+pub type Manner = Policy;
+
+/// What a leader does next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// The schedule has no record yet. Claim this scheduled time and finish it at once, without a run.
+    Begin(PlannedInstant),
+    /// Claim this scheduled time. If the store grants it, run the work.
+    Claim {
+        /// The scheduled time.
+        planned: PlannedInstant,
+        /// How many missed scheduled times before it do not run, counted up to [`Agenda::COUNTED`].
+        missed: u32,
+    },
+    /// Nothing is due before this time.
+    Wait(PlannedInstant),
+    /// As [`Wait`](Self::Wait), but the last claim lies ahead of the clock. Either this clock is behind, or
+    /// that of an earlier leader was ahead.
+    Ahead {
+        /// The claimed scheduled time.
+        claimed: PlannedInstant,
+        /// The next scheduled time.
+        next: Option<PlannedInstant>,
+    },
+    /// A term with a higher token has claimed a scheduled time. So this term is over, or the store has lost
+    /// tokens. A later term may continue.
+    Superseded(Claim),
+    /// There are no more scheduled times.
+    Never,
+}
+
+/// A schedule during one term.
+///
+/// ```
+/// use simba_backend::{Claimed, FencingToken, PlannedInstant};
+/// use simba_core::schedule::{Agenda, Calendar, Policy, Step, Verdict};
+///
+/// /// Every hundred milliseconds.
+/// struct Hundred;
+/// impl Calendar for Hundred {
+///     fn next_after(&self, at: PlannedInstant) -> Option<PlannedInstant> {
+///         PlannedInstant::from_millis((at.as_millis() / 100 + 1) * 100)
+///     }
+///     fn last_until(&self, at: PlannedInstant) -> Option<PlannedInstant> {
+///         PlannedInstant::from_millis(at.as_millis() / 100 * 100)
+///     }
+/// }
+///
+/// let at = |millis| PlannedInstant::from_millis(millis).unwrap();
+/// let mut agenda = Agenda::new(Hundred, Policy::default(), FencingToken::FIRST, None);
+/// assert_eq!(agenda.step(at(30)), Step::Begin(at(30)));
+/// assert_eq!(agenda.claimed(at(30), Claimed::Granted, true), Verdict::Run);
+/// agenda.finished(at(30));
+/// assert_eq!(agenda.step(at(30)), Step::Wait(at(100)));
+/// assert_eq!(agenda.step(at(101)), Step::Claim { planned: at(100), missed: 0 });
+/// assert_eq!(agenda.claimed(at(100), Claimed::Granted, true), Verdict::Run);
+/// // Two instants passed during the run.
+/// agenda.finished(at(100));
+/// assert_eq!(agenda.step(at(350)), Step::Claim { planned: at(300), missed: 1 });
+/// ```
+#[derive(Clone, Debug)]
+pub struct Agenda<C> {
+    calendar: C,
+    policy: Policy,
+    token: FencingToken,
+    /// The last claim. Everything up to here has run or was missed.
+    base: Option<PlannedInstant>,
+    /// The instants since the last claim that the schedule skips. They count only while they lie behind the
+    /// clock.
+    passed: Option<Passed>,
+    /// An instant that another term has claimed but not finished, if it must run again.
+    unfinished: Option<PlannedInstant>,
+    /// The instant that the caller waits for. It counts as missed only if the wait ends too
+    /// [late](Self::LATE).
+    awaited: Option<PlannedInstant>,
+    /// An instant that stays due however late it gets, because its run waits for its turn.
+    kept: Option<PlannedInstant>,
+    counted: Option<Counted>,
+    superseded: Option<Claim>,
+    pause: KnownPause,
+    /// No time up to this one is due.
+    installed: Option<PlannedInstant>,
+    /// The move whose delay this term has yet to make up for.
+    moved: Option<Moved>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Passed {
+    last: PlannedInstant,
+    /// How many, up to [`Agenda::COUNTED`].
+    count: u32,
+}
+
+/// The number of instants from one to another, both included. It saves [`Missed::UpTo`] from counting them
+/// again before each run.
+#[derive(Clone, Copy, Debug)]
+struct Counted {
+    from: PlannedInstant,
+    last: PlannedInstant,
+    count: u32,
+}
+
+/// What follows from the reply to a claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// This term owns the scheduled time: run the work.
+    Run,
+    /// Run nothing, and ask for the next step.
+    GoOn,
+    /// The term is over: run nothing any more.
+    Over,
+}
+
+impl<C: Calendar> Agenda<C> {
+    /// Missed scheduled times are counted up to this number.
+    pub const COUNTED: u32 = 1_000;
+
+    /// How late a wait may end on a busy machine. If it ends later, the clock was set or the process was
+    /// paused, and the scheduled time counts as missed.
+    pub const LATE: Duration = Duration::from_secs(60);
+
+    /// Creates the agenda of a term that finds this record.
+    pub fn new(calendar: C, policy: Policy, token: FencingToken, last: Option<Claim>) -> Self {
+        let mut agenda = Self {
+            calendar,
+            policy,
+            token,
+            base: None,
+            passed: None,
+            unfinished: None,
+            awaited: None,
+            kept: None,
+            counted: None,
+            superseded: None,
+            pause: KnownPause::default(),
+            installed: None,
+            moved: None,
+        };
+        if let Some(last) = last {
+            agenda.found(last);
+        }
+        agenda
+    }
+
+    /// Takes the time at which the calendar [was installed](History::installed). No time up to then is due or
+    /// missed. `None` is long ago.
+    pub const fn set_installed(&mut self, installed: Option<PlannedInstant>) {
+        self.installed = installed;
+    }
+
+    /// Moves the installation back over the times that are due under the `former` expression too: the change
+    /// does not affect them. Returns the new time of the installation.
+    pub fn inherit(&mut self, former: &Self) -> Option<PlannedInstant> {
+        let first = former.first_unclaimed().unwrap_or(PlannedInstant::MAX);
+        let is_shared =
+            |time: &PlannedInstant| *time >= first && former.calendar.last_until(*time) == Some(*time);
+        for _ in 0..Self::COUNTED {
+            let Some(time) = self.skipped_by_installation().filter(is_shared) else { break };
+            self.installed = PlannedInstant::from_millis(time.as_millis().saturating_sub(1));
+        }
+        self.installed
+    }
+
+    /// Moves the installation so that a job whose time has moved runs once, and returns it. The `former`
+    /// expression ran last for `last_run`. A time nearer to that run is the same run, and is skipped. A time
+    /// nearer to the former expression's next run takes its place, even if it was before the installation.
+    pub fn follow_move(&mut self, former: &C, last_run: PlannedInstant) -> Option<PlannedInstant> {
+        let just_before = |millis: u64| PlannedInstant::from_millis(millis.saturating_sub(1));
+        let Some(next_run) = former.next_after(last_run) else { return self.installed };
+
+        // No run is lost if this calendar has another time by then.
+        let is_last_chance = |time: &PlannedInstant| self.calendar.next_after(*time) > Some(next_run);
+        if let Some(time) = self.skipped_by_installation().filter(is_last_chance) {
+            self.installed = just_before(time.as_millis());
+        }
+
+        let halfway = last_run.as_millis().midpoint(next_run.as_millis());
+        self.installed = self.installed.max(just_before(halfway));
+        self.installed
+    }
+
+    /// Keeps a scheduled time from counting as missed because its run had to wait. Times that have passed
+    /// since collapse into one run, unless the policy is [`Missed::UpTo`].
+    pub const fn keep_due(&mut self, planned: PlannedInstant) {
+        self.kept = Some(planned);
+    }
+
+    /// Continues after a move: every time that has passed since then runs, one after the other.
+    pub fn continue_after(&mut self, moved: Moved, now: PlannedInstant) {
+        self.moved = Some(moved).filter(|moved| moved.owes(moved.next_run, now));
+    }
+
+    /// The time from which a successor would continue, right after a run.
+    #[must_use]
+    pub fn next_run(&self, now: PlannedInstant) -> Option<PlannedInstant> {
+        if self.moved.is_some() { self.first_unclaimed() } else { self.calendar.next_after(now) }
+    }
+
+    /// The instant that marks the beginning of a schedule. It lies within a second, which tells it from
+    /// planned ones. It is never before the current instant: otherwise chance would decide whether a run
+    /// planned for this moment starts.
+    fn beginning(now: PlannedInstant) -> PlannedInstant {
+        let odd = now.as_millis() + u64::from(now.as_millis().is_multiple_of(1_000));
+        PlannedInstant::from_millis(odd).unwrap_or(now)
+    }
+
+    /// Whether a claim only marks the beginning, and its leader died before it could finish it. Nothing was
+    /// to run.
+    fn is_beginning(&self, planned: PlannedInstant) -> bool {
+        !planned.as_millis().is_multiple_of(1_000) && self.calendar.last_until(planned) != Some(planned)
+    }
+
+    fn found(&mut self, last: Claim) {
+        self.base = Some(last.planned);
+        if last.token.get() > self.token.get() {
+            self.superseded = Some(last);
+        }
+        let foreign = !last.finished && last.token.get() < self.token.get();
+        let repeats = matches!(self.policy.repeat, Repeat::Unfinished);
+        self.unfinished = if foreign && repeats { Some(last.planned) } else { None };
+    }
+
+    /// Returns what to do at this wall-clock time.
+    pub fn step(&mut self, now: PlannedInstant) -> Step {
+        if let Some(claim) = self.superseded {
+            return Step::Superseded(claim);
+        }
+        let Some(claimed) = self.base else { return Step::Begin(Self::beginning(now)) };
+
+        self.passed = self.passed.filter(|passed| passed.last <= now);
+        // A clock that was ahead must neither prolong the pause nor postpone the installation.
+        self.installed = self.installed.map(|installed| installed.min(now));
+        self.pause.skips_until = self.pause.skips_until.map(|until| until.min(now));
+        if self.pause.is_active {
+            self.awaited = self.calendar.next_after(claimed.max(now));
+            return self.awaited.map_or(Step::Never, Step::Wait);
+        }
+
+        let claimed = self.due_after(claimed);
+        let (base, passed) =
+            self.passed.map_or((claimed, 0), |passed| (passed.last.max(claimed), passed.count));
+        if let Some(planned) = self.unfinished
+            && !self.is_beginning(planned)
+        {
+            return Step::Claim { planned, missed: 0 };
+        }
+
+        let next = self.calendar.next_after(base);
+        // The mark of a beginning may lie a millisecond ahead, although no clock is wrong.
+        if base.as_millis() > now.as_millis() + 1 {
+            self.awaited = next;
+            return Step::Ahead { claimed: base, next };
+        }
+        let Some(first) = next else { return Step::Never };
+        self.moved.take_if(|moved| first > now || (first >= moved.next_run && !moved.owes(first, now)));
+        if self.moved.is_some_and(|moved| moved.owes(first, now)) {
+            return Step::Claim { planned: first, missed: passed };
+        }
+        if first > now {
+            self.awaited = Some(first);
+            return Step::Wait(first);
+        }
+
+        // Whatever the calendar returns, due instants lie after the base.
+        let cutoff = self.moved.and_then(|moved| moved.cutoff(first, now));
+        let last = self.calendar.last_until(cutoff.unwrap_or(now)).map_or(first, |last| last.max(first));
+        let late = Duration::from_millis(now.as_millis() - first.as_millis());
+        let is_kept = self.kept.is_some_and(|kept| (first..=last).contains(&kept));
+        let awaited = self.awaited == Some(first) && late <= Self::LATE && !is_kept;
+        if awaited && (first == last || self.policy.missed == Missed::Skip) {
+            return Step::Claim { planned: first, missed: passed };
+        }
+
+        let chosen = match self.policy.missed {
+            Missed::Once => Some(last),
+            Missed::Skip | Missed::YoungerThan(_) if is_kept => Some(last),
+            Missed::Skip => None,
+            Missed::UpTo(most) => Some(self.back(first, last, most)),
+            Missed::YoungerThan(age) => {
+                let late = Duration::from_millis(now.as_millis() - last.as_millis());
+                (late <= age).then_some(last)
+            }
+        };
+        match chosen {
+            Some(planned) => {
+                let missed = passed + self.between(first, planned);
+                Step::Claim { planned, missed: missed.min(Self::COUNTED) }
+            }
+            None => {
+                let count = passed + self.between(first, last) + 1;
+                self.passed = Some(Passed { last, count: count.min(Self::COUNTED) });
+                self.step(now)
+            }
+        }
+    }
+
+    /// Takes the schedule's pause, as a read that was sent at `asked_at` has returned it `now`. Read it when
+    /// the store refuses a claim for the [version](Self::pause_version), and before each step while the
+    /// schedule [is paused](Self::is_paused).
+    pub fn read_pause(
+        &mut self,
+        version: RecordVersion,
+        pause: Option<&Pause>,
+        asked_at: PlannedInstant,
+        now: PlannedInstant,
+    ) {
+        self.pause.read(version, pause, (asked_at, now));
+        self.passed = self.passed.filter(|passed| Some(passed.last) > self.pause.skips_until);
+    }
+
+    /// The version of the pause on which each claim of a scheduled run must depend.
+    #[must_use]
+    pub const fn pause_version(&self) -> RecordVersion {
+        self.pause.version
+    }
+
+    /// Whether the schedule was paused at the last read.
+    #[must_use]
+    pub const fn is_paused(&self) -> bool {
+        self.pause.is_active
+    }
+
+    /// Whether a scheduled time that a step has returned is still due after a read of the pause.
+    #[must_use]
+    pub fn is_still_due(&self, planned: PlannedInstant) -> bool {
+        !self.is_paused() && (self.restarts(planned) || Some(planned) > self.pause.skips_until)
+    }
+
+    /// Whether the record shows that this term has been granted the scheduled time. Ask when the store
+    /// refuses a claim for the pause: an earlier attempt may have come before the pause, and lost its reply.
+    /// Then the run is due as if that reply had arrived.
+    #[must_use]
+    pub fn was_granted(&self, planned: PlannedInstant, last: Option<Claim>) -> bool {
+        last == Some(Claim { planned, token: self.token, finished: false })
+    }
+
+    /// Whether a run of this scheduled time would restart one that was interrupted.
+    #[must_use]
+    pub fn restarts(&self, planned: PlannedInstant) -> bool {
+        self.unfinished == Some(planned)
+    }
+
+    /// The latest of a claim, the installation and the end of the last pause.
+    fn due_after(&self, claimed: PlannedInstant) -> PlannedInstant {
+        self.pause.skips_until.max(self.installed).map_or(claimed, |until| until.max(claimed))
+    }
+
+    /// The first scheduled time since the last claim that a pause has skipped, and how many there are, up to
+    /// [`COUNTED`](Self::COUNTED).
+    #[must_use]
+    pub fn skipped_by_pause(&self) -> Option<(PlannedInstant, u32)> {
+        let first = self.calendar.next_after(self.base.max(self.installed)?)?;
+        let last = self.calendar.last_until(self.pause.skips_until?).filter(|last| *last >= first)?;
+        Some((first, (self.between(first, last) + 1).min(Self::COUNTED)))
+    }
+
+    /// The latest scheduled time since the last claim that does not run because the calendar was installed
+    /// after it.
+    #[must_use]
+    pub fn skipped_by_installation(&self) -> Option<PlannedInstant> {
+        self.calendar.last_until(self.installed?).filter(|time| Some(*time) > self.base)
+    }
+
+    /// The first scheduled time after the last claim and the last pause. If a step counts missed scheduled
+    /// times, they begin here.
+    #[must_use]
+    pub fn first_unclaimed(&self) -> Option<PlannedInstant> {
+        self.calendar.next_after(self.due_after(self.base?))
+    }
+
+    /// How many scheduled times the schedule has decided to skip since the last claim, up to
+    /// [`COUNTED`](Self::COUNTED).
+    #[must_use]
+    pub fn skipped(&self) -> u32 {
+        self.passed.map_or(0, |passed| passed.count)
+    }
+
+    /// Returns a scheduled time to claim for a manual run. `None` if the claim would replace that of a run
+    /// that is due or must restart. Then the run needs none.
+    ///
+    /// The run may take longer than the time to the next scheduled time. That is due afterwards, or counts as
+    /// missed if it is [late](Self::LATE) by then.
+    pub fn by_hand(&self, now: PlannedInstant) -> Option<PlannedInstant> {
+        if self.unfinished.is_some_and(|planned| !self.is_beginning(planned)) {
+            return None;
+        }
+        let claimed = self.due_after(self.base?);
+        let base = self.passed.map_or(claimed, |passed| passed.last.max(claimed));
+        let next = self.calendar.next_after(base);
+        let is_free = |at: PlannedInstant| at > base && next.is_none_or(|next| next > at);
+        let second = now.max(base).as_millis() / 1_000 * 1_000;
+        // In the middle of this second or the next, where the end of the run can be recorded too.
+        let middle = [second, second + 1_000].into_iter().filter_map(|second| {
+            let at = PlannedInstant::from_millis(second + BY_HAND)?;
+            let end = PlannedInstant::from_millis(second + 999)?;
+            (is_free(at) && is_free(end)).then_some(at)
+        });
+        let moment = PlannedInstant::from_millis(now.max(base).as_millis() + 1).map(Self::beginning);
+        middle.chain(moment.filter(|at| is_free(*at))).next()
+    }
+
+    /// Records that a manual run starts. The scheduled time that was waited for is due after it, and not
+    /// missed.
+    pub fn starts_by_hand(&mut self) {
+        self.awaited = self.first_unclaimed();
+    }
+
+    /// The earliest of the last `most` instants up to `last`, but not before `first`.
+    fn back(&mut self, first: PlannedInstant, last: PlannedInstant, most: NonZeroU32) -> PlannedInstant {
+        let most = most.get();
+        let known = self.counted.take().and_then(|counted| self.count_on(counted, first, last, most));
+        let mut counted = known.unwrap_or_else(|| self.count_back(first, last, most));
+        while counted.count > most
+            && let Some(next) = self.calendar.next_after(counted.from)
+        {
+            counted = Counted { from: next, count: counted.count - 1, ..counted };
+        }
+        self.counted = Some(counted);
+        counted.from
+    }
+
+    fn count_back(&self, first: PlannedInstant, last: PlannedInstant, most: u32) -> Counted {
+        let mut counted = Counted { from: last, last, count: 1 };
+        while counted.count < most {
+            let before = counted.from.as_millis().checked_sub(1).and_then(PlannedInstant::from_millis);
+            match before.and_then(|before| self.calendar.last_until(before)) {
+                Some(earlier) if earlier >= first => {
+                    counted = Counted { from: earlier, count: counted.count + 1, ..counted };
+                }
+                Some(_) | None => break,
+            }
+        }
+        counted
+    }
+
+    /// Updates the number from before the last run: without that run, and with the instants that are due
+    /// since. `None` if it does not fit any more, or if counting again is easier.
+    fn count_on(
+        &self,
+        before: Counted,
+        first: PlannedInstant,
+        last: PlannedInstant,
+        most: u32,
+    ) -> Option<Counted> {
+        let mut now = if before.from == first {
+            before
+        } else if self.calendar.next_after(before.from) == Some(first) {
+            Counted { from: first, count: before.count - 1, ..before }
+        } else {
+            return None;
+        };
+        let mut due = 0;
+        while now.last < last && due < most {
+            now.last = self.calendar.next_after(now.last)?;
+            due += 1;
+        }
+        now.count = now.count.checked_add(due)?;
+        (now.last == last).then_some(now)
+    }
+
+    /// The number of instants from `first` on, before `planned`.
+    fn between(&self, first: PlannedInstant, planned: PlannedInstant) -> u32 {
+        let mut at = first;
+        let mut count = 0;
+        while at < planned && count < Self::COUNTED {
+            count += 1;
+            match self.calendar.next_after(at) {
+                Some(next) => at = next,
+                None => break,
+            }
+        }
+        count
+    }
+
+    /// The scheduled time that an earlier term has claimed but not finished, if nobody will run it again. Its
+    /// run was interrupted, or never started.
+    #[must_use]
+    pub fn cut_off(&self, last: Claim) -> Option<PlannedInstant> {
+        let foreign = !last.finished && last.token < self.token;
+        let by_hand =
+            LastRun::read(last, Some(&self.calendar)).is_some_and(|run| run.by_hand && !run.is_over);
+        let kept = matches!(self.policy.repeat, Repeat::Unfinished) || self.is_beginning(last.planned);
+        (foreign && (by_hand || !kept)).then_some(last.planned)
+    }
+
+    /// Whether an unfinished scheduled time may be claimed again.
+    #[must_use]
+    pub const fn repeat(&self) -> Repeat {
+        self.policy.repeat
+    }
+
+    /// Takes the store's reply to the claim of a scheduled time, and returns what follows.
+    ///
+    /// `valid` says whether the term was still valid when the reply arrived. A slow reply may grant a
+    /// scheduled time to a term that has ended since. Then this term must not run it.
+    pub fn claimed(&mut self, planned: PlannedInstant, claimed: Claimed, valid: bool) -> Verdict {
+        self.awaited = None;
+        match claimed {
+            Claimed::Granted => {
+                self.base = Some(planned);
+                self.passed = None;
+                self.unfinished = None;
+                if valid { Verdict::Run } else { Verdict::Over }
+            }
+            Claimed::Refused(last) => {
+                self.found(last);
+                Verdict::GoOn
+            }
+            // The store may know earlier than the engine that the term is over.
+            Claimed::NotOwner => Verdict::Over,
+        }
+    }
+
+    /// Records the end of a run.
+    pub const fn finished(&mut self, planned: PlannedInstant) {
+        if let Some(unfinished) = self.unfinished
+            && unfinished.as_millis() == planned.as_millis()
+        {
+            self.unfinished = None;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,178 @@
+//! Cancelling a run from any node.
+//!
+//! The operator writes a record that names one run, and the leader polls it while that run lasts. So a
+//! request that comes too late cannot hit the next run, and nobody has to withdraw it. The history is the
+//! reply.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant, RecordKind, Roughly};
+use simba_core::schedule::{Run, RunOutcome};
+
+use crate::{
+    client::{Inspector, READS_CANCELS},
+    driver::Shared,
+    error::Error,
+    schedule::stored::{history, history_writer::Journal},
+};
+
+const CANCEL: RecordKind = RecordKind::new("cancel");
+
+/// How often a leader reads the record during a run, unless it renews more often. A person waits for it, and
+/// shorter runs cost no call.
+const LEADER_POLL: Duration = Duration::from_secs(5);
+/// How often the operator reads the history: prompt for a person, and few calls for the store.
+const OPERATOR_POLL: Duration = Duration::from_millis(500);
+/// How far the history may lag behind a run, since the leader writes it in the background.
+const HISTORY_LAG: Duration = Duration::from_secs(1);
+
+/// Names a run by one of its attempts.
+#[derive(Serialize, Deserialize)]
+struct Cancellation {
+    token: FencingToken,
+    scheduled_ms: PlannedInstant,
+    started_ms: Option<PlannedInstant>,
+    by: String,
+}
+
+impl Cancellation {
+    fn has_time_of(&self, run: &Run) -> bool {
+        self.token == run.token && self.scheduled_ms == run.scheduled
+    }
+}
+
+/// Reads whether the run with this first attempt is cancelled, and returns a note for the history. A failed
+/// read counts as no: the next one finds the request.
+pub(crate) async fn read(journal: &Journal, first_attempt: &Run) -> Option<String> {
+    let record = journal.read(CANCEL).await.ok()??;
+    let request: Cancellation = serde_json::from_str(&record.text).ok()?;
+
+    // An earlier start belongs to another manual run for the same time.
+    let is_meant = request.has_time_of(first_attempt) && request.started_ms >= first_attempt.started;
+    is_meant.then(|| format!("cancelled by {}", request.by))
+}
+
+/// Waits until [`read`] finds a request.
+pub(crate) async fn requested(shared: &Shared, journal: &Journal, first_attempt: &Run) -> String {
+    loop {
+        shared.rest(LEADER_POLL.min(shared.timing.renew())).await;
+        if shared.check().is_err() {
+            // The timers of a closed client do not wait.
+            return std::future::pending().await;
+        }
+
+        if let Some(note) = read(journal, first_attempt).await {
+            return note;
+        }
+    }
+}
+
+impl Inspector {
+    /// Cancels the run of a schedule that is in progress, on whichever node, and waits at most `limit` until
+    /// it has [stopped](crate::schedule::Tick::stopped). The leader notices within five seconds. The run is neither
+    /// retried nor restarted, and later runs start as usual. The history names the operator as `by`.
+    ///
+    /// Returns the run's entry in the history. It has another outcome than [`RunOutcome::Cancelled`] if the
+    /// run ended first. An inspector without a client needs the caller's tokio runtime.
+    ///
+    /// # Errors
+    /// See [`CancelError`].
+    ///
+    /// # Cancel safety
+    /// If you drop the future, the run may still be cancelled.
+    pub async fn cancel_run(&self, name: &str, by: &str, limit: Duration) -> Result<Run, CancelError> {
+        let (client, is_temporary) = self.client()?;
+        let ended = self.cancel_and_wait(client.shared(), name, by, limit).await;
+        if is_temporary {
+            client.close().await;
+        }
+        ended
+    }
+
+    async fn cancel_and_wait(
+        &self,
+        shared: &Shared,
+        name: &str,
+        by: &str,
+        limit: Duration,
+    ) -> Result<Run, CancelError> {
+        let schedule = LeaseName::new(name).map_err(Error::from)?;
+        let mut running = self.cancellable_run(name).await?;
+        if running.is_none() {
+            shared.rest(HISTORY_LAG).await;
+            running = self.cancellable_run(name).await?;
+        }
+        let Some(run) = running else { return Err(CancelError::NotRunning(schedule)) };
+
+        let request = Cancellation {
+            token: run.token,
+            scheduled_ms: run.scheduled,
+            // Only the ledger knows the run so far, and that has each time only once.
+            started_ms: run.started.or(Some(PlannedInstant::MAX)),
+            by: history::head(by),
+        };
+        self.update_record(CANCEL, &schedule, None, |_| serde_json::to_string(&request).ok()).await?;
+
+        let last_attempt = async || -> Result<Option<Run>, Error> {
+            let runs = self.existing(name).await?.history.runs;
+            Ok(runs.into_iter().find(|run| request.has_time_of(run) && !run.outcome.is_skipped()))
+        };
+        let deadline = shared.clock.now().saturating_add(limit);
+        while shared.clock.now() < deadline {
+            shared.rest(OPERATOR_POLL).await;
+            match last_attempt().await? {
+                Some(run) if run.outcome == RunOutcome::Cancelled => return Ok(run),
+                Some(run) if run.outcome != RunOutcome::Running => {
+                    // The ledger shows a cancelled run as failed until the history has it.
+                    shared.rest(HISTORY_LAG).await;
+                    return Ok(last_attempt().await?.unwrap_or(run));
+                }
+                _ => {}
+            }
+        }
+        Err(CancelError::StillRunning { schedule, waited: limit })
+    }
+
+    async fn cancellable_run(&self, name: &str) -> Result<Option<Run>, CancelError> {
+        let schedule = self.existing(name).await?;
+        if let Some(held) = schedule.leader.filter(|held| !held.owner.version.contains(READS_CANCELS)) {
+            let leader = Box::new((*held.owner).clone());
+            return Err(CancelError::LeaderTooOld { schedule: schedule.name, leader });
+        }
+
+        Ok(schedule.history.runs.into_iter().find(|run| run.outcome == RunOutcome::Running))
+    }
+}
+
+/// Why a run was not cancelled, or has not stopped yet.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum CancelError {
+    /// No run is in progress.
+    #[error(
+        "no run of \"{0}\" is in progress, so nothing was cancelled; to prevent a run that has not started, pause the job"
+    )]
+    NotRunning(LeaseName),
+    /// The leader would ignore the request, so none was made.
+    #[error("cannot cancel \"{schedule}\": its leader {leader} runs simba {}, which is too old for that; \
+             stop the job on that host, and upgrade it", .leader.version)]
+    LeaderTooOld {
+        /// The schedule.
+        schedule: LeaseName,
+        /// Its leader.
+        leader: Box<Owner>,
+    },
+    /// The run has not stopped within the limit. The request stays in force.
+    #[error("the run of \"{schedule}\" has not stopped within {}; the request stays in force: check the \
+             job's history, and the log of its leader", Roughly(*.waited))]
+    StillRunning {
+        /// The schedule.
+        schedule: LeaseName,
+        /// How long the caller has waited.
+        waited: Duration,
+    },
+    /// The store or the client failed, or there is no such schedule.
+    #[error(transparent)]
+    Simba(#[from] Error),
+}

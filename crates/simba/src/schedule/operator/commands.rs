@@ -1,0 +1,222 @@
+//! What operators do with a schedule: read its history, pause, resume and retire it.
+
+use std::time::Duration;
+
+use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant, RecordKind};
+use simba_core::schedule::{History, Pause};
+
+use super::listing::ScheduleRecord;
+use crate::{
+    client::{Inspector, READS_PAUSES, or_none},
+    error::Error,
+    job_status::later,
+    schedule::stored::history::{
+        HISTORY, {self},
+    },
+};
+
+/// The options of [`Inspector::pause_schedule`].
+#[derive(Clone, Debug, Default)]
+#[must_use]
+pub struct PauseOptions {
+    duration: Option<Duration>,
+    reason: Option<String>,
+    by: Option<String>,
+}
+
+impl PauseOptions {
+    /// Lets the pause expire after this time. By default it lasts until the schedule is resumed.
+    pub const fn duration(mut self, duration: Duration) -> Self {
+        self.duration = Some(duration);
+        self
+    }
+
+    /// Sets the reason that other operators see. The first 500 bytes are kept.
+    pub fn reason(mut self, reason: &str) -> Self {
+        self.reason = Some(history::head(reason));
+        self
+    }
+
+    /// Sets who pauses the schedule.
+    pub fn by(mut self, operator: &str) -> Self {
+        self.by = Some(history::head(operator));
+        self
+    }
+}
+
+/// The result of [`Inspector::pause_schedule`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Paused {
+    /// The pause.
+    pub pause: Pause,
+    /// Whether a longer pause was in force. Then nothing has changed, and `pause` is that one.
+    pub kept_longer: bool,
+    /// Whether a run that was claimed earlier is still in progress.
+    pub running: bool,
+    /// Processes that would ignore the pause if they lead the schedule: all of an older version that hold any
+    /// lease, and a leader that has not used the store's records. An older process that holds no lease is
+    /// invisible.
+    pub ignored_by: Vec<Owner>,
+}
+
+impl Inspector {
+    /// Returns the last runs of a schedule.
+    ///
+    /// # Errors
+    /// [`Error::NoSchedule`], [`Error::NoRecords`], and those of [`schedule`](Self::schedule).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn history(&self, name: &str) -> Result<History, Error> {
+        let schedule = self.existing(name).await?;
+        if schedule.history.plan.is_none() {
+            // Fails if the store has no records.
+            self.record(HISTORY, &schedule.name).await?;
+        }
+        Ok(schedule.history)
+    }
+
+    /// Returns whether a schedule has recorded its history under this name, and is not retired. It takes one
+    /// call.
+    ///
+    /// # Errors
+    /// [`Error::Name`], and those of [`record`](Self::record).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn is_schedule(&self, name: &str) -> Result<bool, Error> {
+        Ok(history::parse(self.record(HISTORY, &LeaseName::new(name)?).await?.as_ref()).plan.is_some())
+    }
+
+    /// Pauses a schedule on all nodes. After this returns, no scheduled run is claimed. A run in progress
+    /// continues, and a [trigger](crate::Simba::trigger) still starts one. A second pause replaces the first,
+    /// unless the first lasts longer.
+    ///
+    /// ```
+    /// use simba::{Simba, schedule::{PauseOptions, When}};
+    /// use std::time::Duration;
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+    /// let simba = Simba::connect("memory:").await?;
+    /// # let (ran, mut runs) = tokio::sync::mpsc::unbounded_channel();
+    /// # simba.schedule("backup", When::every(Duration::from_millis(20))?)?
+    /// #     .run(ran, |_, ran| async move { ran.send(()) })?;
+    /// # runs.recv().await;
+    /// let options = PauseOptions::default().duration(Duration::from_secs(7_200)).reason("migration");
+    /// simba.inspect().pause_schedule("backup", options).await?;
+    /// assert!(simba.inspect().resume_schedule("backup").await?);
+    /// # simba.close().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`history`](Self::history). After an [`Error::Store`] the schedule may be paused.
+    ///
+    /// # Cancel safety
+    /// If you drop the future, the schedule may be paused. You can safely repeat the call.
+    pub async fn pause_schedule(&self, name: &str, options: PauseOptions) -> Result<Paused, Error> {
+        let lease = self.existing(name).await?.name;
+        let now = self.wall_clock();
+
+        let after = |duration| later(now, duration).unwrap_or(PlannedInstant::MAX);
+        let mut pause = Pause::new(now);
+        pause.until = options.duration.map(after);
+        pause.reason = options.reason;
+        pause.by = options.by;
+
+        let mut longer = None;
+        self.update_record(RecordKind::PAUSE, &lease, None, |found| {
+            let active = history::pause(found).filter(|last| last.is_active(now));
+            pause.since = active.as_ref().map_or(now, |active| active.since);
+            longer = active.filter(|active| active.outlasts(&pause));
+            longer.is_none().then(|| history::pause_text(&pause))
+        })
+        .await?;
+
+        let holders = self.leases("").await?.into_iter().filter_map(|lease| lease.held);
+        let mut ignored_by: Vec<Owner> = Vec::new();
+        let schedule = self.existing(name).await?;
+        let unrecorded = schedule.leader.clone().filter(|_| !schedule.is_recorded_by_leader());
+        for held in
+            unrecorded.into_iter().chain(holders.filter(|held| !held.owner.version.contains(READS_PAUSES)))
+        {
+            if !ignored_by.contains(&held.owner) {
+                ignored_by.push((*held.owner).clone());
+            }
+        }
+
+        Ok(Paused {
+            kept_longer: longer.is_some(),
+            pause: longer.unwrap_or(pause),
+            running: schedule.is_running(),
+            ignored_by,
+        })
+    }
+
+    /// Resumes a schedule, and returns whether it was paused. The schedule continues with its next scheduled
+    /// time: earlier ones are not caught up.
+    ///
+    /// # Errors
+    /// As for [`history`](Self::history).
+    ///
+    /// # Cancel safety
+    /// If you drop the future, the schedule may be resumed. You can safely repeat the call.
+    pub async fn resume_schedule(&self, name: &str) -> Result<bool, Error> {
+        let name = self.existing(name).await?.name;
+        let mut was_paused = false;
+        self.update_record(RecordKind::PAUSE, &name, None, |found| {
+            let now = self.wall_clock();
+            // Also a pause that has expired by this clock: the leader's may be behind.
+            let mut pause = history::pause(found).filter(|pause| pause.resumed.is_none())?;
+            was_paused = pause.is_active(now);
+            pause.resumed = Some(pause.until.map_or(now, |until| until.min(now)));
+            Some(history::pause_text(&pause))
+        })
+        .await?;
+        Ok(was_paused)
+    }
+
+    /// Removes a schedule that no node runs any more from [`schedules`](Self::schedules), and deletes its
+    /// history. Its token, its last claim and its pause stay: a node that has only stepped down may still run
+    /// it. If a node leads it again, it is listed again.
+    ///
+    /// # Errors
+    /// [`Error::StillLed`], and those of [`history`](Self::history).
+    ///
+    /// # Cancel safety
+    /// If you drop the future, the schedule may be retired. You can safely repeat the call.
+    pub async fn retire_schedule(&self, name: &str) -> Result<(), Error> {
+        let name = LeaseName::new(name)?;
+        let found = or_none(self.record(HISTORY, &name).await)?;
+        let schedule = self.schedule(name.as_str()).await?;
+        let lease = self.who(name.as_str()).await?;
+        if schedule.is_none() && history::parse(found.as_ref()).retired.is_none() {
+            return Err(Error::NoSchedule(name));
+        }
+
+        let token = lease.as_ref().map_or(FencingToken::FIRST, |lease| lease.token);
+        if let Some(held) = lease.and_then(|lease| lease.held).filter(|_| schedule.is_some()) {
+            return Err(Error::StillLed { name, leader: Box::new((*held.owner).clone()) });
+        }
+
+        self.update_record(HISTORY, &name, None, |now| {
+            let has_returned =
+                history::parse(now).plan.is_some_and(|plan| plan.token > token) && now != found.as_ref();
+            (!has_returned).then(|| history::to_text(&mut History::retired_after(token)))
+        })
+        .await?;
+
+        if let Some(held) = self.schedule(name.as_str()).await?.and_then(|schedule| schedule.leader) {
+            return Err(Error::StillLed { name, leader: Box::new((*held.owner).clone()) });
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn existing(&self, name: &str) -> Result<ScheduleRecord, Error> {
+        let lease = LeaseName::new(name)?;
+        self.schedule(name).await?.ok_or(Error::NoSchedule(lease))
+    }
+}

@@ -1,0 +1,280 @@
+//! All schedules of a store, as people look at them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use simba_backend::{FencingToken, HeldRecord, LeaseName, LeaseRecord, PlannedInstant, Record, RecordKind};
+use simba_core::schedule::{Calendar, History, LastRun, Pause, Run, RunOutcome};
+use simba_schedule::When;
+
+use crate::{
+    client::{Inspector, or_none},
+    error::Error,
+    job_status::{Facts, Status},
+    placement::{
+        Candidate, {self},
+    },
+    schedule::stored::{
+        definition,
+        history::{
+            HISTORY, {self},
+        },
+        patterns::{
+            LedBy, {self},
+        },
+        warnings::{
+            WARNINGS, Warning, {self},
+        },
+    },
+};
+
+/// How many held leases are asked whether they are schedules of an older version, which announces no pattern.
+const UNANNOUNCED: usize = 100;
+
+/// A schedule, as the store knows it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ScheduleRecord {
+    /// The schedule.
+    pub name: LeaseName,
+    /// When it runs: the cron expression or interval of the leader, or of the last one. `None` if that leader
+    /// runs an older version of Simba.
+    pub pattern: Option<Box<str>>,
+    /// The same, parsed. `None` also if the expression is too long for the store.
+    pub when: Option<When>,
+    /// The last run. `None` if there was none, and for schedules with a fixed delay, which claim nothing; see
+    /// [`history`](Self::history).
+    pub last: Option<LastRun>,
+    /// The process that leads it.
+    pub leader: Option<HeldRecord>,
+    /// Standbys with a different schedule. It has no effect until they lead.
+    pub others: Vec<OtherPattern>,
+    /// Standbys whose [definition](crate::schedule::Schedule::definition) differs from the leader's, 16 at most. After
+    /// a change on the leader they take a renew interval to notice, or up to twelve with hundreds of jobs.
+    pub other_definitions: Vec<HeldRecord>,
+    /// The recent runs. On a store without records it has only the last one.
+    pub history: History,
+    /// The current or last pause.
+    pub pause: Option<Pause>,
+    /// What does not work on some nodes, such as a hook.
+    pub warnings: Vec<Warning>,
+    /// The processes that have a priority for it, or balance it. Only [`Inspector::schedules`] reads them.
+    pub candidates: Vec<Candidate>,
+    /// The token of the leader.
+    token: Option<FencingToken>,
+}
+
+/// The schedule of a standby, where it differs from the leader's.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct OtherPattern {
+    /// The cron expression or interval.
+    pub pattern: Box<str>,
+    /// One of the processes that have it.
+    pub held: HeldRecord,
+}
+
+impl ScheduleRecord {
+    /// Returns what the records mean at this time. Every view of Simba, and its metrics, show this.
+    #[must_use]
+    pub fn status(&self, now: PlannedInstant) -> Status {
+        let led_for = self.leader.as_ref().map(|leader| leader.held_for);
+        Facts { when: self.when.as_ref(), history: &self.history, pause: self.pause.as_ref(), led_for }
+            .status(now)
+    }
+
+    /// Whether the last run is still in progress.
+    #[must_use]
+    pub fn is_running(&self) -> bool {
+        self.history.runs.iter().any(|run| run.outcome == RunOutcome::Running)
+    }
+
+    /// Whether the leader has written the history in its term. Otherwise it is older, lacks access to the
+    /// records, or has only just begun.
+    pub(crate) fn is_recorded_by_leader(&self) -> bool {
+        self.history.plan.as_ref().is_some_and(|plan| Some(plan.token) == self.token)
+    }
+
+    /// The first scheduled time after `now`, if the schedule is known.
+    #[must_use]
+    pub fn next(&self, now: PlannedInstant) -> Option<PlannedInstant> {
+        self.when.as_ref()?.next_after(self.last.map_or(now, |last| last.at.max(now)))
+    }
+}
+
+/// The leases and records of one schedule.
+#[derive(Default)]
+struct Found<'a> {
+    lease: Option<&'a LeaseRecord>,
+    patterns: Vec<(&'a LeaseRecord, String)>,
+    other_definitions: Vec<HeldRecord>,
+    history: Option<&'a Record>,
+    pause: Option<&'a Record>,
+    warnings: Option<&'a Record>,
+}
+
+impl Inspector {
+    /// Returns every schedule whose name begins with `prefix`, or all if it is empty.
+    ///
+    /// A schedule of an older version is among them while a process leads it. A
+    /// [retired](Self::retire_schedule) one is not.
+    ///
+    /// # Errors
+    /// As for [`page`](Self::page).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn schedules(&self, prefix: &str) -> Result<Vec<ScheduleRecord>, Error> {
+        let leases = self.leases(prefix).await?;
+        // After the leases: the history of a term that was over then is complete.
+        let histories = or_none(self.records(HISTORY, prefix).await)?;
+        let pauses = or_none(self.records(RecordKind::PAUSE, prefix).await)?;
+        let warnings = or_none(self.records(WARNINGS, prefix).await)?;
+        let mut announced: BTreeSet<&str> =
+            leases.iter().filter_map(|record| Some(patterns::read(&record.name)?.0)).collect();
+        announced.extend(histories.iter().chain(&pauses).map(|record| record.name.as_str()));
+        let mut found: BTreeMap<&str, Found<'_>> =
+            announced.iter().map(|name| (*name, Found::default())).collect();
+        let mut unannounced = 0;
+        for record in &leases {
+            let name = record.name.as_str();
+            if let Some((schedule, pattern)) = patterns::read(&record.name) {
+                found.entry(schedule).or_default().patterns.push((record, pattern));
+            } else if let Some(schedule) =
+                definition::schedule_of(&record.name).filter(|name| announced.contains(name))
+            {
+                found.entry(schedule).or_default().other_definitions.extend(record.held.clone());
+            } else if announced.contains(name) {
+                found.entry(name).or_default().lease = Some(record);
+            } else if record.held.is_some() && !name.contains(':') && unannounced < UNANNOUNCED {
+                unannounced += 1;
+                found.entry(name).or_default().lease = Some(record);
+            }
+        }
+        for record in &histories {
+            found.entry(record.name.as_str()).or_default().history = Some(record);
+        }
+        for record in &pauses {
+            found.entry(record.name.as_str()).or_default().pause = Some(record);
+        }
+        for record in &warnings {
+            found.entry(record.name.as_str()).and_modify(|found| found.warnings = Some(record));
+        }
+        let mut all: Vec<ScheduleRecord> = Vec::new();
+        for (name, found) in found {
+            all.extend(self.describe(LeaseName::new(name)?, &found).await?);
+        }
+
+        let markers = if prefix.is_empty() { leases } else { self.leases(placement::PREFIX).await? };
+        let mut candidates = self.candidates(&markers).await?;
+        for schedule in &mut all {
+            schedule.candidates = candidates.remove(&schedule.name).unwrap_or_default();
+        }
+        Ok(all)
+    }
+
+    /// Returns one schedule, or `None` if it has never begun or is retired.
+    ///
+    /// # Errors
+    /// [`Error::Name`], and those of [`page`](Self::page).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn schedule(&self, name: &str) -> Result<Option<ScheduleRecord>, Error> {
+        let name = LeaseName::new(name)?;
+        let lease = self.who(name.as_str()).await?;
+        let leases = self.leases(&patterns::prefix(&name)).await?;
+        let patterns = leases.iter().filter_map(|record| Some((record, patterns::read(&record.name)?.1)));
+        let history = or_none(self.record(HISTORY, &name).await)?;
+        let pause = or_none(self.record(RecordKind::PAUSE, &name).await)?;
+        let warnings = or_none(self.record(WARNINGS, &name).await)?;
+
+        let mut marks = Vec::new();
+        if history::parse(history.as_ref()).plan.is_some_and(|plan| plan.definition.is_some()) {
+            marks = self.leases(&definition::prefix(&name)).await?;
+        }
+
+        let found = Found {
+            other_definitions: marks.into_iter().filter_map(|mark| mark.held).collect(),
+            lease: lease.as_ref(),
+            patterns: patterns.collect(),
+            history: history.as_ref(),
+            pause: pause.as_ref(),
+            warnings: warnings.as_ref(),
+        };
+        self.describe(name, &found).await
+    }
+
+    async fn describe(&self, name: LeaseName, found: &Found<'_>) -> Result<Option<ScheduleRecord>, Error> {
+        let claim = self.last_claim(name.clone()).await?;
+        let mut history = history::parse(found.history);
+        if claim.is_none() && found.patterns.is_empty() && history.plan.is_none() {
+            return Ok(None);
+        }
+        let leader = found.lease.and_then(|record| record.held.clone());
+        let token = found.lease.filter(|_| leader.is_some()).map(|record| record.token);
+        let mut in_force: Option<(LedBy, &str)> = None;
+        let mut others: Vec<OtherPattern> = Vec::new();
+        // The plan has the whole pattern. It counts unless an older version has led since.
+        let has_led_last =
+            |by| token.is_none_or(|token| token == by) && claim.is_none_or(|claim| claim.token <= by);
+        let plan = history.plan.as_ref().filter(|plan| has_led_last(plan.token));
+        // With a plan, the announcements matter only if a standby has another pattern.
+        let is_needed = plan.is_none() || found.patterns.iter().any(|(record, _)| record.held.is_some());
+        for (record, pattern) in found.patterns.iter().filter(|_| is_needed) {
+            let led_by = self.last_claim(record.name.clone()).await?.map(|claim| LedBy::read(claim.planned));
+            if let Some(led_by) = led_by
+                && in_force.is_none_or(|(latest, _)| latest < led_by)
+            {
+                in_force = Some((led_by, pattern));
+            }
+            // The leader holds such a lease only while it announces its pattern.
+            if let Some(held) = &record.held
+                && leader.as_ref().is_none_or(|leader| leader.session != held.session)
+            {
+                others.push(OtherPattern { pattern: pattern.as_str().into(), held: held.clone() });
+            }
+        }
+        let announced = in_force.filter(|(led_by, _)| token.is_none_or(|token| led_by.is(token)));
+        if let Some(retired) = history.retired {
+            // A leader of an older version leaves the mark.
+            let has_returned =
+                claim.is_some_and(|claim| claim.token > retired) || token.is_some() && announced.is_some();
+            if !has_returned {
+                return Ok(None);
+            }
+        }
+        let pattern: Option<Box<str>> =
+            plan.map(|plan| &*plan.pattern).or(announced.map(|(_, pattern)| pattern)).map(Into::into);
+        // A node whose pattern the new leader has does not know that yet.
+        others.retain(|other| {
+            Some(&other.pattern) != pattern.as_ref()
+                && announced.is_none_or(|(_, text)| text != &*other.pattern)
+        });
+        let when: Option<When> = pattern.as_ref().and_then(|pattern| pattern.parse().ok());
+        let last = claim.and_then(|claim| LastRun::read(claim, when.as_ref()));
+        // A term with a higher token than the lease has begun since the listing.
+        let lasts =
+            |run: FencingToken| Some(run) == token || found.lease.is_some_and(|lease| run > lease.token);
+        history.settle(last.zip(claim).map(|(last, claim)| Run::of_claim(last, claim.token)), lasts);
+
+        // A standby that has just become the leader still holds its mark.
+        let mut other_definitions = found.other_definitions.clone();
+        other_definitions
+            .retain(|other| leader.as_ref().is_some_and(|leader| leader.session != other.session));
+
+        Ok(Some(ScheduleRecord {
+            name,
+            pattern,
+            last,
+            when,
+            leader,
+            others,
+            other_definitions,
+            history,
+            pause: history::pause(found.pause),
+            warnings: warnings::current(found.warnings, self.wall_clock()),
+            candidates: Vec::new(),
+            token,
+        }))
+    }
+}

@@ -1,0 +1,6 @@
+//! What operators ask of a schedule, from any node: list, trigger, cancel, pause, resume and retire.
+
+pub(super) mod cancel;
+pub(super) mod commands;
+pub(super) mod listing;
+pub(super) mod trigger;

@@ -1,0 +1,517 @@
+//! Asking for a manual run.
+
+use std::{fmt, time::Duration};
+
+use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant};
+use simba_core::schedule::{RunEnd, Waiting};
+
+use super::listing::ScheduleRecord;
+use crate::{
+    client::{Inspector, READS_CANCELS, Simba},
+    error::Error,
+    lock::LockError,
+    schedule::stored::{
+        backfill::{Backfill, Backfills, Stage},
+        trigger_register::{Progress, RENEWAL_SECONDS, Request, RequestRegister},
+    },
+};
+
+/// How often the sender reads its request: prompt for a person, and few calls for the store.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// So many polls pass between two checks whether the leader is still there.
+const POLLS_PER_LEADER_CHECK: u32 = 10;
+
+impl Simba {
+    /// Returns a trigger for a schedule: it asks the leader to run the work once, now.
+    ///
+    /// The leader may be any process with a schedule of this name, on this client or on another host. It runs
+    /// its own work between two scheduled runs, never concurrently with one. A manual run happens at most
+    /// once, even in a schedule that is [`at_least_once`](crate::schedule::Schedule::at_least_once).
+    ///
+    /// ```
+    /// use simba::{Simba, schedule::When};
+    /// use std::time::Duration;
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+    /// # let timing = simba::Timing::builder().lease(Duration::from_millis(300)).build()?;
+    /// # let simba = Simba::builder(simba::memory::MemoryBackend::new(|| {
+    /// #     use simba::clock::Clock;
+    /// #     simba::clock::BootClock.now().as_nanos()
+    /// # })).timing(timing).build()?;
+    /// let nightly = When::every(Duration::from_secs(24 * 3_600))?;
+    /// simba.schedule("backup", nightly)?.run_fn(|tick| async move { assert!(tick.is_by_hand()) })?;
+    ///
+    /// let run = simba.trigger("backup")?.start(Duration::from_secs(30)).await?;
+    /// assert!(run.end().await?.is_success());
+    /// # simba.close().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`Error::Name`], [`Error::Closed`], [`Error::Forked`].
+    pub fn trigger(&self, schedule: &str) -> Result<Trigger, Error> {
+        self.shared().check()?;
+        let schedule = LeaseName::new(schedule)?;
+        let register = RequestRegister::new(self, &schedule)?;
+        Ok(Trigger { client: self.clone(), schedule, register, backfill: None })
+    }
+}
+
+impl Inspector {
+    /// Asks the leader of a schedule for a run, and waits at most `limit` until it starts; see
+    /// [`Simba::trigger`]. An inspector without a client opens a session for that time, on the caller's tokio
+    /// runtime.
+    ///
+    /// # Errors
+    /// As for [`Trigger::start`], and [`Error::NoRuntime`].
+    ///
+    /// # Cancel safety
+    /// As for [`Trigger::start`].
+    pub async fn trigger_schedule(&self, name: &str, limit: Duration) -> Result<(), TriggerError> {
+        let (client, is_temporary) = self.client()?;
+        let started = async { client.trigger(name)?.start(limit).await.map(drop) }.await;
+        if is_temporary {
+            client.close().await;
+        }
+        started
+    }
+}
+
+/// Asks the leader of a schedule for a run; see [`Simba::trigger`].
+#[derive(Clone, Debug)]
+#[must_use = "a trigger does nothing until it is started"]
+pub struct Trigger {
+    client: Simba,
+    schedule: LeaseName,
+    register: RequestRegister,
+    backfill: Option<Backfill>,
+}
+
+impl Trigger {
+    /// Asks for a run for a past time: [`Tick::planned`](crate::schedule::Tick::planned) is that time. The ledger does
+    /// not move, so the time runs even if it has run before, and no scheduled run is skipped for it. Each
+    /// such request gets a run of its own.
+    ///
+    /// # Errors
+    /// [`TriggerError::NotPast`], and [`Error::System`] if the system has no random bytes.
+    pub fn at(mut self, scheduled: PlannedInstant) -> Result<Self, TriggerError> {
+        if scheduled > self.client.shared().clock.wall() {
+            return Err(TriggerError::NotPast { schedule: self.schedule });
+        }
+
+        let id = getrandom::u64()
+            .map_err(|error| Error::System { what: "random bytes", why: error.to_string().into() })?;
+        self.backfill = Some(Backfill { id, scheduled });
+        Ok(self)
+    }
+
+    /// Asks for a run, and waits at most `limit` until the leader starts it. If it does not, the request is
+    /// withdrawn, and nothing runs.
+    ///
+    /// Two requests at the same time are served by one run, which starts after both.
+    ///
+    /// # Errors
+    /// [`TriggerError::NotStarted`]: nothing ran for this request. [`TriggerError::Lost`]: the leader has
+    /// started it, or was about to, and is gone. [`TriggerError::LeaderTooOld`] for a [past time](Self::at).
+    ///
+    /// # Cancel safety
+    /// If you drop the future, the leader may still run the request within two minutes. Call
+    /// [`withdraw`](Self::withdraw) to prevent that.
+    pub async fn start(&self, limit: Duration) -> Result<TriggeredRun, TriggerError> {
+        if let Some(backfill) = self.backfill {
+            return self.start_backfill(backfill, limit).await;
+        }
+
+        let deadline = self.client.now().saturating_add(limit);
+        let left = || deadline.saturating_since(self.client.now());
+        let mut asked = None;
+        while !left().is_zero() {
+            let request = match asked {
+                // It waits on through an outage, and is withdrawn after that.
+                Some(_) => self.register.read().await.ok().flatten(),
+                None => self.ask(left()).await?,
+            };
+            if let Some(request) = request {
+                match (asked, request.progress) {
+                    (Some(first), Progress::Taken | Progress::Ended(_)) if request.asked_at >= first => {
+                        return Ok(self.started(Asked::Now(request)).await);
+                    }
+                    (Some(first), Progress::Lost) if request.asked_at >= first => return Err(self.lost()),
+                    // Written again in time, so that it does not expire.
+                    (_, Progress::Waiting) => {
+                        let first = *asked.get_or_insert(request.asked_at);
+                        let is_old = self.register.now() > request.asked_at.max(first) + RENEWAL_SECONDS;
+                        if is_old {
+                            self.renew(left()).await?;
+                        }
+                    }
+                    // Another one who waited has withdrawn it.
+                    (_, Progress::Withdrawn) => asked = None,
+                    // An earlier manual run goes on, or its end is still to be read by those who asked for
+                    // it.
+                    (_, Progress::Taken | Progress::Ended(_) | Progress::Lost) => {}
+                }
+            }
+            self.client.shared().rest(POLL_INTERVAL.min(left())).await;
+        }
+
+        let taken = match asked {
+            Some(first) => self.withdraw_since(first).await?,
+            None => None,
+        };
+        match taken {
+            Some(request) if request.progress == Progress::Lost => Err(self.lost()),
+            Some(request) => Ok(self.started(Asked::Now(request)).await),
+            None => Err(TriggerError::NotStarted(Box::new(self.reason(limit).await?))),
+        }
+    }
+
+    /// Withdraws the request that waits for this schedule, if there is one. Returns whether there was one.
+    ///
+    /// # Errors
+    /// [`TriggerError::Lock`].
+    pub async fn withdraw(&self) -> Result<bool, TriggerError> {
+        if let Some(backfill) = self.backfill {
+            let stage = self.backfills().change_waiting(backfill, Stage::Withdrawn).await?;
+            return Ok(stage == Some(Stage::Withdrawn));
+        }
+
+        let mut was_waiting = false;
+        let withdrawn = |last: Option<Request>| {
+            let last = last.filter(|last| last.progress == Progress::Waiting)?;
+            was_waiting = true;
+            Some(Request { progress: Progress::Withdrawn, ..last })
+        };
+        self.register.change(self.patience(), withdrawn).await?;
+        Ok(was_waiting)
+    }
+
+    fn backfills(&self) -> Backfills {
+        Backfills::new(&self.client, &self.schedule)
+    }
+
+    async fn start_backfill(
+        &self,
+        backfill: Backfill,
+        limit: Duration,
+    ) -> Result<TriggeredRun, TriggerError> {
+        let deadline = self.client.now().saturating_add(limit);
+        let backfills = self.backfills();
+        self.check_leader_version().await?;
+        backfills.set(backfill, Stage::Waiting(self.register.now())).await?;
+
+        // The request waits on through an outage, so failed calls are repeated.
+        let mut is_announced = false;
+        while self.client.now() < deadline {
+            if !is_announced {
+                is_announced = self.announce_backfill().await.is_ok();
+            }
+            self.client.shared().rest(POLL_INTERVAL).await;
+
+            let now = self.register.now();
+            match backfills.stage(backfill).await {
+                Ok(Some(Stage::Waiting(asked_at))) if now > asked_at + RENEWAL_SECONDS => {
+                    drop(backfills.change_waiting(backfill, Stage::Waiting(now)).await);
+                    // The leader may have found it expired.
+                    is_announced = false;
+                }
+                Ok(Some(Stage::Waiting(_))) | Err(Error::Store(_)) => {}
+                _ => break,
+            }
+        }
+
+        match backfills.change_waiting(backfill, Stage::Withdrawn).await.map_err(LockError::from)? {
+            Some(Stage::Taken(_) | Stage::Ended(_)) => Ok(self.started(Asked::Past(backfill)).await),
+            Some(Stage::Waiting(_) | Stage::Withdrawn) => {
+                self.check_leader_version().await?;
+                Err(TriggerError::NotStarted(Box::new(self.reason(limit).await?)))
+            }
+            None => Err(self.lost()),
+        }
+    }
+
+    async fn check_leader_version(&self) -> Result<(), TriggerError> {
+        match self.leader().await? {
+            Some((_, leader)) if !leader.version.contains(READS_CANCELS) => {
+                Err(TriggerError::LeaderTooOld { schedule: self.schedule.clone(), leader: Box::new(leader) })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Changes the register, which makes the leader read the requests for past times. The new entry is a lost
+    /// request, so that no version runs anything for it.
+    async fn announce_backfill(&self) -> Result<(), TriggerError> {
+        let seen = self.read_after_others(Duration::MAX).await?;
+        let now = self.register.now();
+
+        let touch = |last: Option<Request>| {
+            let changes_anyway = last != seen || last.is_some_and(|last| last.is_open(now));
+            (!changes_anyway).then(|| Request { progress: Progress::Lost, ..Request::after(last, now) })
+        };
+        self.register.change(self.client.timing().renew(), touch).await?;
+        Ok(())
+    }
+
+    /// Reads the last request. If it has ended, waits until its senders have read that too.
+    async fn read_after_others(&self, limit: Duration) -> Result<Option<Request>, Error> {
+        let last = self.register.read().await?;
+        if last.is_some_and(|last| matches!(last.progress, Progress::Ended(_))) {
+            self.client.shared().rest((POLL_INTERVAL * 2).min(limit)).await;
+        }
+        Ok(last)
+    }
+
+    async fn backfill_end(&self, backfill: Backfill) -> Result<RunEnd, TriggerError> {
+        let backfills = self.backfills();
+        let mut is_leader_gone = false;
+        loop {
+            match backfills.stage(backfill).await {
+                Ok(Some(Stage::Ended(end))) => return RunEnd::from_number(end).ok_or_else(|| self.lost()),
+                // Its last act may be the answer, so one more read follows.
+                Ok(Some(Stage::Taken(token))) if !is_leader_gone => {
+                    let leader = self.leader().await;
+                    is_leader_gone = leader.is_ok_and(|leader| leader.is_none_or(|(now, _)| now != token));
+                }
+                Ok(_) => return Err(self.lost()),
+                // The run continues without the store.
+                Err(Error::Store(_)) => {}
+                Err(error) => return Err(error.into()),
+            }
+            self.client.shared().rest(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Writes a request. Returns an earlier one that is under way instead.
+    async fn ask(&self, limit: Duration) -> Result<Option<Request>, TriggerError> {
+        self.read_after_others(limit).await?;
+
+        let now = self.register.now();
+        let ask = |last: Option<Request>| match last.map(|last| last.progress) {
+            Some(Progress::Taken) => None,
+            _ => Some(Request::after(last, now)),
+        };
+        match self.register.change(limit.min(self.patience()), ask).await {
+            // Another process writes there.
+            Err(LockError::TimedOut { failure: None, .. }) => Ok(None),
+            asked => Ok(asked?),
+        }
+    }
+
+    async fn renew(&self, limit: Duration) -> Result<(), TriggerError> {
+        let now = self.register.now();
+        let renew = |last: Option<Request>| {
+            let last = last.filter(|last| last.progress == Progress::Waiting)?;
+            Some(Request::after(Some(last), now))
+        };
+        match self.register.change(limit.min(self.patience()), renew).await {
+            Ok(_) | Err(LockError::TimedOut { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Withdraws a request if it still waits. Otherwise returns what became of it.
+    async fn withdraw_since(&self, first: u64) -> Result<Option<Request>, TriggerError> {
+        if self.withdraw().await? {
+            return Ok(None);
+        }
+        let last = self.register.read().await?;
+        Ok(last.filter(|last| last.asked_at >= first && last.progress != Progress::Withdrawn))
+    }
+
+    /// A process that died while it wrote to the register keeps its lease for a while.
+    fn patience(&self) -> Duration {
+        self.client.timing().lease() * 2
+    }
+
+    async fn started(&self, request: Asked) -> TriggeredRun {
+        // It runs, whether the store says where or not.
+        let leader = self.leader().await.ok().flatten();
+        TriggeredRun { trigger: self.clone(), request, leader }
+    }
+
+    async fn leader(&self) -> Result<Option<(FencingToken, Owner)>, Error> {
+        let record = self.client.inspect().who(self.schedule.as_str()).await?;
+        Ok(record.and_then(|record| record.held.map(|held| (record.token, (*held.owner).clone()))))
+    }
+
+    fn lost(&self) -> TriggerError {
+        TriggerError::Lost { schedule: self.schedule.clone() }
+    }
+
+    async fn reason(&self, waited: Duration) -> Result<NotStarted, TriggerError> {
+        let leader = self.leader().await?;
+        let records = self.client.inspect().schedule(self.schedule.as_str()).await?;
+        let is_running = records.as_ref().is_some_and(ScheduleRecord::is_running);
+        let waiting = records.as_ref().and_then(|records| records.history.waiting().cloned());
+
+        Ok(NotStarted {
+            schedule: self.schedule.clone(),
+            waited,
+            leader: leader.map(|(_, owner)| owner),
+            is_running,
+            is_schedule: records.is_some(),
+            waiting,
+        })
+    }
+}
+
+/// The request behind a manual run.
+#[derive(Clone, Copy, Debug)]
+enum Asked {
+    Now(Request),
+    Past(Backfill),
+}
+
+/// A run that was triggered manually.
+#[derive(Clone, Debug)]
+pub struct TriggeredRun {
+    trigger: Trigger,
+    request: Asked,
+    leader: Option<(FencingToken, Owner)>,
+}
+
+impl TriggeredRun {
+    /// Returns the process that leads the schedule.
+    #[must_use]
+    pub fn leader(&self) -> Option<&Owner> {
+        self.leader.as_ref().map(|(_, owner)| owner)
+    }
+
+    /// Waits until the run has ended, and returns how.
+    ///
+    /// # Errors
+    /// [`TriggerError::Lost`] if the leader has died or lost its lease. [`TriggerError::Simba`].
+    ///
+    /// # Cancel safety
+    /// You may drop the future at any time. The run continues.
+    pub async fn end(&self) -> Result<RunEnd, TriggerError> {
+        let Self { trigger, request, leader } = self;
+        let request = match request {
+            Asked::Now(request) => request,
+            Asked::Past(backfill) => return trigger.backfill_end(*backfill).await,
+        };
+
+        let mut polls = 0;
+        loop {
+            match trigger.register.read().await {
+                Ok(Some(now)) if now.asked_at == request.asked_at => match now.progress {
+                    Progress::Ended(end) => return Ok(end),
+                    Progress::Lost | Progress::Withdrawn => return Err(trigger.lost()),
+                    Progress::Waiting | Progress::Taken => {}
+                },
+                // A later request has replaced the answer.
+                Ok(_) => return Err(trigger.lost()),
+                // The run goes on without the store, and its leader reports the end when the store is back.
+                Err(Error::Store(_)) => {}
+                Err(error) => return Err(error.into()),
+            }
+
+            polls += 1;
+            if polls % POLLS_PER_LEADER_CHECK == 0
+                && let Some((token, _)) = leader
+                && let Ok(now) = trigger.leader().await
+                && now.is_none_or(|(now, _)| now != *token)
+                // Its last act may have been the answer.
+                && let Ok(last) = trigger.register.read().await
+            {
+                return match last.map(|last| last.progress) {
+                    Some(Progress::Ended(end)) => Ok(end),
+                    _ => Err(trigger.lost()),
+                };
+            }
+            trigger.client.shared().rest(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Why nothing ran for a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NotStarted {
+    /// The schedule.
+    pub schedule: LeaseName,
+    /// How long the request has waited.
+    pub waited: Duration,
+    /// The process that leads the schedule, if there is one.
+    pub leader: Option<Owner>,
+    /// Whether an earlier run is still in progress there.
+    pub is_running: bool,
+    /// Whether the store knows a schedule of this name.
+    pub is_schedule: bool,
+    /// What the leader waits for before it can start a run.
+    pub waiting: Option<Waiting>,
+}
+
+impl fmt::Display for NotStarted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { schedule, waited, leader, is_running, is_schedule, waiting } = self;
+        if let Some(waiting) = waiting {
+            return write!(f, "\"{schedule}\" is {waiting}, so nothing ran; wait longer than {waited:?}");
+        }
+
+        match leader {
+            Some(holder) if !is_schedule => write!(
+                f,
+                "\"{schedule}\" is not a schedule, so nothing ran: {holder} holds it as an election or a lock; `simba jobs` lists the schedules"
+            ),
+            None => write!(
+                f,
+                "no process leads the schedule \"{schedule}\", so nothing ran; start its service, or look in its log for why it stepped down, \
+                 then trigger it again"
+            ),
+            Some(leader) if *is_running => write!(
+                f,
+                "an earlier run of \"{schedule}\" is still in progress on {leader}, so it was not started again; wait longer than \
+                 {waited:?} for it to finish"
+            ),
+            Some(leader) => write!(
+                f,
+                "{leader} leads \"{schedule}\" and has not started it within {waited:?}, so nothing ran; if the job has a lock or \
+                 max_running, wait longer; a leader with an older version of simba, or with a clock minutes ahead, ignores triggers"
+            ),
+        }
+    }
+}
+
+/// Why a manual run did not start, or its outcome is unknown.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum TriggerError {
+    /// Nothing ran for this request, and nothing will.
+    #[error("{0}")]
+    NotStarted(Box<NotStarted>),
+    /// The leader accepted the request, and has died or lost its lease since. The run was interrupted, or
+    /// never started. It is not retried.
+    #[error(
+        "the leader of \"{schedule}\" accepted the request, but the outcome is unknown: the run was interrupted, or never \
+         started; check its side effects before you trigger it again"
+    )]
+    Lost {
+        /// The schedule.
+        schedule: LeaseName,
+    },
+    /// The request could not be written or withdrawn. If it was written, the leader may still run it.
+    #[error("cannot update the request, which the leader may still run: {0}")]
+    Lock(#[from] LockError),
+    /// The store or the client failed.
+    #[error(transparent)]
+    Simba(#[from] Error),
+    /// The leader cannot run a [past time](Trigger::at). Nothing ran.
+    #[error("cannot run \"{schedule}\" for a past time: its leader {leader} runs simba {}, which is too old for that; upgrade it", .leader.version)]
+    LeaderTooOld {
+        /// The schedule.
+        schedule: LeaseName,
+        /// Its leader.
+        leader: Box<Owner>,
+    },
+    /// The time is in the future. Nothing ran.
+    #[error("cannot run \"{schedule}\" for a time in the future; give a past time, or none to run it now")]
+    NotPast {
+        /// The schedule.
+        schedule: LeaseName,
+    },
+}

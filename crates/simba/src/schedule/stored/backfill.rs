@@ -1,0 +1,132 @@
+//! Requests to run a job for a past time.
+//!
+//! The register of `trigger_register.rs` has no room for the time, and an older leader would run such a request for
+//! the present. So these requests are a list in a record, which each side changes with compare-and-set. They
+//! pass through the same stages: the leader takes a request before it runs it, so it runs at most once.
+
+use serde::{Deserialize, Serialize};
+use simba_backend::{FencingToken, LeaseName, PlannedInstant, Record, RecordKind};
+
+use crate::{
+    client::{Simba, or_none},
+    error::Error,
+};
+
+const BACKFILL: RecordKind = RecordKind::new("backfill");
+
+/// The leader ignores an older request of either kind: whoever asked has gone. It allows for a few missed
+/// renewals of the request, and for clocks that differ by a minute.
+pub(crate) const EXPIRY_SECONDS: u64 = 120;
+
+/// This many requests that do not wait any more are kept, so that each sender can read its result.
+const KEPT: usize = 20;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Stage {
+    /// The sender was still there at this time, in seconds since 1970.
+    Waiting(u64),
+    /// The term with this token runs it, or is about to.
+    Taken(FencingToken),
+    Withdrawn,
+    /// With the [number of its end](simba_core::schedule::RunEnd::to_number).
+    Ended(u64),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Backfill {
+    /// Random.
+    pub(crate) id: u64,
+    #[serde(rename = "scheduled_ms")]
+    pub(crate) scheduled: PlannedInstant,
+}
+
+type List = Vec<(Backfill, Stage)>;
+
+/// The requests for one schedule.
+#[derive(Clone, Debug)]
+pub(crate) struct Backfills {
+    client: Simba,
+    schedule: LeaseName,
+}
+
+impl Backfills {
+    pub(crate) fn new(client: &Simba, schedule: &LeaseName) -> Self {
+        Self { client: client.clone(), schedule: schedule.clone() }
+    }
+
+    /// The waiting request with the earliest scheduled time.
+    pub(crate) async fn next(&self) -> Result<Option<Backfill>, Error> {
+        let open = self.read().await?.into_iter().filter(|(_, stage)| self.is_open(*stage));
+        Ok(open.map(|(request, _)| request).min_by_key(|request| request.scheduled))
+    }
+
+    pub(crate) async fn stage(&self, request: Backfill) -> Result<Option<Stage>, Error> {
+        Ok(stage_in(&self.read().await?, request))
+    }
+
+    /// Moves a request on if it still waits, and returns its stage then. It can be repeated after a lost
+    /// reply.
+    pub(crate) async fn change_waiting(
+        &self,
+        request: Backfill,
+        next: Stage,
+    ) -> Result<Option<Stage>, Error> {
+        self.change(request, next, |stage| matches!(stage, Some(Stage::Waiting(_)))).await
+    }
+
+    /// Adds a request, or records its end.
+    pub(crate) async fn set(&self, request: Backfill, next: Stage) -> Result<(), Error> {
+        // A write whose reply was lost may be repeated, and must not revive a request that has been taken
+        // since.
+        let before = self.stage(request).await?;
+        self.change(request, next, |stage| stage == before).await.map(drop)
+    }
+
+    async fn change(
+        &self,
+        request: Backfill,
+        next: Stage,
+        applies: impl Fn(Option<Stage>) -> bool,
+    ) -> Result<Option<Stage>, Error> {
+        let change = |found: Option<&Record>| {
+            let mut list = parse(found);
+            if !applies(stage_in(&list, request)) {
+                return None;
+            }
+
+            list.retain(|(known, _)| *known != request);
+            list.insert(0, (request, next));
+
+            // The newest request that was taken may still be running.
+            let running = list.iter().copied().find(|(_, stage)| matches!(stage, Stage::Taken(_)));
+            let (mut kept, closed): (List, List) =
+                list.into_iter().partition(|entry| self.is_open(entry.1) || Some(*entry) == running);
+            kept.extend(closed.into_iter().take(KEPT));
+            serde_json::to_string(&kept).ok()
+        };
+
+        let record =
+            self.client.inspect_unchecked().update_record(BACKFILL, &self.schedule, None, change).await?;
+        Ok(stage_in(&parse(record.as_ref()), request))
+    }
+
+    async fn read(&self) -> Result<List, Error> {
+        let record = or_none(self.client.inspect_unchecked().record(BACKFILL, &self.schedule).await)?;
+        Ok(parse(record.as_ref()))
+    }
+
+    fn is_open(&self, stage: Stage) -> bool {
+        let now = self.client.shared().clock.unix_millis() / 1_000;
+        matches!(stage, Stage::Waiting(asked_at) if now.saturating_sub(asked_at) <= EXPIRY_SECONDS)
+    }
+}
+
+/// A list that cannot be read starts again.
+fn parse(record: Option<&Record>) -> List {
+    record.and_then(|record| serde_json::from_str(&record.text).ok()).unwrap_or_default()
+}
+
+fn stage_in(list: &List, request: Backfill) -> Option<Stage> {
+    list.iter().find(|(known, _)| *known == request).map(|(_, stage)| *stage)
+}

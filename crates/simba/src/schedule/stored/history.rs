@@ -1,0 +1,62 @@
+//! The history and the pause of a schedule as records: JSON in which readers ignore unknown fields.
+
+use simba_backend::{PlannedInstant, Record, RecordKind};
+use simba_core::schedule::{History, Pause, Run};
+
+pub(crate) const HISTORY: RecordKind = RecordKind::new("history");
+
+/// The longest error text or reason, in bytes.
+const LONGEST_TEXT: usize = 500;
+/// The longest end of a command's standard error, in bytes.
+const LONGEST_OUTPUT: usize = 2_000;
+
+/// A history that cannot be read starts again.
+pub(crate) fn parse(record: Option<&Record>) -> History {
+    record.and_then(|record| serde_json::from_str(&record.text).ok()).unwrap_or_default()
+}
+
+/// Removes the texts of the oldest runs until the history fits into a record. The last failure keeps its
+/// texts longest.
+pub(crate) fn to_text(history: &mut History) -> String {
+    let failure = history.runs.iter().position(Run::has_failed);
+    let order = (0..history.runs.len()).rev().filter(|at| Some(*at) != failure).chain(failure);
+    let shorten =
+        |run: &mut Run| run.stderr.take().or_else(|| run.note.take()).or_else(|| run.error.take()).is_some();
+    loop {
+        let text = serde_json::to_string(history).unwrap_or_default();
+        if text.len() <= Record::MAX_SIZE || !order.clone().any(|at| shorten(&mut history.runs[at])) {
+            return text;
+        }
+    }
+}
+
+/// A pause that cannot be read holds: somebody wanted the job stopped.
+pub(crate) fn pause(record: Option<&Record>) -> Option<Pause> {
+    let text = &record.filter(|record| !record.text.is_empty())?.text;
+    Some(serde_json::from_str(text).unwrap_or_else(|_| {
+        let mut pause = Pause::new(PlannedInstant::default());
+        pause.reason = Some("the pause record is unreadable".into());
+        pause
+    }))
+}
+
+pub(crate) fn pause_text(pause: &Pause) -> String {
+    serde_json::to_string(pause).unwrap_or_default()
+}
+
+/// The beginning of a user's text.
+pub(crate) fn head(text: &str) -> String {
+    match text.char_indices().find(|(at, _)| *at >= LONGEST_TEXT) {
+        Some((at, _)) => format!("{}...", &text[..at]),
+        None => text.to_owned(),
+    }
+}
+
+/// The last lines of an output, or the end of its last line.
+pub(crate) fn tail(text: &str) -> &str {
+    let text = text.trim_end();
+    let Some((at, _)) = text.char_indices().rev().find(|(at, _)| text.len() - at > LONGEST_OUTPUT) else {
+        return text;
+    };
+    text[at..].split_once('\n').map_or(&text[at..], |(_, lines)| lines)
+}

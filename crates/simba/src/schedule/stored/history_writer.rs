@@ -1,0 +1,362 @@
+//! Writes a schedule's history in the background, so that a slow or failing write never holds up a run.
+//!
+//! The runner queues changes. A task on the engine's runtime applies them to the record with compare-and-set,
+//! and retries if that fails, also after the term or the schedule has ended. A client that closes waits for
+//! one attempt.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    mem::discriminant,
+    sync::{Arc, Mutex, Weak},
+    time::Duration,
+};
+
+use simba_backend::{
+    FailureKind, FencingToken, LeaseName, NodeLabel, PlannedInstant, Record, RecordKind, RecordWrite,
+};
+use simba_core::{
+    Instant,
+    schedule::{History, Moved, RecordedPlan, Run, RunOutcome, Waiting},
+};
+use tokio::sync::watch;
+
+use super::{
+    history::{
+        HISTORY, {self},
+    },
+    last_seen::Memory,
+};
+use crate::{
+    client::or_none,
+    driver::{Event, Shared},
+    election::Term,
+    error::Error,
+    wait::lock,
+};
+
+/// The most changes that wait for the store. More would only push each other out of the history.
+const MOST_PENDING: usize = 4 * History::KEPT;
+
+/// The longest pause after a denied write. The history resumes within this time after a grant, and 300 jobs
+/// without the privilege cause one error a second.
+const LONGEST_BACKOFF: Duration = Duration::from_secs(300);
+
+/// A change of the history.
+#[derive(Clone, Debug)]
+pub(crate) enum Change {
+    /// A term begins with this plan, and has found this run in the last claim.
+    Leads(Term, Box<RecordedPlan>, Option<Run>),
+    Run(Run),
+    /// This standby has had another expression than the leader since this time.
+    StandsBy(String, PlannedInstant),
+    /// A run of this term waits for its turn, or waits no more.
+    Waits(FencingToken, Option<Waiting>),
+    /// This term hands over to a better node, or does not after all.
+    Moves(FencingToken, Option<Moved>),
+    /// A hung run blocks the times from this one on, and that has been reported.
+    Blocks(PlannedInstant),
+    /// The job is switched off on this node, or was until this time.
+    SwitchedOff(NodeLabel, Option<PlannedInstant>),
+}
+
+impl Change {
+    fn apply(&self, history: &mut History) {
+        match self {
+            // The term is checked after the record was read. So if a later leader has written since, this
+            // write is refused.
+            Self::Leads(term, plan, claimed) if term.is_valid() => {
+                history.settle(claimed.clone(), |token| token == plan.token);
+                history.lead(RecordedPlan::clone(plan));
+            }
+            Self::Leads(..) => {}
+            Self::StandsBy(pattern, started) => history.stand_by(pattern, *started),
+            Self::Run(run) => history.record(run.clone()),
+            Self::Waits(token, waiting) => history.set_waiting(*token, waiting.clone()),
+            Self::Moves(token, moved) => history.set_moved(*token, *moved),
+            Self::Blocks(first) => history.blocked = Some(*first),
+            Self::SwitchedOff(node, until) => history.switch_off(node, *until),
+        }
+    }
+
+    /// Whether an earlier change need not be written any more.
+    fn supersedes(&self, earlier: &Self) -> bool {
+        match (self, earlier) {
+            (Self::Run(_), _) => false,
+            (Self::Leads(..), Self::StandsBy(..)) => true,
+            _ => discriminant(self) == discriminant(earlier),
+        }
+    }
+}
+
+/// The journals of one client.
+type Journals = Mutex<BTreeMap<LeaseName, Weak<Journal>>>;
+
+/// The history of one schedule on this node.
+#[derive(Debug)]
+pub(crate) struct Journal {
+    shared: Arc<Shared>,
+    name: LeaseName,
+    pub(crate) memory: Arc<Memory>,
+    state: Mutex<State>,
+    is_writing: watch::Sender<bool>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The record as it was last read or written.
+    stored: Option<Record>,
+    /// Whether nobody else is known to have written since.
+    is_current: bool,
+    /// The changes that are not written yet, each with its number.
+    pending: VecDeque<(u64, Change)>,
+    count: u64,
+    /// Whether a write was tried in this term. The first one may add the table for records.
+    has_tried: bool,
+    /// Whether a task repeats the failed write.
+    is_retrying: bool,
+    /// The token of the latest term.
+    token: Option<FencingToken>,
+    /// Why the last attempt failed.
+    failure: Option<Error>,
+    /// When the last attempt was denied, and the pause before the next one.
+    backoff: Option<(Instant, Duration)>,
+}
+
+impl State {
+    /// Doubles the pause after each failure that only an operator can fix.
+    fn update_backoff(&mut self, now: Instant, first_pause: Duration) {
+        let is_denied = matches!(
+            &self.failure,
+            Some(Error::Store(failure)) if matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable)
+        );
+        let pause = self.backoff.map_or(first_pause, |(_, pause)| pause * 2).min(LONGEST_BACKOFF);
+
+        self.backoff = is_denied.then_some((now, pause));
+    }
+
+    fn history(&self) -> History {
+        let mut history = history::parse(self.stored.as_ref());
+        self.pending.iter().for_each(|(_, change)| change.apply(&mut history));
+        history
+    }
+}
+
+impl Journal {
+    /// A schedule that starts again continues the journal that still has changes to write, which keeps them
+    /// in order.
+    pub(crate) fn of(shared: &Arc<Shared>, name: &LeaseName) -> Arc<Self> {
+        let journals = shared.extension::<Journals>();
+        let mut journals = lock(&journals);
+        if let Some(journal) = journals.get(name).and_then(Weak::upgrade) {
+            return journal;
+        }
+
+        let journal = Arc::new(Self {
+            shared: Arc::clone(shared),
+            name: name.clone(),
+            memory: Memory::of(shared, name),
+            state: Mutex::default(),
+            is_writing: watch::Sender::new(false),
+        });
+        journals.insert(name.clone(), Arc::downgrade(&journal));
+        journal
+    }
+
+    /// The history with the changes that are not written yet.
+    pub(crate) fn history(&self) -> History {
+        lock(&self.state).history()
+    }
+
+    /// The move that the next leader would read.
+    pub(crate) fn stored_move(&self) -> Option<Moved> {
+        history::parse(lock(&self.state).stored.as_ref()).moved()
+    }
+
+    /// Reads one of the schedule's records.
+    pub(crate) async fn read(&self, kind: RecordKind) -> Result<Option<Record>, Error> {
+        self.memory.read(&self.shared, kind, &self.name).await
+    }
+
+    /// Like [`history`](Self::history), with what other nodes have written.
+    pub(crate) async fn reload(&self) -> Result<History, Error> {
+        // A write that completes during the read would be in neither the reply nor the pending changes.
+        let pending = lock(&self.state).pending.clone();
+        let known = lock(&self.state).stored.clone();
+        let stored = or_none(self.read(HISTORY).await)?;
+
+        // Such a write is newer than the reply.
+        let mut state = lock(&self.state);
+        if state.stored == known {
+            state.stored.clone_from(&stored);
+        }
+        Ok(State { stored, pending, ..State::default() }.history())
+    }
+
+    pub(crate) fn switch_off(self: &Arc<Self>) {
+        self.change(Change::SwitchedOff(self.shared.node.clone(), None));
+    }
+
+    /// Records since when this node has had the job again, if the last read says that it was switched off.
+    pub(crate) fn switch_on(self: &Arc<Self>, since: PlannedInstant) {
+        if self.history().is_switched_off(&self.shared.node) {
+            self.change(Change::SwitchedOff(self.shared.node.clone(), Some(since)));
+        }
+    }
+
+    pub(crate) fn change(self: &Arc<Self>, change: Change) {
+        let mut state = lock(&self.state);
+        if let Change::Leads(term, ..) = &change {
+            state.token = Some(term.token());
+            state.is_current = false;
+            state.has_tried = false;
+        }
+
+        state.pending.retain(|(_, earlier)| !change.supersedes(earlier));
+        if state.pending.len() >= MOST_PENDING {
+            let oldest_run = state.pending.iter().position(|(_, change)| matches!(change, Change::Run(_)));
+            state.pending.remove(oldest_run.unwrap_or(0));
+        }
+
+        state.count += 1;
+        let number = state.count;
+        state.pending.push_back((number, change));
+        drop(state);
+        self.flush();
+    }
+
+    /// Starts an attempt to write the pending changes, unless one was denied recently.
+    pub(crate) fn flush(self: &Arc<Self>) {
+        let backoff = lock(&self.state).backoff;
+        if backoff
+            .is_none_or(|(denied_at, pause)| self.shared.clock.now().saturating_since(denied_at) >= pause)
+        {
+            self.flush_now();
+        }
+    }
+
+    fn flush_now(self: &Arc<Self>) {
+        let state = lock(&self.state);
+        if !state.pending.is_empty() && !self.is_writing.send_replace(true) {
+            drop(state);
+            self.shared.finish_before_close(Arc::clone(self).write_all());
+        }
+    }
+
+    /// Waits until the pending changes are written, or an attempt has failed.
+    pub(crate) async fn saved(self: &Arc<Self>) -> Result<(), Error> {
+        self.flush_now();
+        let mut is_writing = self.is_writing.subscribe();
+        tokio::select! {
+            biased;
+            _ = is_writing.wait_for(|is_writing| !is_writing) => {}
+            () = self.shared.rest(self.shared.timing.renew()) => {}
+        }
+        lock(&self.state).failure.clone().map_or(Ok(()), Err)
+    }
+
+    async fn write_all(self: Arc<Self>) {
+        loop {
+            let failure = self.write().await.err();
+            let mut state = lock(&self.state);
+            let before = std::mem::replace(&mut state.failure, failure.clone());
+            state.update_backoff(self.shared.clock.now(), self.shared.timing.renew());
+            if failure.is_none() && !state.pending.is_empty() {
+                continue;
+            }
+
+            self.is_writing.send_replace(false);
+            let needs_retry = matches!(failure, Some(Error::Store(_))) && !state.is_retrying;
+            state.is_retrying |= needs_retry;
+            drop(state);
+
+            if needs_retry {
+                self.retry_in_background();
+            }
+            // A store without records is no news: `simba history` says what it lacks.
+            if let (None, Some(failure @ (Error::Store(_) | Error::Record(_)))) = (before, failure) {
+                let why = failure.to_string().into();
+                self.shared.events.publish(Event::HistoryNotSaved { name: self.name.clone(), why });
+            }
+            return;
+        }
+    }
+
+    /// An outage usually ends the term too, and only this node knows how its last run ended.
+    fn retry_in_background(self: &Arc<Self>) {
+        let journal = Arc::clone(self);
+        self.shared.spawn(async move {
+            while journal.shared.check().is_ok() {
+                journal.shared.rest(journal.shared.timing.renew()).await;
+
+                let mut state = lock(&journal.state);
+                state.is_retrying = matches!(state.failure, Some(Error::Store(_)));
+                if !state.is_retrying {
+                    return;
+                }
+                drop(state);
+                journal.flush();
+            }
+        });
+    }
+
+    /// Tries one write.
+    async fn write(&self) -> Result<(), Error> {
+        let was_current = std::mem::take(&mut lock(&self.state).is_current);
+        if !was_current {
+            let read = self.read(HISTORY).await;
+            let mut state = lock(&self.state);
+            state.stored = if state.has_tried { read? } else { or_none(read)? };
+            state.has_tried = true;
+        }
+
+        let (write, count) = {
+            let state = lock(&self.state);
+            let found = state.stored.as_ref();
+            let text = history::to_text(&mut state.history());
+            // A former leader may still report the end of its own run.
+            let writer = state.token.max(found.and_then(|record| record.token));
+            (RecordWrite::new(HISTORY, self.name.clone(), found, writer, text)?, state.count)
+        };
+
+        let written = self.shared.write_record(write.clone()).await??;
+        if let Some(version) = written {
+            self.memory.saw_version(HISTORY, version);
+            let mut state = lock(&self.state);
+            state.stored = Some(write.written(version));
+            state.is_current = true;
+            state.pending.retain(|(number, _)| *number > count);
+        }
+        Ok(())
+    }
+
+    /// Records the start of a run.
+    pub(crate) fn start(self: &Arc<Self>, run: Run) -> OpenRun<'_> {
+        self.change(Change::Run(run.clone()));
+        OpenRun { journal: self, run, begun: self.shared.clock.now() }
+    }
+}
+
+/// A run in progress. Its drop records the end, as an interruption unless it has another outcome by then.
+pub(crate) struct OpenRun<'a> {
+    journal: &'a Arc<Journal>,
+    pub(crate) run: Run,
+    begun: Instant,
+}
+
+impl OpenRun<'_> {
+    /// Takes the duration when the work returns, so that it does not include the wait for a retry.
+    pub(crate) fn stop_clock(&mut self) {
+        self.run.duration.get_or_insert(self.journal.shared.clock.now().saturating_since(self.begun));
+    }
+}
+
+impl Drop for OpenRun<'_> {
+    fn drop(&mut self) {
+        self.stop_clock();
+        let mut run = self.run.clone();
+        if run.outcome == RunOutcome::Running {
+            run.outcome = RunOutcome::Interrupted;
+        }
+        self.journal.change(Change::Run(run));
+    }
+}

@@ -1,0 +1,92 @@
+//! What a client has seen of a schedule in the store, so that it notices when the store loses writes.
+//!
+//! Claims and the versions of records only grow. So a read that returns less than was known *before it was
+//! sent* proves a loss. The memory lasts as long as the client, because a program may stop a schedule and
+//! start it again with other options.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+};
+
+use simba_backend::{
+    Claim, FencingToken, LeaseName, PlannedInstant, Record, RecordKind, RecordQuery, RecordVersion,
+};
+
+use crate::{
+    driver::{Event, Shared},
+    error::Error,
+    wait::lock,
+};
+
+#[derive(Debug, Default)]
+pub(crate) struct Memory {
+    claim: Mutex<Option<Claim>>,
+    versions: Mutex<BTreeMap<RecordKind, RecordVersion>>,
+    /// This node's latest term. It has reported the interrupted runs of all earlier ones.
+    pub(crate) last_term: Mutex<Option<FencingToken>>,
+    /// The last scheduled time for which this node has reported a failed check.
+    pub(crate) unfit_for: Mutex<Option<PlannedInstant>>,
+    /// The scheduled time whose run waits to be claimed. It stays due if the definition is replaced
+    /// meanwhile.
+    pub(crate) unclaimed: Mutex<Option<PlannedInstant>>,
+}
+
+/// The memories of one client.
+type Memories = Mutex<BTreeMap<LeaseName, Arc<Memory>>>;
+
+impl Memory {
+    pub(crate) fn of(shared: &Shared, name: &LeaseName) -> Arc<Self> {
+        Arc::clone(lock(&shared.extension::<Memories>()).entry(name.clone()).or_default())
+    }
+
+    /// The number of schedules that a client has started.
+    pub(crate) fn count(shared: &Shared) -> usize {
+        lock(&shared.extension::<Memories>()).len()
+    }
+
+    /// The latest claim that this client has made or read.
+    pub(crate) fn claim(&self) -> Option<Claim> {
+        *lock(&self.claim)
+    }
+
+    pub(crate) fn saw_claim(&self, claim: Option<Claim>) {
+        let mut known = lock(&self.claim);
+        *known = known.iter().copied().chain(claim).max_by_key(|claim| (claim.planned, claim.finished));
+    }
+
+    pub(crate) fn saw_version(&self, kind: RecordKind, version: RecordVersion) {
+        lock(&self.versions).entry(kind).and_modify(|known| *known = version.max(*known)).or_insert(version);
+    }
+
+    /// Reads a record of the schedule, and warns if it has gone back.
+    pub(crate) async fn read(
+        &self,
+        shared: &Shared,
+        kind: RecordKind,
+        name: &LeaseName,
+    ) -> Result<Option<Record>, Error> {
+        let known = lock(&self.versions).get(&kind).copied();
+        let page = shared.read_records(RecordQuery::one(kind, name)).await??;
+        let record = page.into_iter().find(|record| record.name == *name);
+        let version = RecordVersion::of(record.as_ref());
+
+        // Of two concurrent reads, only the one that forgets the version warns.
+        let has_gone_back = Some(version) < known;
+        let forgotten = if has_gone_back { lock(&self.versions).remove(&kind) } else { None };
+        if has_gone_back && forgotten >= known {
+            let what = format!(
+                "the store has lost writes: the job's {kind} record went back to an older version; check the job with `simba jobs`, and the \
+                 store's persistence with `simba doctor`"
+            );
+            shared.events.publish(Event::ScheduleNotice {
+                name: name.clone(),
+                planned: None,
+                what: what.into(),
+            });
+        }
+
+        self.saw_version(kind, version);
+        Ok(record)
+    }
+}

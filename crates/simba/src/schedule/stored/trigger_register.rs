@@ -1,0 +1,282 @@
+//! Requests for a manual run: how they reach the leader of a schedule, and how the result comes back.
+//!
+//! # The problem
+//! Somebody asks for a run now. The leader shall do it, beside no planned run and at most once, whatever dies
+//! meanwhile.
+//!
+//! # Wrong answers
+//! * *Run it where it was asked for.* The leader may start a planned run beside it, and this host may lack
+//!   the program.
+//! * *Step in as the leader.* The request would wait for as long as the schedule has a leader.
+//!
+//! # The idea
+//! A [register](crate::register) under the lease `SCHEDULE.t:` has the time of the last request and its
+//! progress. Only the holder of that lease changes it, so two processes never take or withdraw the same
+//! request. The leader looks there between two runs. It writes that it has taken the request before it starts
+//! the run.
+//!
+//! What a crash, a delay or a lost reply leaves behind:
+//! * a request that nobody takes: it expires, because whoever waits renews its time.
+//! * a request that was taken by a leader that has died since: the next leader writes that it was lost.
+//!   Nobody runs it again.
+//! * two requests at once: one run serves both.
+//!
+//! # Limits
+//! A leader of an older version does not look there, and the request is withdrawn. The age of a request
+//! compares the clocks of two nodes.
+
+use std::{sync::Mutex, time::Duration};
+
+use simba_backend::{LeaseName, PlannedInstant};
+use simba_core::schedule::RunEnd;
+use tokio::sync::Notify;
+
+use super::backfill::{Backfills, EXPIRY_SECONDS};
+use crate::{
+    client::Simba,
+    error::Error,
+    lock::{LockError, LockTerm},
+    register::{
+        Unwritten, {self},
+    },
+    wait::lock,
+};
+
+/// The end of the register's name.
+pub(crate) const REQUESTS: &str = ".t:";
+
+/// The bits for the progress.
+const BITS: u32 = 11;
+
+/// Whoever waits writes the request again after this time, so that it survives three failed writes.
+pub(crate) const RENEWAL_SECONDS: u64 = EXPIRY_SECONDS / 4;
+
+/// How far a request has got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    Waiting,
+    /// The leader runs it, or is about to.
+    Taken,
+    /// Nobody will run it.
+    Withdrawn,
+    /// The leader that had taken it has died, or lost the lease.
+    Lost,
+    Ended(RunEnd),
+}
+
+/// The last request for a schedule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Request {
+    /// Seconds since 1970. Later requests have higher ones.
+    pub(crate) asked_at: u64,
+    pub(crate) progress: Progress,
+}
+
+impl Request {
+    fn read(register: PlannedInstant) -> Self {
+        let asked_at = register.as_millis() >> BITS;
+        let code = register.as_millis() & ((1 << BITS) - 1);
+        let progress = match code {
+            0 => Progress::Waiting,
+            1 => Progress::Taken,
+            2 => Progress::Withdrawn,
+            _ => code.checked_sub(4).and_then(RunEnd::from_number).map_or(Progress::Lost, Progress::Ended),
+        };
+        Self { asked_at, progress }
+    }
+
+    /// Each progress has a higher number than those before it.
+    fn number(self) -> Option<PlannedInstant> {
+        let code = match self.progress {
+            Progress::Waiting => 0,
+            Progress::Taken => 1,
+            Progress::Withdrawn => 2,
+            Progress::Lost => 3,
+            Progress::Ended(end) => 4 + end.to_number(),
+        };
+        PlannedInstant::from_millis(self.asked_at << BITS | code)
+    }
+
+    /// A request at this time that follows another one.
+    pub(crate) fn after(last: Option<Self>, now: u64) -> Self {
+        let asked_at = last.map_or(now, |last| now.max(last.asked_at + 1));
+        Self { asked_at, progress: Progress::Waiting }
+    }
+
+    /// Whether the leader has something to do.
+    pub(crate) fn is_open(self, now: u64) -> bool {
+        match self.progress {
+            Progress::Waiting => now.saturating_sub(self.asked_at) <= EXPIRY_SECONDS,
+            // By a term that is over: the present one would know.
+            Progress::Taken => true,
+            Progress::Withdrawn | Progress::Lost | Progress::Ended(_) => false,
+        }
+    }
+}
+
+/// The register of the requests for one schedule.
+#[derive(Clone, Debug)]
+pub(crate) struct RequestRegister {
+    client: Simba,
+    lease: LeaseName,
+}
+
+impl RequestRegister {
+    /// Fails if the schedule's name leaves no room for the register's.
+    pub(crate) fn new(client: &Simba, schedule: &LeaseName) -> Result<Self, Error> {
+        let lease = LeaseName::new(&format!("{schedule}{REQUESTS}"))?;
+        Ok(Self { client: client.clone(), lease })
+    }
+
+    pub(crate) fn now(&self) -> u64 {
+        self.client.shared().clock.unix_millis() / 1_000
+    }
+
+    pub(crate) async fn read(&self) -> Result<Option<Request>, Error> {
+        Ok(register::read(&self.client, &self.lease).await?.map(Request::read))
+    }
+
+    /// Changes the last request, and returns what it is then. Nobody else changes it meanwhile.
+    pub(crate) async fn change(
+        &self,
+        limit: Duration,
+        change: impl FnOnce(Option<Request>) -> Option<Request>,
+    ) -> Result<Option<Request>, LockError> {
+        let held = self.client.lock(self.lease.as_str())?.note().acquire().wait(limit).await?;
+        let changed = self.change_under(&held, change).await;
+        held.release().await?;
+        changed
+    }
+
+    async fn change_under(
+        &self,
+        held: &LockTerm,
+        change: impl FnOnce(Option<Request>) -> Option<Request>,
+    ) -> Result<Option<Request>, LockError> {
+        let last = self.read().await?;
+        let next = change(last);
+        let Some(number) = next.filter(|_| next != last).and_then(Request::number) else { return Ok(last) };
+        match register::write(held, number).await {
+            Ok(()) => Ok(next),
+            Err(Unwritten::Refused(claim)) => Ok(Some(Request::read(claim.planned))),
+            Err(Unwritten::Failed(error)) => Err(error),
+        }
+    }
+}
+
+/// A request that this term has taken, and nobody else will run.
+#[derive(Debug)]
+pub(crate) struct TakenRequest {
+    asked_at: u64,
+}
+
+/// The leader's side.
+#[derive(Debug)]
+pub(crate) struct Requests {
+    register: Option<RequestRegister>,
+    asked: Notify,
+    pub(crate) backfills: Backfills,
+    /// The register when no request for a past time was waiting. Whoever adds one changes the register, so
+    /// that an idle leader polls only that.
+    without_backfills: Mutex<Option<Request>>,
+}
+
+impl Requests {
+    pub(crate) fn new(client: &Simba, schedule: &LeaseName) -> Self {
+        Self {
+            register: RequestRegister::new(client, schedule).ok(),
+            asked: Notify::new(),
+            backfills: Backfills::new(client, schedule),
+            without_backfills: Mutex::default(),
+        }
+    }
+
+    /// Resolves when there may be a request.
+    pub(crate) async fn asked(&self) {
+        self.asked.notified().await;
+    }
+
+    /// Wakes the schedule if there is a request.
+    pub(crate) async fn poll(&self) -> Result<(), Error> {
+        if self.is_any_open().await? {
+            self.asked.notify_one();
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn is_any_open(&self) -> Result<bool, Error> {
+        let Some(register) = &self.register else { return Ok(false) };
+        let last = register.read().await?;
+        if last.is_some_and(|request| request.is_open(register.now())) {
+            return Ok(true);
+        }
+        if last == *lock(&self.without_backfills) {
+            return Ok(false);
+        }
+
+        let backfill = self.backfills.next().await?;
+        if backfill.is_none() {
+            *lock(&self.without_backfills) = last;
+        }
+        Ok(backfill.is_some())
+    }
+
+    /// Takes the request that waits. A request that cannot be taken now is left for the next poll.
+    pub(crate) async fn take(&self) -> Option<TakenRequest> {
+        let register = self.register.as_ref()?;
+        let now = register.now();
+        if !register.read().await.ok()??.is_open(now) {
+            return None;
+        }
+
+        let mut was_taken = false;
+        let limit = register.client.timing().renew();
+        let taken = register.change(limit, |last| {
+            let last = last.filter(|last| last.is_open(now))?;
+            was_taken = last.progress == Progress::Taken;
+            let progress = if was_taken { Progress::Lost } else { Progress::Taken };
+            Some(Request { progress, ..last })
+        });
+
+        let taken = taken.await.ok()??;
+        let is_ours = taken.progress == Progress::Taken && !was_taken;
+        is_ours.then_some(TakenRequest { asked_at: taken.asked_at })
+    }
+
+    /// Records the end of the run. If that fails, the next poll reports the request as lost.
+    pub(crate) async fn answer(&self, request: TakenRequest, end: RunEnd) {
+        let Some(register) = &self.register else { return };
+        // A process that died while it wrote there holds the lease a while longer.
+        let limit = register.client.timing().lease() * 2;
+        let ended = |last: Option<Request>| {
+            let last = last.filter(|last| last.asked_at == request.asked_at)?;
+            Some(Request { progress: Progress::Ended(end), ..last })
+        };
+        drop(register.change(limit, ended).await);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_progress_follows_those_before_it() {
+        let at = |asked_at, progress| Request { asked_at, progress };
+        let now = 1_800_000_000;
+        let first = Request::after(None, now);
+        let steps = [
+            first,
+            at(now, Progress::Taken),
+            at(now, Progress::Lost),
+            at(now, Progress::Ended(RunEnd::of_code(0))),
+            at(now, Progress::Ended(RunEnd::of_code(255))),
+            at(now, Progress::Ended(RunEnd::of_result(true))),
+            Request::after(Some(first), now),
+        ];
+        let numbers = steps.map(|step| step.number().expect("a number"));
+        assert!(numbers.is_sorted_by(|one, next| one < next));
+        assert_eq!(numbers.map(Request::read), steps);
+        assert!(first.is_open(now + 100) && !first.is_open(now + 1_000), "whoever asked has gone");
+    }
+}
