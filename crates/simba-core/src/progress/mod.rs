@@ -4,9 +4,9 @@
 //! only the work extends, through [`Term::progress`](crate::Term::progress). When it passes, the term has
 //! *stalled*.
 //!
-//! * **The work may wake up.** So a stall is an ordinary step-down ([`crate::election::handover`]): the term ends for
-//!   every reader, the node keeps the lease until the work returns or the deadline passes, and the election
-//!   does not compete before the work has returned.
+//! * **The work may wake up.** So a stall is an ordinary step-down ([`crate::election::handover`]): the term
+//!   ends for every reader, the node keeps the lease until the work returns or the deadline passes, and the
+//!   election does not compete before the work has returned.
 //! * **All nodes may stall for the same reason.** So the cooldown is finite and does not grow: the lease
 //!   rotates until the cause is gone.
 //! * **The stalled node must not win again first.** The release is sent no later than the deadline, so the

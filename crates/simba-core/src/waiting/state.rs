@@ -1,4 +1,5 @@
-//! The state of [waiting](crate::waiting) candidates and of their visits to a [turnstile](crate::waiting::turnstile).
+//! The state of [waiting](crate::waiting) candidates and of their visits to a
+//! [turnstile](crate::waiting::turnstile).
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;

@@ -17,9 +17,7 @@ use super::{
         definition,
         history_writer::{Change, Journal},
         last_seen::Memory,
-        patterns::{
-            Compared, {self},
-        },
+        patterns::{self, Compared},
     },
 };
 use crate::{

@@ -70,8 +70,8 @@ pub(crate) async fn requested(shared: &Shared, journal: &Journal, first_attempt:
 
 impl Inspector {
     /// Cancels the run of a schedule that is in progress, on whichever node, and waits at most `limit` until
-    /// it has [stopped](crate::schedule::Tick::stopped). The leader notices within five seconds. The run is neither
-    /// retried nor restarted, and later runs start as usual. The history names the operator as `by`.
+    /// it has [stopped](crate::schedule::Tick::stopped). The leader notices within five seconds. The run is
+    /// neither retried nor restarted, and later runs start as usual. The history names the operator as `by`.
     ///
     /// Returns the run's entry in the history. It has another outcome than [`RunOutcome::Cancelled`] if the
     /// run ended first. An inspector without a client needs the caller's tokio runtime.

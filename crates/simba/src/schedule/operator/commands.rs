@@ -10,9 +10,7 @@ use crate::{
     client::{Inspector, READS_PAUSES, or_none},
     error::Error,
     job_status::later,
-    schedule::stored::history::{
-        HISTORY, {self},
-    },
+    schedule::stored::history::{self, HISTORY},
 };
 
 /// The options of [`Inspector::pause_schedule`].

@@ -10,20 +10,12 @@ use crate::{
     client::{Inspector, or_none},
     error::Error,
     job_status::{Facts, Status},
-    placement::{
-        Candidate, {self},
-    },
+    placement::{self, Candidate},
     schedule::stored::{
         definition,
-        history::{
-            HISTORY, {self},
-        },
-        patterns::{
-            LedBy, {self},
-        },
-        warnings::{
-            WARNINGS, Warning, {self},
-        },
+        history::{self, HISTORY},
+        patterns::{self, LedBy},
+        warnings::{self, WARNINGS, Warning},
     },
 };
 
@@ -48,8 +40,9 @@ pub struct ScheduleRecord {
     pub leader: Option<HeldRecord>,
     /// Standbys with a different schedule. It has no effect until they lead.
     pub others: Vec<OtherPattern>,
-    /// Standbys whose [definition](crate::schedule::Schedule::definition) differs from the leader's, 16 at most. After
-    /// a change on the leader they take a renew interval to notice, or up to twelve with hundreds of jobs.
+    /// Standbys whose [definition](crate::schedule::Schedule::definition) differs from the leader's, 16 at
+    /// most. After a change on the leader they take a renew interval to notice, or up to twelve with hundreds
+    /// of jobs.
     pub other_definitions: Vec<HeldRecord>,
     /// The recent runs. On a store without records it has only the last one.
     pub history: History,

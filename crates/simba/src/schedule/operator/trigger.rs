@@ -91,9 +91,9 @@ pub struct Trigger {
 }
 
 impl Trigger {
-    /// Asks for a run for a past time: [`Tick::planned`](crate::schedule::Tick::planned) is that time. The ledger does
-    /// not move, so the time runs even if it has run before, and no scheduled run is skipped for it. Each
-    /// such request gets a run of its own.
+    /// Asks for a run for a past time: [`Tick::planned`](crate::schedule::Tick::planned) is that time. The
+    /// ledger does not move, so the time runs even if it has run before, and no scheduled run is skipped for
+    /// it. Each such request gets a run of its own.
     ///
     /// # Errors
     /// [`TriggerError::NotPast`], and [`Error::System`] if the system has no random bytes.

@@ -1,8 +1,8 @@
 //! Manual runs, which the leader serves whenever it would sleep.
 //!
 //! A manual run follows the order of a scheduled one. Its request is taken first, so that no later term runs
-//! it again; see `trigger_register.rs`. No pause holds it. It claims nothing if that would replace the claim of a run
-//! that is due, or if it is for a past time.
+//! it again; see `trigger_register.rs`. No pause holds it. It claims nothing if that would replace the claim
+//! of a run that is due, or if it is for a past time.
 
 use std::time::Duration;
 

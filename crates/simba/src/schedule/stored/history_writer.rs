@@ -21,9 +21,7 @@ use simba_core::{
 use tokio::sync::watch;
 
 use super::{
-    history::{
-        HISTORY, {self},
-    },
+    history::{self, HISTORY},
     last_seen::Memory,
 };
 use crate::{

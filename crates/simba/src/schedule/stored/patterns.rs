@@ -23,9 +23,7 @@ use super::{definition, trigger_register::REQUESTS};
 use crate::{
     client::Simba,
     lock::{LockError, LockTerm},
-    register::{
-        Unwritten, {self},
-    },
+    register::{self, Unwritten},
 };
 
 const SIGN: &str = ".p:";

@@ -36,9 +36,7 @@ use crate::{
     client::Simba,
     error::Error,
     lock::{LockError, LockTerm},
-    register::{
-        Unwritten, {self},
-    },
+    register::{self, Unwritten},
     wait::lock,
 };
 
