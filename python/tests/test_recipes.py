@@ -14,7 +14,8 @@ import pytest
 from conftest import BIN, PATIENCE, until
 
 ROOT = Path(__file__).parents[2]
-MANUAL = "".join((ROOT / page).read_text() for page in ("docs/python.md", "README.md", "python/README.md"))
+PAGES = "docs/python.md", "docs/guides/job-recipes.md", "README.md", "python/README.md"
+MANUAL = "".join((ROOT / page).read_text() for page in PAGES)
 SNIPPETS = dict(re.findall(r"```python\n# (\S+)\n(.*?)```", MANUAL, re.DOTALL))
 
 # The application's own functions that the recipes call.
@@ -100,6 +101,17 @@ def test_the_worker_leads_and_owns_its_partitions(notes, spawn, connect):
     worker.terminate()
     assert worker.wait(PATIENCE) == 0
     assert other.leader("reminders") is None
+
+
+def test_each_tenant_has_its_own_schedule(notes, spawn, connect):
+    worker = spawn(sys.executable, "tenants.py")
+    other = connect("other")
+    until(lambda: len(other.jobs("invoices.")) == 2)
+
+    other.trigger("invoices.acme", wait=True)
+    worker.terminate()
+    assert worker.wait(PATIENCE) == 0
+    assert "invoices of acme" in worker.stdout.read()
 
 
 def test_gunicorn_runs_each_tick_once_while_workers_are_killed(notes, spawn, listener, command, tmp_path):

@@ -1,11 +1,12 @@
 //! The code blocks of the README and the user pages. A block in a language that nothing checks fails.
 //!
-//! Only the tutorial and the move from cron run as they are written. Elsewhere `simba` gets a private store
-//! and a stub as its command, and other programs are only parsed.
+//! Only the tutorial, the move from cron and the recipes for jobs run as they are written. Elsewhere `simba`
+//! gets a private store and a stub as its command, and other programs are only parsed.
 
 mod cron;
 mod examples;
 mod pages;
+mod recipes;
 #[cfg(feature = "server-tests")]
 mod tutorial;
 
