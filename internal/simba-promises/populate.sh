@@ -6,7 +6,9 @@ program=$1
 export SIMBA_URL=$2
 simba() { "$program" --quiet "$@"; }
 await() { until simba "${@:2}" --json | grep -q "$1"; do sleep 0.2; done; }
-trap 'kill $(jobs -p)' EXIT
+files=$(mktemp -d)
+await_file() { until grep -qs "$1" "$files/$2"; do sleep 0.1; done; }
+trap 'kill $(jobs -p); kill -CONT $(jobs -p); wait; rm -r "$files"' EXIT
 
 simba schema apply --yes
 # Tokens that a floating-point number cannot tell apart. On etcd and ZooKeeper they begin a new era.
@@ -41,8 +43,37 @@ await '"leader":{' jobs retired
 kill $! && wait $! || true
 simba retire retired
 
-# Buckets have no keyed locks.
+# A run for a past time, a cancelled run, and a failure with its alert. The failing hook leaves a warning.
+"$program" every payroll --every 365d --lease 1h --renew 2s --node old-1 --on-failure 'exit 9' \
+    --on-alert "echo \$SIMBA_ALERT >> $files/alerts" -- sh "$files/payroll" &
+await '"leader":{' jobs payroll
+echo true > "$files/payroll"
+simba trigger payroll --at 2020-01-31T03:00:00Z --wait
+echo 'sleep 3600' > "$files/payroll"
+simba trigger payroll
+await '"outcome":"running"' history payroll
+simba cancel payroll
+echo 'exit 3' > "$files/payroll"
+simba trigger payroll --wait || true
+await_file failing alerts
+await '"warnings":\[{' jobs payroll
+kill $! && wait $! || true
+
+# Buckets have no priorities and no keyed locks.
 if [[ $SIMBA_URL != s3:* ]]; then
+    # A move that has begun. A run delays it until the successor is ready, and paused.
+    moving=(every moving --every 365d --lease 1h --renew 3s --preempt-delay 1s -c "until [ -e $files/go ]; do sleep 0.2; done")
+    "$program" "${moving[@]}" --node old-5 --priority 1 2> "$files/log" &
+    leader=$!
+    await '"leader":{' jobs moving
+    simba trigger moving
+    "$program" "${moving[@]}" --node old-6 --priority 10 &
+    await '"priority":10,[^}]*"ready":true' jobs moving
+    kill -STOP $!
+    touch "$files/go"
+    await_file 'handing over' log
+    kill $leader && wait $leader || true
+
     simba tokens raise account --family --above 9007199254740993
     "$program" run account --key ada@example.com --lease 1h --node old-3 -- sleep 3600 &
     simba wait account --key ada@example.com --held

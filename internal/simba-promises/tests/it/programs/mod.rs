@@ -9,6 +9,7 @@
 mod added_in_2b846738;
 mod added_in_738f9b85;
 mod added_in_7b17a35;
+mod added_in_c2cbd256;
 mod client;
 mod contract;
 mod examples;

@@ -1,8 +1,9 @@
 //! What the command of an earlier commit stored opens whole: held and free leases with their tokens, the last
 //! claim of a schedule, the size of a partition group and, where the commit has them, the identity, schedule
-//! notes, a queue, records, a keyed lock and a semaphore.
+//! notes, a queue, records, an alert, a move, a keyed lock and a semaphore.
 
 mod clockless;
+mod operations;
 mod servers;
 
 use std::{
@@ -65,6 +66,13 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     }
     if stored.get("retried").is_some() {
         has_attempts_and_installation(&inspector, stored).await?;
+    }
+    if let Some(expected) = stored.get("payroll") {
+        operations::has_the_runs(&inspector, expected).await?;
+        operations::continues_the_alert_and_repeats_no_request(url);
+    }
+    if let Some(expected) = stored.get("moved") {
+        operations::has_the_move(&inspector, expected).await?;
     }
     if let Some(token) = stored["keyed"].as_u64().and_then(FencingToken::new) {
         keeps_the_keyed_lock(&simba, token).await?;
