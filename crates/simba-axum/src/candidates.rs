@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use simba::{HeldRecord, placement};
 
-use crate::view::Owner;
+use crate::owner::Owner;
 
 /// A process that competes with a priority, or for a balanced schedule.
 #[derive(Clone, Debug, Serialize)]

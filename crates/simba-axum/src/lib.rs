@@ -52,6 +52,7 @@ mod journal;
 mod lease_series;
 mod metrics;
 pub mod overview;
+mod owner;
 mod page;
 mod probes;
 mod scan;
@@ -76,7 +77,7 @@ use crate::{
     store::Store,
 };
 
-/// What the routes read.
+/// The state that all endpoints share.
 #[derive(Clone)]
 struct App {
     /// The node that answers. None if a store is looked at from outside.

@@ -14,7 +14,10 @@ use simba::{
     schedule::{self, LastRun, OtherPattern, Pause, RunEnd, RunOutcome, ScheduleRecord, When, is_note},
 };
 
-pub use crate::candidates::{Candidate, candidates_in_words};
+pub use crate::{
+    candidates::{Candidate, candidates_in_words},
+    owner::Owner,
+};
 
 /// Each service that runs `simba lead`, `every` or `join` holds one of the leases `simba.node:1`,
 /// `simba.node:2` and so on, so that it is listed even as a standby.
@@ -83,34 +86,6 @@ pub fn local(when: &When, planned: PlannedInstant) -> String {
 #[must_use]
 pub fn pattern(pattern: &str) -> String {
     pattern.parse::<When>().map_or_else(|_| pattern.to_owned(), |when| format!("{when:#}"))
-}
-
-/// The process that holds a lease.
-#[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
-pub struct Owner {
-    /// The node's label.
-    pub node: String,
-    /// The name of its host.
-    pub host: String,
-    /// Its process ID.
-    pub pid: u32,
-    /// Its session.
-    pub session: String,
-    /// The version of Simba that it runs.
-    pub version: String,
-}
-
-impl From<&HeldRecord> for Owner {
-    fn from(held: &HeldRecord) -> Self {
-        Self {
-            node: held.owner.node.to_string(),
-            host: held.owner.host.to_string(),
-            pid: held.owner.pid,
-            session: held.session.to_string(),
-            version: held.owner.version.clone(),
-        }
-    }
 }
 
 /// A lease.
@@ -270,7 +245,8 @@ impl Node {
 impl From<&Session> for Node {
     fn from(Session { held, leases }: &Session) -> Self {
         let Owner { node, host, pid, session, version } = held.into();
-        let (renewed_ms_ago, remaining_ms) = (millis(held.renewed_ago), millis(held.remaining));
+        let renewed_ms_ago = millis(held.renewed_ago);
+        let remaining_ms = millis(held.remaining);
         Self {
             node,
             host,
@@ -429,7 +405,7 @@ pub struct Job {
     pub definition: Option<String>,
     /// Processes that stand by with a different definition.
     pub other_definitions: Vec<Owner>,
-    /// What a run that is due waits for.
+    /// The reason why a due run is waiting.
     pub waiting: Option<schedule::Waiting>,
     /// Its [state](schedule::State::as_str).
     pub state: &'static str,
@@ -441,7 +417,7 @@ pub struct Job {
     pub last_success_ms: Option<u64>,
     /// The pause, while it lasts.
     pub pause: Option<Pause>,
-    /// What does not work on some nodes, such as a hook.
+    /// Problems on some nodes, such as a hook that does not work.
     pub warnings: Vec<schedule::Warning>,
     /// The processes that have a priority for it, or balance it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -491,6 +467,7 @@ impl Job {
             pattern: pattern(&other.pattern),
             owner: Owner::from(&other.held),
         };
+
         Self {
             name: job.name.to_string(),
             pattern: job.pattern.as_deref().map(pattern),
