@@ -9,7 +9,7 @@ pub(crate) struct StoredNames(pub(crate) Option<Namespace>);
 
 impl StoredNames {
     pub(crate) fn key(&self, name: &LeaseName) -> String {
-        format!("{}{name}", self.prefix())
+        crate::statements::lease_key(self.0.as_ref(), name)
     }
 
     pub(crate) fn prefix(&self) -> String {

@@ -3,9 +3,42 @@
 
 use std::fmt::Write;
 
-use simba_backend::FencingToken;
+use simba_backend::{FencingToken, LeaseName, Namespace};
 
 use crate::fence::{FenceError, Written};
+
+/// Defines a driver's `FencedTable` and its constructors. The caller adds the methods that use the driver.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! define_fenced_table {
+    () => {
+        /// A table with a column for the highest accepted token of each row.
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub struct FencedTable($crate::statements::Names);
+
+        impl FencedTable {
+            /// The table `table`, in which the column `key` identifies a row and the column `fencing_token`
+            /// records the token. Names may have any characters.
+            #[must_use]
+            pub fn new(table: &str, key: &str) -> Self {
+                Self($crate::statements::Names::new(table, key))
+            }
+
+            /// Records the token in another column.
+            #[must_use]
+            pub fn token_column(mut self, column: &str) -> Self {
+                column.clone_into(&mut self.0.token);
+                self
+            }
+        }
+    };
+}
+
+/// The key of a lease in the table `simba_lease`.
+#[must_use]
+pub fn lease_key(namespace: Option<&Namespace>, name: &LeaseName) -> String {
+    namespace.map_or_else(|| name.to_string(), |namespace| format!("{namespace}/{name}"))
+}
 
 /// The names of a table of which one column records the highest token that each row has accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,7 +159,8 @@ pub mod postgres {
     /// a token column for each of two leases.
     fn row_hash(names: &Names, row: &str) -> String {
         let text = |text: &str| format!("e'{}'", text.replace('\\', "\\\\").replace('\'', "''"));
-        let (table, key) = (text(&names.qualified(quoted)), quoted(&names.key));
+        let table = text(&names.qualified(quoted));
+        let key = quoted(&names.key);
         let columns = text(&format!("{key}{}", quoted(&names.token)));
         format!("hashtext({table}::regclass::oid::text || {columns} || {row}.{key}::text)")
     }
@@ -135,7 +169,8 @@ pub mod postgres {
     /// constraints even if the key exists.
     #[must_use]
     pub fn ensure(names: &Names) -> String {
-        let (table, column) = (names.qualified(quoted), quoted(&names.key));
+        let table = names.qualified(quoted);
+        let column = quoted(&names.key);
         format!("insert into {table} ({column}) values ($1) on conflict do nothing")
     }
 
@@ -148,13 +183,17 @@ pub mod postgres {
         names: &Names,
         columns: impl IntoIterator<Item = &'a str>,
     ) -> Result<String, FenceError<E>> {
-        let (table, key, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));
+        let table = names.qualified(quoted);
+        let key = quoted(&names.key);
+        let token = quoted(&names.token);
         let mut sql = format!("update {table} as fenced set {token} = $1::bigint");
         for (index, column) in columns.into_iter().enumerate() {
             names.check(column, |one, other| one == other)?;
             write!(sql, ", {} = ${}", quoted(column), index + 3).unwrap_or_default();
         }
-        let (row, written) = (row_hash(names, "same"), row_hash(names, "fenced"));
+
+        let row = row_hash(names, "same");
+        let written = row_hash(names, "fenced");
         let mark = format!(
             "case when {} then false else pg_try_advisory_xact_lock_shared({row}::bigint << 32 | ($1::bigint & 4294967295)) \
              and pg_try_advisory_xact_lock_shared({row} # {MARK_PAIR}, ($1::bigint >> 32)::int) end",
@@ -175,7 +214,9 @@ pub mod postgres {
     /// Selects the kind of the token column, and the token as text, of the first two rows of the key `$1`.
     #[must_use]
     pub fn look(names: &Names) -> String {
-        let (table, column, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));
+        let table = names.qualified(quoted);
+        let column = quoted(&names.key);
+        let token = quoted(&names.token);
         format!(
             "select pg_typeof(fenced.{token})::text, fenced.{token}::text from {table} as fenced \
              where fenced.{column} = $1 limit 2"
@@ -259,7 +300,8 @@ pub mod mysql {
     /// Creates the row of the key `?` if it is missing. See [`NEW_ROW_REJECTED`].
     #[must_use]
     pub fn ensure(names: &Names) -> String {
-        let (table, column) = (names.qualified(quoted), quoted(&names.key));
+        let table = names.qualified(quoted);
+        let column = quoted(&names.key);
         format!("insert into {table} ({column}) values (?) on duplicate key update {column} = {column}")
     }
 
@@ -297,7 +339,9 @@ pub mod mysql {
         value: &str,
         columns: impl IntoIterator<Item = &'a str>,
     ) -> Result<String, FenceError<E>> {
-        let (table, key, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));
+        let table = names.qualified(quoted);
+        let key = quoted(&names.key);
+        let token = quoted(&names.token);
         let mut sql = format!("update {table} set {token} = {value}");
         for column in columns {
             names.check(column, str::eq_ignore_ascii_case)?;
@@ -326,7 +370,9 @@ pub mod mysql {
     /// transaction would read the row as of its start, and accept a stale token.
     #[must_use]
     pub fn look(names: &Names, with_lock: bool) -> String {
-        let (table, column, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));
+        let table = names.qualified(quoted);
+        let column = quoted(&names.key);
+        let token = quoted(&names.token);
         let lock = if with_lock { "for update" } else { "" };
         let schema = if names.schema.is_some() { "?" } else { "database()" };
         format!(
@@ -379,7 +425,8 @@ pub mod sqlite {
     /// Creates the row of the key `?1` if it is missing.
     #[must_use]
     pub fn ensure(names: &Names) -> String {
-        let (table, column) = (names.qualified(quoted), quoted(&names.key));
+        let table = names.qualified(quoted);
+        let column = quoted(&names.key);
         format!(
             "insert into {table} ({column}) \
              select ?1 where not exists (select 1 from {table} as fenced where fenced.{column} = ?1)"
@@ -395,12 +442,15 @@ pub mod sqlite {
         names: &Names,
         columns: impl IntoIterator<Item = &'a str>,
     ) -> Result<String, FenceError<E>> {
-        let (table, key, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));
+        let table = names.qualified(quoted);
+        let key = quoted(&names.key);
+        let token = quoted(&names.token);
         let mut sql = format!("update {table} as fenced set {token} = ?1");
         for (index, column) in columns.into_iter().enumerate() {
             names.check(column, str::eq_ignore_ascii_case)?;
             write!(sql, ", {} = ?{}", quoted(column), index + 3).unwrap_or_default();
         }
+
         write!(
             sql,
             " where fenced.{key} = ?2 \
@@ -434,7 +484,9 @@ pub mod sqlite {
     /// `?1`.
     #[must_use]
     pub fn look(names: &Names) -> String {
-        let (table, column, token) = (names.qualified(quoted), quoted(&names.key), quoted(&names.token));
+        let table = names.qualified(quoted);
+        let column = quoted(&names.key);
+        let token = quoted(&names.token);
         format!(
             "select typeof(fenced.{token}), case typeof(fenced.{token}) when 'integer' then fenced.{token} end \
              from {table} as fenced where fenced.{column} = ?1 limit 2"

@@ -1,7 +1,7 @@
 //! Fenced writes to a table in MariaDB or MySQL.
 
 use simba_backend::{FencingToken, LeaseName, Namespace};
-use simba_sql::statements::{Names, mysql as statements};
+use simba_sql::statements::{lease_key, mysql as statements};
 use sqlx::{AssertSqlSafe, MySql, MySqlConnection, Row, Transaction, mysql::MySqlDatabaseError, query_with};
 
 pub use crate::FenceError;
@@ -45,7 +45,8 @@ impl FencedTable {
         let _highest = self.look(db, key, true).await?;
         let sql = statements::write(&self.0, set.iter().map(|(column, _)| *column))?;
         let number = token.as_i64();
-        let (first, last): ([Value<'_>; 1], [Value<'_>; 2]) = ([&number], [key, &number]);
+        let first: [Value<'_>; 1] = [&number];
+        let last: [Value<'_>; 2] = [key, &number];
         let values = values(first.into_iter().chain(set.iter().map(|(_, value)| *value)).chain(last))?;
         if query_with(AssertSqlSafe(sql), values).execute(&mut *db).await?.rows_affected() > 0 {
             return Ok(Written::Accepted);
@@ -85,29 +86,33 @@ impl FencedTable {
 /// blocks the lease when the term is over, Simba terminates the connection.
 ///
 /// # Errors
-/// Those of the database.
+/// An error of the database.
 pub async fn check_lease(
     transaction: &mut Transaction<'_, MySql>,
     namespace: Option<&Namespace>,
     name: &LeaseName,
     token: FencingToken,
 ) -> Result<LeaseCheck, sqlx::Error> {
-    let key = namespace.map_or_else(|| name.to_string(), |namespace| format!("{namespace}/{name}"));
+    let key = lease_key(namespace, name);
     let number = token.as_i64();
+
     let over = query_with(statements::IS_OVER, values([&key as Value<'_>, &number, &key, &number])?);
     if over.fetch_optional(&mut **transaction).await?.is_some() {
         return Ok(LeaseCheck::Over);
     }
+
     let mark = query_with(AssertSqlSafe(statements::mark(None)), values([&number as Value<'_>, &key])?);
     match mark.execute(&mut **transaction).await {
         Err(error) if !is_among(&error, &statements::CANNOT_MARK) => return Err(error),
         _ => {}
     }
+
     let found = query_with(statements::LEASE, values([&key as Value<'_>])?);
     let Some(lease) = found.fetch_optional(&mut **transaction).await? else { return Ok(LeaseCheck::Over) };
     let Some(session) = lease.try_get_unchecked::<Option<Vec<u8>>, _>(1)? else {
         return Ok(LeaseCheck::Over);
     };
+
     let live = query_with(statements::SESSION, values([&session as Value<'_>])?);
     let live: i64 = live.fetch_one(&mut **transaction).await?.try_get(0)?;
     let is_owned = lease.try_get::<i64, _>(0)? == number && live == 1;

@@ -2,7 +2,7 @@
 
 use simba_backend::{FencingToken, LeaseName, Namespace};
 pub use simba_sql::statements::postgres::SchemaName;
-use simba_sql::statements::{Names, postgres as statements};
+use simba_sql::statements::{lease_key, postgres as statements};
 use sqlx::{AssertSqlSafe, PgConnection, Postgres, Row, Transaction, query_with};
 
 pub use crate::FenceError;
@@ -75,7 +75,7 @@ impl FencedTable {
 /// If the store's URL names a `schema`, use [`check_lease_in`].
 ///
 /// # Errors
-/// Those of the database. A transaction that is not read committed also fails if the lease has changed
+/// An error of the database. A transaction that is not read committed also fails if the lease has changed
 /// meanwhile.
 pub async fn check_lease(
     transaction: &mut Transaction<'_, Postgres>,
@@ -107,7 +107,7 @@ async fn check_with(
     name: &LeaseName,
     token: FencingToken,
 ) -> Result<LeaseCheck, sqlx::Error> {
-    let key = namespace.map_or_else(|| name.to_string(), |namespace| format!("{namespace}/{name}"));
+    let key = lease_key(namespace, name);
     let found = query_with(AssertSqlSafe(sql), values([&key as Value<'_>, &token.as_i64()])?);
     let row = found.fetch_optional(&mut **transaction).await?;
     let owned = row.map(|row| row.try_get::<Option<bool>, _>(0)).transpose()?.flatten();

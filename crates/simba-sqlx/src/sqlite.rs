@@ -1,7 +1,7 @@
 //! Fenced writes to a table in SQLite.
 
 use simba_backend::FencingToken;
-use simba_sql::statements::{Names, sqlite as statements};
+use simba_sql::statements::sqlite as statements;
 use sqlx::{AssertSqlSafe, Row, Sqlite, SqliteConnection, Transaction, query, query_with};
 
 pub use crate::FenceError;
@@ -42,9 +42,11 @@ impl FencedTable {
         let number = token.as_i64();
         let fixed: [Value<'_>; 2] = [&number, key];
         let values = values(fixed.into_iter().chain(set.iter().map(|(_, value)| *value)))?;
+
         if query_with(AssertSqlSafe(sql), values).execute(&mut *db).await?.rows_affected() == 1 {
             return Ok(Written::Accepted);
         }
+
         let highest = self.highest(db, key).await?;
         let spoilt = query(AssertSqlSafe(statements::spoilt_column(&self.0)));
         match spoilt.fetch_optional(db).await? {

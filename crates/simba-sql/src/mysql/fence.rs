@@ -37,30 +37,14 @@ use mysql_async::{Params, Row, Transaction, Value, prelude::Queryable};
 use simba_backend::{FencingToken, LeaseName, Namespace};
 
 pub use crate::fence::{LeaseCheck, LeaseOver, Written};
-use crate::statements::{Names, mysql as statements};
+use crate::statements::{lease_key, mysql as statements};
 
 /// Why a fenced write failed. Nothing was written.
 pub type FenceError = crate::fence::FenceError<mysql_async::Error>;
 
-/// A table with a column for the highest accepted token of each row.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FencedTable(Names);
+crate::define_fenced_table!();
 
 impl FencedTable {
-    /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records
-    /// the token. Names may have any characters.
-    #[must_use]
-    pub fn new(table: &str, key: &str) -> Self {
-        Self(Names::new(table, key))
-    }
-
-    /// Records the token in another column.
-    #[must_use]
-    pub fn token_column(mut self, column: &str) -> Self {
-        column.clone_into(&mut self.0.token);
-        self
-    }
-
     /// Creates the row of `key` if it is missing, with the other columns at their defaults.
     ///
     /// # Errors
@@ -159,23 +143,25 @@ impl FencedTable {
 /// blocks the lease when the term is over, Simba terminates the connection.
 ///
 /// # Errors
-/// Those of the database.
+/// An error of the database.
 pub async fn check_lease(
     transaction: &mut Transaction<'_>,
     namespace: Option<&Namespace>,
     name: &LeaseName,
     token: FencingToken,
 ) -> Result<LeaseCheck, mysql_async::Error> {
-    let key = namespace.map_or_else(|| name.to_string(), |namespace| format!("{namespace}/{name}"));
+    let key = lease_key(namespace, name);
     let number = token.as_i64();
     if transaction.exec_first::<i64, _, _>(statements::IS_OVER, (&key, number, &key, number)).await?.is_some()
     {
         return Ok(LeaseCheck::Over);
     }
+
     match transaction.exec_drop(statements::mark(None), (number, &key)).await {
         Err(error) if is_among(&error, &statements::CANNOT_MARK) => {}
         marked => marked?,
     }
+
     let sql = statements::LEASE;
     let values = Params::Positional(vec![Value::from(key)]);
     let Some((present, Some(session))): Option<(i64, Option<Vec<u8>>)> =
@@ -183,6 +169,7 @@ pub async fn check_lease(
     else {
         return Ok(LeaseCheck::Over);
     };
+
     let sql = statements::SESSION;
     let values = Params::Positional(vec![Value::from(session)]);
     let live: Option<i64> = transaction.exec_first(sql, values).await?;

@@ -38,32 +38,16 @@ use tokio_postgres::{GenericClient, Transaction, types::ToSql};
 
 pub use crate::fence::{LeaseCheck, LeaseOver, Written};
 use crate::postgres_schema::SchemaName;
-use crate::statements::{Names, postgres as statements};
+use crate::statements::{lease_key, postgres as statements};
 
 /// Why a fenced write failed. Nothing was written.
 pub type FenceError = crate::fence::FenceError<tokio_postgres::Error>;
 
 type Value<'a> = &'a (dyn ToSql + Sync);
 
-/// A table with a column for the highest accepted token of each row.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FencedTable(Names);
+crate::define_fenced_table!();
 
 impl FencedTable {
-    /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records
-    /// the token. Names may have any characters.
-    #[must_use]
-    pub fn new(table: &str, key: &str) -> Self {
-        Self(Names::new(table, key))
-    }
-
-    /// Records the token in another column.
-    #[must_use]
-    pub fn token_column(mut self, column: &str) -> Self {
-        column.clone_into(&mut self.0.token);
-        self
-    }
-
     /// Creates the row of `key` if it is missing, with the other columns at their defaults.
     ///
     /// # Errors
@@ -147,7 +131,7 @@ impl FencedTable {
 /// If the store's URL names a `schema`, use [`check_lease_in`].
 ///
 /// # Errors
-/// Those of the database. A transaction that is not read committed also fails if the lease has changed
+/// An error of the database. A transaction that is not read committed also fails if the lease has changed
 /// meanwhile.
 pub async fn check_lease(
     transaction: &Transaction<'_>,
@@ -179,7 +163,7 @@ async fn check_with(
     name: &LeaseName,
     token: FencingToken,
 ) -> Result<LeaseCheck, tokio_postgres::Error> {
-    let key = namespace.map_or_else(|| name.to_string(), |namespace| format!("{namespace}/{name}"));
+    let key = lease_key(namespace, name);
     let found = transaction.query_opt(sql, &[&key, &token.as_i64()]).await?;
     let owned = found.map(|row| row.try_get::<_, Option<bool>>(0)).transpose()?.flatten().unwrap_or(false);
     Ok(if owned { LeaseCheck::Owned } else { LeaseCheck::Over })

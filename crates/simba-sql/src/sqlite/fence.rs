@@ -36,27 +36,11 @@ use rusqlite::{Connection, OptionalExtension, ToSql};
 use simba_backend::FencingToken;
 
 pub use crate::fence::Written;
-use crate::statements::{Names, sqlite as statements};
+use crate::statements::sqlite as statements;
 
-/// A table with a column for the highest accepted token of each row.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FencedTable(Names);
+crate::define_fenced_table!();
 
 impl FencedTable {
-    /// The table `table`, in which the column `key` identifies a row and the column `fencing_token` records
-    /// the token. Names may have any characters.
-    #[must_use]
-    pub fn new(table: &str, key: &str) -> Self {
-        Self(Names::new(table, key))
-    }
-
-    /// Records the token in another column.
-    #[must_use]
-    pub fn token_column(mut self, column: &str) -> Self {
-        column.clone_into(&mut self.0.token);
-        self
-    }
-
     /// Creates the row of `key` if it is missing, with the other columns at their defaults.
     ///
     /// # Errors
@@ -210,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_judged_is_an_error_and_not_a_stale_token() {
+    fn a_write_that_cannot_be_checked_is_an_error_and_not_a_stale_token() {
         let (db, t) = table("id integer, v integer, fencing_token integer");
         assert!(matches!(t.write(&db, &2, token(1), &[]), Err(FenceError::NoRow { .. })));
         for column in ["fencing_token", "FENCING_TOKEN", "id"] {
@@ -263,6 +247,7 @@ mod tests {
         db.execute_batch(&format!("pragma journal_mode = wal; create table t ({PLAIN})")).unwrap();
         let t = FencedTable::new("t", "id");
         t.ensure(&db, &1).unwrap();
+
         static WAITS: AtomicBool = AtomicBool::new(false);
         let wait = |_| {
             WAITS.store(true, Ordering::Relaxed);
@@ -270,6 +255,7 @@ mod tests {
             true
         };
         db.busy_handler(Some(wait)).unwrap();
+
         let other = Connection::open(&path).unwrap();
         other.execute_batch("begin immediate; update t set v = 1").unwrap();
         thread::scope(|scope| {
@@ -299,9 +285,11 @@ mod tests {
         .unwrap();
         let t = FencedTable::new("t", "id");
         t.ensure(&db, &1).unwrap();
+
         thread::scope(|scope| {
             for writer in 0..8_u64 {
-                let (t, path) = (&t, &path);
+                let t = &t;
+                let path = &path;
                 scope.spawn(move || {
                     let db = Connection::open(path).unwrap();
                     db.busy_timeout(std::time::Duration::from_secs(30)).unwrap();
@@ -316,6 +304,7 @@ mod tests {
                 });
             }
         });
+
         assert_eq!((t.highest(&db, &1).unwrap(), value(&db)), (Some(token(400)), Some(400)));
         let log: Vec<i64> = db
             .prepare("select token from log order by rowid")
